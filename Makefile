@@ -18,7 +18,7 @@ ROUNDS ?= 200
 CHECK ?= bash .ci/run
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test proofs sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor docs build dist release clean install dev
+.PHONY: help demo test test-all proofs sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor docs build dist release clean install dev
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { sub("%", "PART", $$1); printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -51,8 +51,11 @@ $(BENCH): $(RUN)
 demo: $(RUN) ## a simulated house through a storm and a power cut; ARGS=--web shows a larger one in your browser
 	@$(BIN)/kv demo $(ARGS)
 
-test: $(DEV) ## run all tests except the long ones; TESTS=tests/unit/core selects some
-	@$(BIN)/pytest $(TESTS)
+test: $(DEV) ## run the quick tests; TESTS=tests/agents/knx runs those of one part, with its slow ones
+	@$(BIN)/pytest $(or $(TESTS),--speed quick)
+
+test-all: $(DEV) ## run the quick and the slow tests
+	@$(BIN)/pytest
 
 proofs: $(DEV) ## install all counterparts and run the long tests of all parts; needs root
 	@bash .ci/proofs

@@ -1,4 +1,4 @@
-"""What all tests share: the async backends, the profiles of hypothesis, and that they see no node of this machine."""
+"""What all tests share: the event loop, the profiles of hypothesis, and that they see no node of this machine."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from kvnode.data.system.versions import software
 from tests.support.fork_server import ForkServer
 from tests.support.logs import logging_restored
 
-pytest_plugins = ["tests.support.programs", "tests.support.watchdog"]
+pytest_plugins = ["tests.support.programs", "tests.support.slow", "tests.support.watchdog"]
 
 # `ci` is the default and repeatable; `long` looks for what is new: HYPOTHESIS_PROFILE=long make test
 settings.register_profile(
@@ -40,20 +40,17 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 if signal.getsignal(signal.SIGQUIT) is signal.SIG_IGN:
     signal.signal(signal.SIGQUIT, signal.SIG_DFL)
+# nohup does the same with SIGHUP.
+if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
+    signal.signal(signal.SIGHUP, lambda *_: None)  # unlike SIG_IGN, a handler is not inherited
 
 _FORK_SERVER = pytest.StashKey[ForkServer]()
 
-BACKENDS = [
-    pytest.param(("asyncio", {"use_uvloop": False}), id="asyncio"),
-    pytest.param(("asyncio", {"use_uvloop": True}), id="asyncio+uvloop"),
-    pytest.param(("trio", {}), id="trio"),
-]
 
-
-@pytest.fixture(params=BACKENDS)
-def anyio_backend(request: pytest.FixtureRequest) -> Any:
-    """Every test that is marked `anyio` runs on each of these."""
-    return request.param
+@pytest.fixture
+def anyio_backend() -> Any:
+    """The event loop that ``kv`` runs on. tests/support/loops.py has all three."""
+    return "asyncio", {"use_uvloop": True}
 
 
 @pytest.fixture(autouse=True)

@@ -36,6 +36,7 @@ def test_missing_reads(granted, reads, missing):
     assert found == ([f"kv grant robot read {missing}"] if missing else [])
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_the_suggested_commands_mend_a_running_agent(tmp_path, monkeypatch, request):
     monkeypatch.setattr(grants, "CHECK_S", 0.05)

@@ -72,6 +72,7 @@ def test_each_container_is_included():
             assert re.search(rf"^  {file.stem}:$", file.read_text(), re.MULTILINE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [kind for kind in WITH_DEVICE if find_spec(f"kvagents.{kind}.simulated")])
 def test_a_simulated_device_runs_as_a_program(kind: str):
     command = [sys.executable, "-m", f"kvagents.{kind}.simulated", "--help"]
@@ -106,6 +107,7 @@ def test_the_help_of_kv_says_what_each_command_is_for(kv_here):
     assert "(from kvnode)" not in agents
 
 
+@pytest.mark.slow
 def test_built_in_agents_import_only_the_declared_names_of_the_framework():
     declared = [f"kvagents.framework.{module}." for module in kvagents.framework.MODULES]
     strays = []

@@ -69,6 +69,7 @@ def test_the_commands_that_were_promised_are_there() -> None:
 
 
 @pytest.mark.parametrize("words", ALL, ids=" ".join)
+@pytest.mark.slow
 def test_help(kv: Kv, words: tuple[str, ...]) -> None:
     done = kv(*words, "--help")
     assert (done.code, done.err) == (0, "")
@@ -123,6 +124,7 @@ def _examples() -> Iterator[str]:
 
 
 @pytest.mark.parametrize("example", sorted(set(_examples())))
+@pytest.mark.slow
 def test_every_example_parses(example: str) -> None:
     asyncio.run(parse_example(example))
 

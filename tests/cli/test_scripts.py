@@ -94,6 +94,7 @@ def test_templates(kv: Kv, tree: SyncClient) -> None:
         assert kv(*words, "a", "--template", template).out == 'a\t21.5| off|"off"||{\n'
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "message"),
     [

@@ -134,6 +134,7 @@ def test_proxies_stand_in_where_namespaces_are_impossible(monkeypatch: pytest.Mo
         assert network.kind == "proxies"
 
 
+@pytest.mark.slow
 def test_cuts_of_all_shapes(bench: Bench) -> None:
     bench.check(frozenset(), "free")
     bench.check(one_way("a", "b"), "one-way")
@@ -144,6 +145,7 @@ def test_cuts_of_all_shapes(bench: Bench) -> None:
     bench.check(partition("a", "b", "c", "d"), "nobody")
 
 
+@pytest.mark.slow
 def test_one_cut_replaces_the_other(bench: Bench) -> None:
     bench.network.block(partition("ab", "cd"))
     bench.network.block(partition("ac", "bd"))
@@ -153,6 +155,7 @@ def test_one_cut_replaces_the_other(bench: Bench) -> None:
     assert bench.heard("x") == {("a", "c")}
 
 
+@pytest.mark.slow
 def test_who_dials_during_a_cut_gets_through_after_it(bench: Bench) -> None:
     a, b = bench.speakers["a"], bench.speakers["b"]
     a.heard.clear()
@@ -181,6 +184,7 @@ with open_network(["a", "b"], "namespaces") as network:
 """
 
 
+@pytest.mark.slow
 @NAMESPACES
 @pytest.mark.parametrize("how", ["killed", "ended"])
 def test_what_runs_in_a_namespace_ends_with_the_test_process(how: str) -> None:

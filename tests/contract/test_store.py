@@ -130,6 +130,7 @@ def dense(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> No
 
 
 @pytest.mark.parametrize("check", [*CONTRACT, *UPKEEP], ids=lambda check: check.__name__)
+@pytest.mark.slow
 def test_contract(bench: Bench, check: Check) -> None:
     check(bench)
 

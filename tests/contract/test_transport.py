@@ -45,5 +45,6 @@ def where(request: pytest.FixtureRequest, tmp_path: Path) -> tuple[Transport, Ad
 
 
 @pytest.mark.parametrize("check", CONTRACT, ids=lambda check: check.__name__)
+@pytest.mark.slow
 async def test_contract(check: Check, where: tuple[Transport, Address]) -> None:
     await check(*where)

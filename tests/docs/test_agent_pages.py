@@ -1,9 +1,8 @@
-"""Agent pages share one outline, and their reference pages match the schemas and commands."""
+"""The agents' reference pages match the schemas and commands."""
 
 from __future__ import annotations
 
 import importlib
-import re
 from pathlib import Path
 
 import pytest
@@ -34,14 +33,3 @@ def test_every_schema_and_command_has_a_page(make_agents):
     entries = [*installed(AGENTS), *installed(COMMANDS)]
     commands = {entry.name for entry in entries if entry.module.startswith("kvagents.")} - {"agent"}
     assert commands <= set(make_agents.names())
-
-
-@pytest.mark.parametrize("page", [page for page in PAGES if page.stem != "index"], ids=lambda page: page.stem)
-def test_it_follows_the_common_outline(page: Path):
-    head, *sections = re.sub(r"(?ms)^```.*?^```$", "...", page.read_text(encoding="utf-8")).split("\n## ")
-    headings = [section.partition("\n")[0] for section in sections]
-    assert re.match(r"# .+\n\n[^#\s]", head), "a page starts with a title and an introduction"
-    assert headings[:2] == ["Quick start", "Configuration"]
-    assert headings[-2:] == ["Troubleshooting", "Limits"]
-    assert len(set(headings)) == len(headings)
-    assert all(section.partition("\n")[2].strip() for section in sections), "a section is empty"

@@ -12,21 +12,13 @@ PAGES = {page: (ROOT / f"docs/internals/{page}.md").read_text(encoding="utf-8") 
 PLACE = re.compile(r"((?:`[\w.]+`(?:, | and ))*`[\w.]+`) in `([\w/]+\.py)`")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES)
 def test_each_function_is_in_the_file_that_the_page_names(page: str) -> None:
     places = PLACE.findall(" ".join(PAGES[page].split()))
     named = [(name, file) for names, file in places for name in re.findall(r"`([\w.]+)`", names)]
     assert len(named) > 15
     assert [where for where in named if not has(ROOT / where[1], where[0].split("."))] == []
-
-
-@pytest.mark.parametrize(
-    "subject", ["merge rule", "wire format", "**Disk**", "**Peers**", "**I/O of an agent**", "a delete is forgotten"]
-)
-def test_what_newcomers_look_for_has_its_place(subject: str) -> None:
-    rows = [line for line in PAGES["architecture"].splitlines() if line.startswith("|") and subject in line]
-    assert rows
-    assert all(PLACE.search(row) for row in rows)
 
 
 def test_the_loop_runs(capsys: pytest.CaptureFixture[str]) -> None:

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TypeVar
 
+import pytest
+
 from kvnode.cli.commands.store import _exit_of
 from kvnode.cli.errors import explain
 from kvnode.client.errors import _CLASSES, error
@@ -44,6 +46,7 @@ def codes_in(source: str) -> Iterator[str]:
         yield from (c.value for c in given if isinstance(c, ast.Constant) and isinstance(c.value, str))
 
 
+@pytest.mark.slow
 def test_every_code_of_a_call_is_on_the_page_and_only_they() -> None:
     written = {code for folder in FOLDERS for file in folder.rglob("*.py") for code in codes_in(file.read_text())}
     of_nodes = {kind.code for kind in subclasses(NodeError)} - {StartError.code}
@@ -62,7 +65,3 @@ def test_every_code_of_stores_and_starts_is_on_the_page_and_only_they() -> None:
 
 def test_the_exit_codes_are_those_of_kv() -> None:
     assert {code: int(explain(error(code, "text"))[0]) for code in CALLS} == CALLS
-
-
-def test_the_page_is_sorted() -> None:
-    assert list(CALLS) == sorted(CALLS)

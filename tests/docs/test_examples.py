@@ -36,6 +36,8 @@ def test_nothing_to_type_is_left_out(name: str) -> None:
 
 
 MARKS = {
+    "README.md": pytest.mark.smoke,
+    "docs/tutorial.md": pytest.mark.smoke,
     "docs/agents/dbus.md": pytest.mark.needs("dbus-daemon"),
     **{f"docs/agents/{kind}.md": pytest.mark.proof for kind in ("akumuli", "battery", "schedule")},
 }

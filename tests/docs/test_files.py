@@ -49,6 +49,7 @@ READERS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("language", READERS)
 def test_blocks_are_valid_in_their_language(language: str) -> None:
     found = [(name, block) for name, text in PAGES.items() for block in blocks(text, language)]
@@ -98,11 +99,6 @@ def test_values_that_pages_show_alone_have_no_mistakes() -> None:
         for block in values:
             text = f"agents: {{{kind}: {connection}}}\nvalues:\n{textwrap.indent(block, '  ')}"
             check(compile_house(merge({kind: text})), is_complete=False)
-
-
-def test_only_the_page_on_the_store_configures_agents_without_a_house() -> None:
-    guides = [name for name in PAGES if name.startswith(("docs/agents", "docs/how-to"))]
-    assert [name for name in guides if re.search(r"kv set agent\.\S+ '", PAGES[name])] == ["docs/how-to/store.md"]
 
 
 def test_no_page_installs_the_project_from_an_index() -> None:

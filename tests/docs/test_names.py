@@ -66,11 +66,13 @@ def leads_somewhere(reference: str, relative: bool, file: Path) -> bool:
     return reference in all_names() or find_spec(top) is not None
 
 
+@pytest.mark.slow
 def test_pages_name_what_there_is() -> None:
     missing = {str(page.relative_to(ROOT)): missing_in(page.read_text(encoding="utf-8"), page.parent) for page in PAGES}
     assert {page: names for page, names in missing.items() if names} == {}
 
 
+@pytest.mark.slow
 def test_docstrings_and_comments_name_what_there_is() -> None:
     missing = []
     for file in SOURCES:

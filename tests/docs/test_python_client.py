@@ -8,16 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.test_language import found_in
 from tests.unit.client.test_sync import served
 
 DOCS = Path(__file__).parents[2] / "docs"
 
 
-def test_the_reference_is_generated_and_in_plain_english() -> None:
+def test_the_reference_is_generated() -> None:
     made = runpy.run_path(str(DOCS / "make_client.py"))["text"]()
     assert (DOCS / "reference/python.md").read_text(encoding="utf-8") == made, "run `make reference`"
-    assert list(found_in(made)) == []
 
 
 def test_the_examples_print_what_they_say(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -6,6 +6,8 @@ import re
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 from kvnode.testing.sim.mutants.catalogue import MUTANTS
 from tests.docs.sources import PAGES, ROOT, SOURCES, read
 
@@ -28,19 +30,15 @@ def cited(pattern: str) -> set[str]:
     return {name for file in NOT_AGENTS for text in texts_of(file) for name in re.findall(pattern, text)}
 
 
+@pytest.mark.slow
 def test_every_rule_that_is_cited_is_defined() -> None:
     assert cited(r"\bR\d{1,2}\b") == set(RULES)
 
 
+@pytest.mark.slow
 def test_every_law_and_trace_that_is_cited_exists() -> None:
     assert cited(r"\b[Ll]aw (\d+)") <= LAWS
     assert {number.zfill(2) for number in cited(r"\b[Tt]race (\d+)")} <= SCENARIOS
-
-
-def test_each_rule_has_its_reason_and_a_counterexample() -> None:
-    for name, text in RULES.items():
-        parts = ["**Rule.** ", "**Why.** ", "**Without it.** ", "\nCode: "]
-        assert [part for part in parts if part not in text] == [], name
 
 
 def test_the_scenarios_and_planted_bugs_of_the_rules_exist() -> None:

@@ -16,6 +16,7 @@ OUTSIDE = sorted(
 )
 
 
+@pytest.mark.slow
 def test_the_site_builds_without_a_warning_and_loads_nothing_from_elsewhere(tmp_path: Path) -> None:
     env = os.environ | {"NO_MKDOCS_2_WARNING": "1"}
     # Not --quiet: that hides warnings from --strict too.

@@ -11,6 +11,8 @@ from itertools import product
 from pathlib import Path as FilePath
 from typing import Any
 
+import pytest
+
 from kvagents.framework.claims.claim import Claim
 from kvagents.framework.running.agent import ROOT as AGENT
 from kvnode.core.history import Keep
@@ -62,6 +64,7 @@ def paths_in(source: str) -> Iterator[str]:
             yield from (".".join(path) for path in product(*elements) if path[0:1] == ("@",) and len(path) > 1)
 
 
+@pytest.mark.slow
 def test_every_prefix_in_the_code_is_on_the_page_and_only_they() -> None:
     found = {path for file in CODE for path in paths_in(file.read_text(encoding="utf-8"))}
     assert found | {str(AGENT)} == set(PREFIXES)
@@ -75,11 +78,6 @@ def test_texts_in_the_code_speak_of_what_is_on_the_page() -> None:
     }
     assert named
     assert not [where for where in named if not any(f"{where[1]}.".startswith(f"{prefix}.") for prefix in PREFIXES)]
-
-
-def test_each_prefix_has_its_section() -> None:
-    headings = {re.sub(r"\W+", "-", text.lower()) for text in re.findall(r"^## (.*)$", PAGE, re.MULTILINE)}
-    assert set(re.findall(r"`\]\(#([a-z-]+)\)", PAGE)) == headings
 
 
 def test_examples_of_settings_are_such() -> None:

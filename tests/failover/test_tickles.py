@@ -16,6 +16,7 @@ TCP_REPAIR = 19
 """With this option, a socket closes without a word, as that of a dead host does."""
 
 
+@pytest.mark.slow
 @pytest.mark.needs("unshare", "ip")
 def test_a_tickle_resets_only_a_dead_connection():
     subprocess.run(["unshare", "--net", sys.executable, "-m", __name__], check=True)

@@ -75,6 +75,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(
     st.sampled_from(["rules.house.block", "rules.house.inline", "rules.house.merged", "series.house", "knx.house"]),
     st.dictionaries(st.sampled_from(["in", "while", "do", "rank", "keep"]), VALUES, min_size=1),

@@ -76,6 +76,7 @@ def root() -> Iterator[Path]:
         yield Path(folder)
 
 
+@pytest.mark.smoke
 def test_a_new_house_runs_secured_and_is_restored_on_an_empty_host(root: Path) -> None:
     first, second, house = Machine(root / "a", "house"), Machine(root / "b", "house"), root / "house"
     first.kv("init", house)

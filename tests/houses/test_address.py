@@ -46,6 +46,7 @@ def test_a_young_connection_is_reset(lan):
     assert lan.tickled["cellar"] == {PAGE}
 
 
+@pytest.mark.slow
 def test_a_connection_to_a_deposed_holder_is_reset(lan):
     async def story(house: House) -> None:
         await build(house)

@@ -57,6 +57,7 @@ def play_waker(steps: str) -> None:
     play(f"hosts pi\nentry home.siren false\nagent waker bed on pi\n{steps}", kinds={"waker": Waker})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clock", WRONG_CLOCKS)
 def test_the_delay_of_a_ringing_alarm_keeps_its_length(clock: str) -> None:
     play_waker(f"""
@@ -70,6 +71,7 @@ def test_the_delay_of_a_ringing_alarm_keeps_its_length(clock: str) -> None:
     """)
 
 
+@pytest.mark.slow
 def test_an_alarm_is_not_missed_by_a_wrong_date() -> None:
     play_waker("""
         run 1 s
@@ -82,6 +84,7 @@ def test_an_alarm_is_not_missed_by_a_wrong_date() -> None:
     """)
 
 
+@pytest.mark.slow
 def test_an_alarm_that_rang_too_early_rings_again() -> None:
     play_waker("""
         run 1 s
@@ -93,6 +96,7 @@ def test_an_alarm_that_rang_too_early_rings_again() -> None:
     """)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clock", WRONG_CLOCKS)
 def test_an_input_keeps_its_age(clock: str) -> None:
     text = f"""
@@ -149,6 +153,7 @@ def test_the_interval_of_a_job_keeps_its_length(job: Job, step_s: float) -> None
     assert job({"interval": 100}, [(0, 10), (step_s, 100)])[0] == [0, 100]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step_s", [DAY_S / 2, YEAR_S + DAY_S / 2])
 def test_a_job_is_not_missed_by_a_wrong_date(job: Job, step_s: float) -> None:
     assert job({"at": "12:02"}, [(0, 10), (step_s, 40), (0, 80)]) == ([120], [set(), {"clock"}, set()])

@@ -72,6 +72,7 @@ def test_each_law_has_a_bug() -> None:
     assert {bug.law for _, bug in BUGS.values()} == {law.__name__ for law in failover_laws.LAWS}
 
 
+@pytest.mark.slow
 def test_the_laws_hold() -> None:
     assert breaches(generate(1), 1) == []
 

@@ -33,6 +33,7 @@ class Diarist(AgentKind[None]):
                 link.leave(Path(("goodbye",)), True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("verb", "diary"), [("stop", "start end start"), ("kill", "start start")])
 def test_a_killed_agent_cleans_nothing_up(verb: str, diary: str) -> None:
     async def story(house: House) -> tuple[str, bool]:
@@ -51,6 +52,7 @@ def test_a_killed_agent_cleans_nothing_up(verb: str, diary: str) -> None:
     assert run_house(story) == (diary, verb == "stop")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["cut a", "cut a from b loudly", "power off b", "slow a by 20 s", "suspend b"])
 def test_a_fault_holds_a_write_back_until_it_ends(fault: str) -> None:
     start = f"hosts a b\nentry x 1\n{fault}\nentry x 2\nrun 3 s\n"
@@ -181,6 +183,7 @@ class GaugeAgent(AgentKind[tuple[str, Input]]):
             await anyio.sleep(3)
 
 
+@pytest.mark.slow
 def test_a_plug_in_brings_its_own_device_and_is_held_to_the_laws() -> None:
     text = """
         hosts pi
@@ -229,6 +232,7 @@ rules:
 """
 
 
+@pytest.mark.slow
 def test_a_house_starts_from_a_file_and_follows_its_edits() -> None:
     async def lamp_after(house: House, motion: bool) -> Any:
         async with house.client("cellar") as kv:

@@ -123,6 +123,7 @@ def test_a_law_catches_the_bug(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> Non
     assert bug.law in [broken.law for broken in breaches(generate(bug.seed), bug.seed)]
 
 
+@pytest.mark.slow
 def test_shrinking_leaves_what_the_bug_needs(monkeypatch: pytest.MonkeyPatch) -> None:
     bug = BUGS["a reading has the wrong sign"]
     plant(bug, monkeypatch)

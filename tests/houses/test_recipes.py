@@ -68,6 +68,7 @@ def test_scenarios_and_recipes_match() -> None:
     assert {str(file.relative_to(RECIPES)) for file in files} | others == {file for file, _ in SHOWN}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("file", "rule"), PLAYED, ids=[file for file, _ in PLAYED])
 def test_recipe(file: str, rule: str) -> None:
     text = (RECIPES / file).read_text()
@@ -83,6 +84,7 @@ def test_recipe(file: str, rule: str) -> None:
     play(text.replace("LINGER", json.loads(rule).get("linger", "0 s")))
 
 
+@pytest.mark.slow
 def test_the_valves_of_the_zones_close_when_the_host_of_the_rules_dies() -> None:
     text = f"""
         date 2027-06-21T05:59:50Z

@@ -24,6 +24,7 @@ async def codes(house: House, kind: str) -> set[str]:
     return {text.partition(":")[0] for path, text in errors.items() if path.startswith(kind)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("error_s", "code", "requests"), [(-NOON.timestamp(), "clock", 1), (3 * DAY_S, "no_data", 2)])
 def test_prices_are_fetched_when_the_clock_is_set(error_s: float, code: str, requests: int) -> None:
     async def prices(request: web.BaseRequest) -> web.Response:
@@ -85,6 +86,7 @@ def seconds(text: str) -> float:
     return datetime.fromisoformat(text).astimezone(UTC).timestamp()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("step_s", "obeys_triggers"), [(DAY_S, True), (DAY_S, False), (-DAY_S, True)])
 def test_a_wallbox_keeps_its_limit_across_a_step(step_s: float, obeys_triggers: bool) -> None:
     async def story(house: House) -> list[float | None]:

@@ -13,6 +13,7 @@ from distribution.home_assistant.run import announce, write_logins
 from kvagents.mqtt.io.logins import PasswordFile
 
 
+@pytest.mark.slow
 def test_logins_follow_the_options_and_generated_passwords_stay(tmp_path: Path) -> None:
     users = PasswordFile(tmp_path / "users")
     first = write_logins(tmp_path, [{"username": "plug", "password": "grün $HOME"}])

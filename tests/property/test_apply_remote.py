@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -67,6 +68,7 @@ def _outcome(net: Net) -> object:
     return tree, replica.known.map, links, replica.state.clock.last
 
 
+@pytest.mark.slow
 @given(_messages)
 @settings(max_examples=60)
 def test_one_message_or_many(

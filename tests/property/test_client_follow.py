@@ -305,6 +305,7 @@ def run(seed: int) -> Follower:
     return follower
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, SEEDS, SEEDS // 4))
 def test_it_is_the_union_of_watches(first: int) -> None:
     """The seed of a failure is in its message."""
@@ -329,6 +330,7 @@ def followed(*patterns: str, max_queue: int = 1_000) -> Follower:
     return follower
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from([*PATHS, None]), st.integers(0, 3)), max_size=40))
 def test_a_connected_reader_sees_every_value_and_event_in_order(writes: list[tuple[Path | None, int]]) -> None:
     follower = followed("x.#", "other", "#")

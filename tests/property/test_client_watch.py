@@ -296,6 +296,7 @@ def run(cluster: Cluster, watcher: Watcher, script: Sequence[Sequence[Any]]) -> 
         assert watcher.resyncs == 0, "nothing was forgotten, so the context alone must tell what is new"
 
 
+@pytest.mark.slow
 @settings(max_examples=max(200, settings.default.max_examples))
 @given(
     steps,
@@ -335,6 +336,7 @@ def draw(rng: random.Random, count: int) -> list[tuple[Any, ...]]:
     return script
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(0, SEEDS, SEEDS // 4))
 def test_many_seeds(first: int) -> None:
     """Longer histories, with changes in the midst of passes. The seed of a failure is in its message."""
@@ -349,6 +351,7 @@ def test_many_seeds(first: int) -> None:
             raise AssertionError(f"seed {seed}: {err}") from err
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from(PATHS), st.integers(0, 3) | st.none()), max_size=40), st.integers(1, 5))
 def test_a_connected_watcher_sees_every_value(writes: list[tuple[Path, int | None]], window: int) -> None:
     cluster = Cluster()

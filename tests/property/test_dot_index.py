@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -20,6 +21,7 @@ def _check(places: DotIndex, model: dict[int, bytes]) -> None:
     assert all(places.get(tick) == model.get(tick) for tick in range(1_600))
 
 
+@pytest.mark.slow
 @given(_steps, st.sampled_from(KEYS), st.booleans())
 def test_places_are_a_map(steps: list[tuple[str, int, int, int]], other: bytes, backwards: bool) -> None:
     places, model = DotIndex(), dict[int, bytes]()

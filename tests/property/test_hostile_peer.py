@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -127,6 +128,7 @@ def honest() -> Net:
     return net
 
 
+@pytest.mark.slow
 @given(st.data())
 @settings(max_examples=max(20, settings().max_examples // 3))
 def test_lies_harm_nobody(data: st.DataObject) -> None:

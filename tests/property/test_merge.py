@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -94,6 +95,7 @@ def test_covers_is_causality(model: _Model) -> None:
             assert x.covers(y) == (a == b or b in model.past[a])
 
 
+@pytest.mark.slow
 @given(histories(), st.data())
 def test_any_order_with_duplicates_gives_the_same_siblings(model: _Model, data: st.DataObject) -> None:
     some = data.draw(st.lists(st.sampled_from(sorted(model.versions)), min_size=1, max_size=12))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import msgpack
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -128,6 +129,7 @@ def _read(payload: bytes) -> m.PeerMessage | None:
         return None
 
 
+@pytest.mark.slow
 @given(st.integers(0, 2**63), MESSAGES)
 def test_what_is_encoded_comes_back(seq: int, message: m.PeerMessage) -> None:
     framed = decode(encode(seq, message))
@@ -143,6 +145,7 @@ def test_random_bytes_raise_nothing_else(payload: bytes) -> None:
     _read(b"\x92\x01" + payload)
 
 
+@pytest.mark.slow
 @given(MESSAGES, st.data())
 def test_mutated_messages_raise_nothing_else(message: m.PeerMessage, data: st.DataObject) -> None:
     payload = bytearray(encode(1, message))
@@ -179,11 +182,13 @@ _json = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.sampled_from([*range(1, 16), 20, 21, 22, 23, 63, 200]), st.lists(_json, max_size=8))
 def test_arrays_of_anything_raise_nothing_else(tag: int, fields: list[Any]) -> None:
     _read(msgpack.packb([1, [tag, *fields]]))
 
 
+@pytest.mark.slow
 @given(_json, st.lists(_json, max_size=3))
 def test_tags_of_any_type_raise_nothing_else(tag: Any, fields: list[Any]) -> None:
     _read(msgpack.packb([1, [tag, *fields]]))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -59,6 +60,7 @@ def test_a_reading_does_not_depend_on_the_order(siblings: Siblings, policy: Poli
         assert first.conflict == second.conflict
 
 
+@pytest.mark.slow
 @given(_siblings(), _policies)
 def test_there_is_a_reading_exactly_if_something_is_live(siblings: Siblings, policy: Policy) -> None:
     got = read(siblings, policy, NOW, unpack)
@@ -71,6 +73,7 @@ def test_there_is_a_reading_exactly_if_something_is_live(siblings: Siblings, pol
             assert _shown(got.value) == _shown(unpack(bytes(got.winner.details.value)))
 
 
+@pytest.mark.slow
 @given(_siblings(), _policies)
 def test_what_is_gone_changes_no_value(siblings: Siblings, policy: Policy) -> None:
     got, alone = read(siblings, policy, NOW, unpack), read(live(siblings, NOW), policy, NOW, unpack)
@@ -79,6 +82,7 @@ def test_what_is_gone_changes_no_value(siblings: Siblings, policy: Policy) -> No
         assert (got.winner, _shown(got.value)) == (alone.winner, _shown(alone.value))
 
 
+@pytest.mark.slow
 @given(_siblings())
 def test_a_conflict_needs_two_versions_and_a_value(siblings: Siblings) -> None:
     if in_conflict(siblings):

@@ -23,6 +23,7 @@ def _small(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rowindex, "_AT_ONCE", 3)
 
 
+@pytest.mark.slow
 @given(st.lists(_rows, max_size=12), st.binary(max_size=2), st.sets(st.integers(0, 40)))
 def test_an_index_tells_the_last_place_of_each_key(
     frames: list[dict[bytes, bytes | None]], low: bytes, some: set[int]

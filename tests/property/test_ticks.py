@@ -78,6 +78,7 @@ _near = st.builds(lambda place, off: min(max(place + off, 1), MAX_TICK), _places
 _spans = st.lists(st.tuples(_near, _near).map(lambda ends: (min(ends), max(ends) + 1)), max_size=12)
 
 
+@pytest.mark.slow
 @given(_spans, _spans, _near, _near)
 def test_wide_sets_are_as_those_of_another_implementation(
     a: list[tuple[int, int]], b: list[tuple[int, int]], first: int, last: int

@@ -148,6 +148,7 @@ def _rest(keys: Iterator[bytes], count: int) -> list[bytes]:
     return list(islice(keys, count))
 
 
+@pytest.mark.slow
 @given(_steps, _steps, st.integers(0, 10))
 def test_a_scan_survives_changes(
     before: list[tuple[Path, list[tuple[int, bool]]]], meanwhile: list[tuple[Path, list[tuple[int, bool]]]], upto: int

@@ -61,6 +61,7 @@ def survives_faults(seed: int) -> None:
         line.run(1000, *users)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 def test_messages_arrive_once_and_in_order_despite_noise_cuts_and_restarts(seed: int) -> None:
     survives_faults(seed)
@@ -73,6 +74,7 @@ def test_many_more_faulty_lines() -> None:
         survives_faults(seed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "key", "bit_errors", "share", "delay_ms"),
     [

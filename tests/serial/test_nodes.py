@@ -30,6 +30,7 @@ def secure(folder: Path, *names: str) -> None:
         Identity.create(folder / name, key, trust)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("baud", [115200, pytest.param(9600, marks=pytest.mark.proof)])
 async def test_a_chain_of_tcp_serial_and_tcp_converges_despite_faults(tmp_path: Path, baud: int) -> None:
     with Cable(tmp_path, baud, Noise(1e-4, 1e-5)) as cable:
@@ -58,6 +59,7 @@ async def test_a_chain_of_tcp_serial_and_tcp_converges_despite_faults(tmp_path: 
         assert cable.noise.faults
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["plain", "key", "tls", "rs485"])
 async def test_two_nodes_link_again_after_a_restart(tmp_path: Path, mode: str) -> None:
     (tmp_path / "key").write_text("5a" * 32)
@@ -73,6 +75,7 @@ async def test_two_nodes_link_again_after_a_restart(tmp_path: Path, mode: str) -
         assert (b"unlocked" in cable.sent[1]) == (mode in ("plain", "rs485"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("leads", [True, False])
 @pytest.mark.parametrize("in_another_cluster", [True, False])
 async def test_a_secured_node_refuses_a_stranger(tmp_path: Path, monkeypatch, leads, in_another_cluster) -> None:

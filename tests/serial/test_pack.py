@@ -15,6 +15,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(VALUES)
 @example([sign * 2**bits + step for bits in (5, 7, 8, 15, 16, 31, 32) for sign in (1, -1) for step in (-1, 0)])
 @example([unit * size for unit in ("x", b"x", [0]) for size in (15, 16, 31, 32, 255, 256, 65536)])

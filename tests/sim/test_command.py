@@ -23,6 +23,7 @@ def _plant(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(laws, "check", check)
 
 
+@pytest.mark.slow
 def test_seeds_tell_what_they_covered(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--seeds", "1..2", "--jobs", "1"]) == 0
     out = capsys.readouterr().out
@@ -31,6 +32,7 @@ def test_seeds_tell_what_they_covered(capsys: pytest.CaptureFixture[str]) -> Non
     assert "failed seeds: none" in out
 
 
+@pytest.mark.slow
 def test_several_processes_find_the_same(capsys: pytest.CaptureFixture[str]) -> None:
     covered = []
     for jobs in ("1", "2"):
@@ -40,6 +42,7 @@ def test_several_processes_find_the_same(capsys: pytest.CaptureFixture[str]) -> 
     assert covered[0] == covered[1]
 
 
+@pytest.mark.slow
 def test_a_failing_seed_is_named_and_shrunk(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -77,6 +80,7 @@ def test_files_may_begin_with_a_byte_order_mark(tmp_path: Path) -> None:
     assert main(["--scenario", str(scenario)]) == 0
 
 
+@pytest.mark.slow
 def test_the_budget_ends_a_run_in_several_processes(capsys: pytest.CaptureFixture[str]) -> None:
     small = ["--nodes", "2", "--operations", "1", "--faults", "0"]
     assert main(["--seeds", "1..20000", "--jobs", "2", "--budget", "1e-9", *small]) == 0

@@ -15,6 +15,7 @@ TRY_FIRST = {3, 4, 6, 10, 12, 13, 22, 24, 35}
 """Seeds that are known to show all other effects. This only saves time: if they miss one, the other seeds follow."""
 
 
+@pytest.mark.slow
 def test_every_effect_of_a_fault_is_shown() -> None:
     """Small clusters with many faults, and one large one with links between partial replicas."""
     shown: Counter[str] = Counter()
@@ -28,6 +29,7 @@ def test_every_effect_of_a_fault_is_shown() -> None:
     assert sorted(shown.keys() - ALL) == [], "list them in happened.py"
 
 
+@pytest.mark.slow
 def test_seeds_tell_what_faults_did(capsys: pytest.CaptureFixture[str]) -> None:
     assert command.main(["--seeds", "1..2", "--jobs", "1"]) == 0
     out = capsys.readouterr().out
@@ -35,6 +37,7 @@ def test_seeds_tell_what_faults_did(capsys: pytest.CaptureFixture[str]) -> None:
         assert part in out
 
 
+@pytest.mark.slow
 def test_a_long_run_in_which_a_fault_did_nothing_fails(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -43,6 +43,7 @@ TRY_FIRST = {
 """One of the mutant's own runs that is known to catch it. This only saves time: if it misses, the others follow."""
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_the_simulation_catches(mutant: Mutant) -> None:
@@ -51,6 +52,7 @@ def test_the_simulation_catches(mutant: Mutant) -> None:
     assert outcome.law is not None, f"survived {outcome.tries} runs: {mutant.about}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", sorted(TRACES.iterdir()), ids=lambda file: file.stem)
 def test_the_traces_hold_on_the_code_as_it_is(file: Path) -> None:
     assert trace(file.name)[0].do() == []
@@ -103,6 +105,7 @@ def test_a_mutant_that_never_ran_is_not_caught() -> None:
         catch(idle)
 
 
+@pytest.mark.slow
 def test_a_mutant_that_fails_by_itself_is_not_caught() -> None:
     def merge(siblings: Siblings, new: Version) -> Merged:
         raise KeyError("a slip in the mutant, not a bug")

@@ -16,6 +16,7 @@ def test_every_trace_has_its_scenario() -> None:
     assert len(FILES) >= 12
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", FILES, ids=[f.stem for f in FILES])
 def test_trace(file: Path) -> None:
     assert play(file.read_text(encoding="utf-8")) is None

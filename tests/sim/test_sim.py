@@ -56,6 +56,7 @@ def test_the_laws_hold_on_many_seeds(number: int) -> None:
         assert report.happened.keys() <= EFFECTS, "list them in happened.py"
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_the_laws_hold_and_every_rare_branch_is_taken() -> None:
     """The first seeds, the plans and the scenarios together."""
@@ -82,6 +83,7 @@ def test_plans_that_are_kept(file: Path) -> None:
     assert report.ok, _failure(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [(2, 2), (9, 12)])
 def test_the_laws_hold_on_small_and_large_clusters(nodes: tuple[int, int]) -> None:
     for seed in range(1, 4):
@@ -89,6 +91,7 @@ def test_the_laws_hold_on_small_and_large_clusters(nodes: tuple[int, int]) -> No
         assert report.ok, _failure(report)
 
 
+@pytest.mark.slow
 def test_the_laws_hold_with_many_partial_replicas() -> None:
     for seed in range(1, 4):
         report = run(seed, Config(nodes=(4, 6), partial=60))
@@ -96,12 +99,14 @@ def test_the_laws_hold_with_many_partial_replicas() -> None:
         assert any(host.view for host in report.plan.hosts)
 
 
+@pytest.mark.slow
 def test_the_laws_hold_without_the_codec() -> None:
     for seed in range(1, 4):
         report = run(seed, Config(codec=False))
         assert report.ok, _failure(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", sorted(FAULTS))
 def test_every_kind_of_fault_alone(kind: str) -> None:
     report = run(1, Config(nodes=(3, 4), operations=(20, 30), faults=(3, 3), only=frozenset({kind})))
@@ -109,6 +114,7 @@ def test_every_kind_of_fault_alone(kind: str) -> None:
     assert set(report.plan.faults) <= {kind}
 
 
+@pytest.mark.slow
 def test_one_seed_is_one_trace() -> None:
     first, second = run(7), run(7)
     assert first.trace_hash == second.trace_hash
@@ -116,6 +122,7 @@ def test_one_seed_is_one_trace() -> None:
     assert first.trace_hash != run(8).trace_hash
 
 
+@pytest.mark.slow
 def test_the_trace_does_not_depend_on_hash_seeds() -> None:
     lines = set()
     for hash_seed in ("0", "1", "4711"):

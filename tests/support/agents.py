@@ -124,5 +124,6 @@ class AgentContract:
         lines = [record.getMessage() for record in caplog.get_records("call")]
         assert [line for line in lines if "you may not" in line or "grants are missing" in line] == []
 
+    @pytest.mark.smoke
     async def test_contract(self, bench: AgentBench, check: Check) -> None:
         await check(bench)

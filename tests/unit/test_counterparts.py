@@ -25,12 +25,14 @@ def test_a_server_does_not_bring_its_clients():
     assert not shutil.which("mosquitto_pub")
 
 
+@pytest.mark.slow
 @pytest.mark.needs("node", "npm:ocpp-rpc")
 def test_only_the_declared_npm_packages_are_found():
     assert finds("ocpp-rpc")
     assert not finds("typescript")
 
 
+@pytest.mark.slow
 @pytest.mark.needs("deb:libmodbus-dev")
 def test_packages_without_programs_are_declared_by_name():
     """They cannot be hidden."""
@@ -56,6 +58,7 @@ def test_a_program_that_is_not_permitted(): assert False
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("required", "summary"), [("", "1 passed, 3 deselected"), ("1", "3 failed, 1 passed")])
 def test_what_is_half_there_is_left_out_except_in_the_gate(tmp_path, required, summary):
     (tmp_path / "test_half.py").write_text(HALF_THERE)

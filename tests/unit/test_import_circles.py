@@ -8,6 +8,7 @@ import grimp
 import pytest
 
 
+@pytest.mark.slow
 def test_imports_form_no_circle() -> None:
     graph = grimp.build_graph("kvnode", "kvhouse", "kvagents", cache_dir=None)
     imports = {name: graph.find_modules_directly_imported_by(name) for name in graph.modules}

@@ -24,6 +24,7 @@ def test_the_manual_explains_each_sort_in_the_list() -> None:
     assert explained == {line.split()[0] for line in offered.listed()}
 
 
+@pytest.mark.slow
 def test_the_check_notices_what_is_gone() -> None:
     gone = [
         "command kv dance",

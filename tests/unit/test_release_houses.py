@@ -78,6 +78,7 @@ def values_in(folder: FilePath) -> dict[Path, Any]:
     return {P(row["path"]): parse_json(json.dumps(row["versions"][0]["value"])) for row in rows}
 
 
+@pytest.mark.slow
 def test_rule_states_and_holds_keep_their_meaning(restored: FilePath) -> None:
     values = values_in(restored / "node")
     for rule, path, value in (("hall", "home.lamp", True), ("flood", "home.valve", False)):
@@ -88,6 +89,7 @@ def test_rule_states_and_holds_keep_their_meaning(restored: FilePath) -> None:
     assert Decision.from_record(values[P("@.commands.gpio.house.home.lamp.set")]).hold == 7 * 86_400
 
 
+@pytest.mark.slow
 def test_series_and_sessions_are_whole(restored: FilePath) -> None:
     with closing(Store(restored / "agents/series-house", 0)) as store:
         values = store.read(P("home.temp"), 0, END_OF_TIME).values
@@ -101,6 +103,7 @@ def test_the_queue_for_a_database_is_whole(restored: FilePath) -> None:
     assert {msgspec.msgpack.decode(record, type=Sample).value for record in records} == {20.5, 21.25}
 
 
+@pytest.mark.slow
 def test_keys_and_rights_stay_valid(restored: FilePath) -> None:
     node = Identity.load(restored / "node")
     assert node.trust.whose(node.key.public) == ("node", "attic")
@@ -108,18 +111,21 @@ def test_keys_and_rights_stay_valid(restored: FilePath) -> None:
     assert [rights.reads(P(path)) for path in ("home.lamp", "home.temp")] == [True, False]
 
 
+@pytest.mark.slow
 def test_a_browser_stays_logged_in(recorded: FilePath, restored: FilePath) -> None:
     before_it_expires = Clock(lambda: 0.0, uptime=lambda: 0.0)
     user, token = Remembered(restored / "agents/web", before_it_expires).find((recorded / "cookie").read_text())
     assert (restored / "config/admin/login-link").read_text().strip().endswith(f"#login={user}:{token}")
 
 
+@pytest.mark.slow
 def test_configuration_and_boards_keep_their_meaning(restored: FilePath) -> None:
     found = survey(values_in(restored / "node"))
     assert found.problems == []
     assert P("web.board.home") in {use.entry for use in found.touching(P("home.temp"))}
 
 
+@pytest.mark.slow
 def test_jobs_and_notifications_continue(restored: FilePath) -> None:
     values = values_in(restored / "node")
     job = Record.from_value(values[P("@.jobs.house.greet")])
@@ -130,6 +136,7 @@ def test_jobs_and_notifications_continue(restored: FilePath) -> None:
     assert "Washing done" in [message.text for message in ledger.queue]
 
 
+@pytest.mark.slow
 def test_controllers_continue_with_their_accounts_and_states(restored: FilePath) -> None:
     values = values_in(restored / "node")
     top = P("home.energy") / TABLES["days"].below

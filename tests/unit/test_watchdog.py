@@ -4,6 +4,8 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from tests.support.programs import ROOT
 
 STUCK = """
@@ -20,6 +22,7 @@ def test_next(): pass
 """
 
 
+@pytest.mark.slow
 def test_a_test_that_outlives_its_timeout_is_ended(tmp_path):
     (tmp_path / "test_it.py").write_text(STUCK)
     command = [sys.executable, "-m", "pytest", "-n1", "-p", "tests.support.watchdog"]

@@ -194,6 +194,7 @@ async def running_by(clock, tree):
             yield
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("days", [3, 3650, -3, -20_000])
 async def test_a_wrong_clock_undoes_no_manual_choice_and_withdraws_no_alarm(tree, days):
     tree.put(f"{ENTRY}.away", {"match": "holiday*", "dest": "mode", "value": "away", "else": "auto"})
@@ -211,6 +212,7 @@ async def test_a_wrong_clock_undoes_no_manual_choice_and_withdraws_no_alarm(tree
     assert (tree.written("mode"), tree.at("mode")) == (["away"], "manual")
 
 
+@pytest.mark.slow
 async def test_a_start_with_an_old_clock_waits_and_a_lasting_step_is_followed(tree):
     tree.put(f"{ENTRY}.away", {"match": "holiday*", "dest": "mode", "value": "away", "else": "auto"})
     tree.put(f"{BASE}.source.a", source("DTSTART;VALUE=DATE:20260301", "Holidays"))

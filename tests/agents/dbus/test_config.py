@@ -22,11 +22,13 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(VALUES)
 def test_values_survive_a_round_trip(value):
     assert from_dbus(to_variant(value)) == value
 
 
+@pytest.mark.slow
 @given(st.sampled_from(["y", "u", "d", "b", "s", "o", "ay", "as", "a{sv}", "(si)", "h"]), VALUES)
 def test_a_value_fits_its_type_or_is_refused(signature, value):
     with suppress(Failed):

@@ -147,6 +147,7 @@ class TestContract(AgentContract):
             tasks.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 def test_in_a_house_dusk_switches_a_dimmer(site: FilePath, real_house: RealHouse, monkeypatch) -> None:
     from kvagent_dimmer.box import SimulatedBox
 
@@ -177,6 +178,7 @@ values:
         server.stop()
 
 
+@pytest.mark.slow
 def test_its_command_lists_the_lamps_of_a_box(site: FilePath) -> None:
     from kvagent_dimmer.box import SimulatedBox
 
@@ -193,6 +195,7 @@ def test_its_command_lists_the_lamps_of_a_box(site: FilePath) -> None:
     assert [row["level"] for row in json.loads(told)] == [0, 40, 0, 0, 0, 0, 0, 0]
 
 
+@pytest.mark.slow
 def test_kv_lists_it(site: FilePath) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "kvnode", "agent", "list", "--format", "jsonl"],
@@ -207,6 +210,7 @@ def test_kv_lists_it(site: FilePath) -> None:
     assert "onewire" in rows
 
 
+@pytest.mark.slow
 def test_kv_shows_its_demo(site: FilePath, tmp_path: FilePath) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "kvnode", "demo", "--dimmer", "--limit", "150"],

@@ -18,6 +18,7 @@ def kv(*args: str, folder: Path, site: Path | None = None) -> subprocess.Complet
     return subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False, timeout=60)
 
 
+@pytest.mark.slow
 def test_a_new_package_works_at_once(tmp_path: Path) -> None:
     assert kv("agent", "new", "boiler", folder=tmp_path).returncode == 0
     package, site = tmp_path / "kvnode-agent-boiler", tmp_path / "site"

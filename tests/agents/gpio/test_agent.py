@@ -70,6 +70,7 @@ async def test_a_oneshot_ends_by_itself_and_is_prolonged_or_cancelled(chip: Simu
         assert not chip.level(RELAY), "cancelled"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "command", "share"),
     [
@@ -94,6 +95,7 @@ async def test_an_output_is_on_for_its_share_of_the_time(
     assert not chip.level(RELAY)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "is_on"),
     [

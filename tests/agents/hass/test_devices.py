@@ -123,6 +123,7 @@ def test_what_is_shown():
     assert read_values(sources, abouts, []) == ({}, [])
 
 
+@pytest.mark.slow
 def test_a_device_fits_one_message():
     values, _ = read_values({P(f"home.v{number}"): TEMP for number in range(MOST + 1)}, {}, [Pattern("#")])
     (device,), hidden = devices_of(values, {})

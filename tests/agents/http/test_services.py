@@ -98,6 +98,7 @@ async def test_empty_and_broken_replies_are_errors_and_not_retried_early(call, s
         assert retry_delay_s(call.request, caught.value, 1) >= SERVICES[service].min_interval_s
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("service", "limit", "period_s"), QUOTAS)
 async def test_quotas(call, service, limit, period_s):
     assert period_s / SERVICES[service].min_interval_s < limit

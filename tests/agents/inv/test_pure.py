@@ -57,6 +57,7 @@ def test_check_finds_one_mistake(path, value, message):
     assert check(house()) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("junk", ["x\nevil", "evil\n", "a,evil", "=evil", -1, 2**62, True, {"a": 1}, [[]], [9, 999]])
 def test_junk_in_any_attribute_breaks_nothing_and_reaches_no_file(junk):
     places = {"vlan": "vlan.iot", "net": "net.lan", "host": "host.printer", "port": "host.printer.eth0"}

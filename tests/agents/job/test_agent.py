@@ -199,6 +199,7 @@ def test_mistakes_are_named(entry: dict[str, Any], complaint: str):
     assert complaint in problem.message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("time", "starts"), [("12:01", []), ("12:09", []), ("12:11", [660])])
 async def test_an_edited_time_applies_from_the_edit_on(hosts: Hosts, time: str, starts: list[int]):
     hosts.job(at="18:00")

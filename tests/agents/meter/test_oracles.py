@@ -26,6 +26,7 @@ VERSIONS = {  # the formats of totals and of power, the line for gas, and its na
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", VERSIONS)
 @settings(max_examples=30)
 @given(st.lists(st.floats(0, 99_999), min_size=5, max_size=5), st.floats(0, 99), st.floats(0, 99))
@@ -72,6 +73,7 @@ def sml_values(draw):
 NAMES = st.sampled_from([(1, 8, 0), (2, 8, 0), (1, 8, 1), (16, 7, 0), (36, 7, 0), (31, 7, 0), (32, 7, 0)])
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(st.dictionaries(NAMES, sml_values(), min_size=1))
 def test_sml_registers_equal_those_of_smllib(values):

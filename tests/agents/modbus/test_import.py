@@ -163,6 +163,7 @@ def test_a_setpoint_keeps_its_own_scale_and_unit(kv_here, tmp_path, keys, comman
     assert [(row["value"], row["unit"]) for row in rows] == [temperature, (float(command), temperature[1])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("platform", "keys", "table", "on", "off"),
     [
@@ -271,6 +272,7 @@ def test_a_unit_of_a_moat_gateway_has_the_registers_that_it_uses(kv_here, tmp_pa
     assert (made["points"]["power"]["interval"], made["points"]["power"]["write"]) == (2, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "message"),
     [

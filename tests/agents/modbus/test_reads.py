@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -70,6 +71,7 @@ def carry_out(
     return read, made
 
 
+@pytest.mark.slow
 @given(LISTS, st.sets(st.integers(0, 400), max_size=10))
 def test_what_a_device_refuses_costs_only_itself(wanted: list[Register], bad: set[int]):
     def refuses(request: ReadRequest) -> bool:

@@ -55,6 +55,7 @@ def of_kind(kind):
     return [name for name in known() if named(name).kind == kind]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", of_kind("wallbox"))
 async def test_a_wallbox_charges_pauses_and_resumes(device, name):
     plugged, offered = WALLBOXES[name]
@@ -70,6 +71,7 @@ async def test_a_wallbox_charges_pauses_and_resumes(device, name):
         assert (world.kv.at("car.connected"), world.kv.errors()) == (True, [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", of_kind("meter"))
 async def test_a_steady_meter_keeps_the_manager_informed(device, name):
     device.chain((203, 105))
@@ -80,6 +82,7 @@ async def test_a_steady_meter_keeps_the_manager_informed(device, name):
         assert (world.kv.at("energy.why")["flows"]["export"], world.kv.errors()) == (1200, [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", of_kind("battery"))
 async def test_a_battery_is_known_to_the_manager(device, name):
     device.chain((802, 62))

@@ -132,6 +132,7 @@ _JSON = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.sampled_from([".{}", "['{}']", '["{}"]']), _NAMES), min_size=1, max_size=2), _JSON)
 @example([(".{}", "a")], {"a": " x "})
 @example([(".{}", "items")], {"items": 1})

@@ -18,6 +18,7 @@ from tests.agents.mqtt.packets import packets, properties
 levels = st.sampled_from([4, 5])
 
 
+@pytest.mark.slow
 @given(st.data(), levels)
 def test_what_is_written_is_read_however_it_is_cut(data: st.DataObject, level: int) -> None:
     sent = data.draw(st.lists(packets(level), max_size=5))

@@ -143,6 +143,7 @@ def test_password_files_that_are_none(text: str, said: str) -> None:
         parse_password_file(text.encode())
 
 
+@pytest.mark.slow
 def test_users(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "users"
 

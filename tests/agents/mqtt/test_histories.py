@@ -10,6 +10,7 @@ from tests.agents.mqtt.histories import history
 KNOWN = (35, 71, 108, 118, 190)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [KNOWN, range(20)], ids=["known", "first"])
 def test_all_hear_the_truth_in_the_end(seeds: tuple[int, ...] | range) -> None:
     for seed in seeds:

@@ -103,6 +103,7 @@ def test_home_assistant(world: World, level: int) -> None:
     assert device.take() == [("homeassistant/status", "offline")]
 
 
+@pytest.mark.slow
 def test_zigbee2mqtt(world: World) -> None:
     """Hundreds of retained messages at once, and it wants to hear its own ``bridge/info`` within two seconds after it
     has connected again; else it publishes everything anew.

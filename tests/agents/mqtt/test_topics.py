@@ -25,6 +25,7 @@ filters = st.builds(
 ).filter(bool) | st.just("#")
 
 
+@pytest.mark.slow
 @given(st.lists(filters, max_size=8), st.lists(topics, max_size=8))
 def test_the_indexes_find_what_a_plain_comparison_finds(wanted: list[str], there: list[str]) -> None:
     index: FilterIndex[int] = FilterIndex()

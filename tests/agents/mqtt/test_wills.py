@@ -101,6 +101,7 @@ def test_a_client_that_returns_in_time(grace_s, delay_s, clean, heard):
     assert host.heard(60) == heard
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("silent", [False, True])
 def test_a_device_that_moves_between_hosts_ends_up_online(silent):
     for seed in range(8):

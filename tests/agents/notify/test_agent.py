@@ -147,6 +147,7 @@ async def test_a_rejected_message_does_not_block_the_next(phone: Phone):
         assert await phone.after(60) == ["good"]
 
 
+@pytest.mark.slow
 async def test_a_flood_is_limited_and_combined(phone: Phone):
     async with phone.agent():
         for number in range(BURST + MAX_QUEUE + 5):
@@ -158,6 +159,7 @@ async def test_a_flood_is_limited_and_combined(phone: Phone):
         assert sum(int(text.split()[0]) for text in await phone.after(300)) == MAX_QUEUE - 1
 
 
+@pytest.mark.slow
 async def test_a_burst_of_errors_is_one_message_and_a_trickle_does_not_hold_back_events(phone: Phone):
     async with phone.agent(after=5):
         for number in range(300):
@@ -221,6 +223,7 @@ async def test_a_sign_of_life_comes_once_a_day(phone: Phone):
     assert len(outbox.ledger.queue) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("days", [2, 3650, -2, -20_000])
 async def test_a_step_of_the_clock_neither_drops_nor_delays(phone: Phone, days: int):
     step_s = 0.0

@@ -84,6 +84,7 @@ def mail_server(folder: FilePath, security: str) -> Iterator[Mailbox]:
         server.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("security", ["starttls", "tls"])
 def test_mail_needs_a_valid_certificate_and_the_right_password(tmp_path: FilePath, security: str):
     with mail_server(tmp_path, security) as box:

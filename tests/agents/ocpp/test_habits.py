@@ -103,6 +103,7 @@ def power(watts, age_s):
     return {"timestamp": time_text(SYSTEM.now() - timedelta(seconds=age_s)), "sampled_value": [sample]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "habits",
     [
@@ -129,6 +130,7 @@ async def test_the_limit_holds(house, habits):
         assert box.current == (10 if is_lasting else 6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", [{}, {"ignores": ["ClearChargingProfile"]}, {"refuses": ["GetConfiguration"]}])
 @in_a_house
 async def test_an_old_profile_gives_way_without_any_reading(house, how):
@@ -171,6 +173,7 @@ async def test_a_profile_that_appears_later_is_cleared(house):
         assert (box.current, await garage.errors()) == (6, {})
 
 
+@pytest.mark.slow
 @in_a_house
 async def test_a_box_that_disobeys_is_stopped_until_the_car_is_unplugged(house):
     box = Box("disobeys")
@@ -193,6 +196,7 @@ async def test_a_box_that_disobeys_is_stopped_until_the_car_is_unplugged(house):
         assert box.state == "Charging"
 
 
+@pytest.mark.slow
 @in_a_house
 async def test_a_box_that_does_not_even_stop_is_an_error(house):
     box = Box("disobeys", refuses=["RemoteStopTransaction"])
@@ -235,6 +239,7 @@ async def test_watts_are_converted_anew_for_a_car_with_one_phase(house):
         assert (box.current, await garage.errors()) == (6, {})
 
 
+@pytest.mark.slow
 @in_a_house
 async def test_a_phase_switch_without_effect_is_an_error(house):
     class Fixed(Box):
@@ -246,6 +251,7 @@ async def test_a_phase_switch_without_effect_is_an_error(house):
         assert set(await garage.errors()) == {"phase_switch"}
 
 
+@pytest.mark.slow
 @in_a_house
 async def test_a_start_needs_a_limit_and_is_repeated(house):
     box = Box("needs-start", refuses=["SetChargingProfile", "RemoteStartTransaction"])

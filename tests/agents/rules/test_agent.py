@@ -31,6 +31,7 @@ async def change(tree: VirtualNode, path: str, value: Any, then_s: float = 1) ->
     await anyio.sleep(then_s)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crash", [False, True])
 @pytest.mark.parametrize("first", [[{"valve": True}], []])
 async def test_an_interrupted_valve_closes_and_stays_closed(crash: bool, first: list[Any]):
@@ -209,6 +210,7 @@ async def test_a_rule_that_fails_to_start_leaves_no_subscription(monkeypatch: py
     assert subscribed == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("time", "written"), [("12:01", []), ("12:09", []), ("12:11", [1])])
 async def test_an_edited_time_applies_from_the_edit_on(time: str, written: list[int]):
     rule = {"at": "18:00", "late": "5 min", "do": {"home.blind": 1}}
@@ -240,6 +242,7 @@ async def test_a_lower_rank_returns_when_a_rule_is_deleted_but_not_when_it_is_ed
     assert "held" not in tree.at("@.rules.house.two")["wants"]["home.lamp"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("edit", "written"),
     [({"at": "12:01"}, []), ({"at": "12:09"}, []), ({"zone": "Etc/GMT-1"}, []), ({"at": ["12:08", "19:00"]}, [1])],
@@ -266,6 +269,7 @@ async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatc
         assert reads.await_count == 2  # the entries and the states
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("above", ["house", "house.group"])
 @pytest.mark.parametrize("stray", [{"rank": 1}, {"if": "false"}, {"linger": 5}, {"when": "home.go"}])
 async def test_rules_run_below_a_faulty_group_and_its_error_stays_open(above: str, stray: dict[str, Any]):

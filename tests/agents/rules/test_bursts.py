@@ -45,6 +45,7 @@ async def test_a_condition_sees_all_that_has_arrived_with_the_trigger(order):
         assert tree.written("home.siren") == [True]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("presses", list(product(["up", "down"], repeat=3)), ids="-".join)
 async def test_the_last_press_decides(presses):
     tree = house({name: {"when": name, "do": {"blind": name}} for name in ("up", "down")}, up=0, down=0)
@@ -53,6 +54,7 @@ async def test_the_last_press_decides(presses):
         assert tree.at("home.blind") == presses[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("presses", list(product(["up", "down"], repeat=3)), ids="-".join)
 async def test_the_events_of_different_rules_keep_their_order(presses):
     rules = {name: {"when": name, "do": {"event": {"home.pressed": f"{name} "}}} for name in ("up", "down")}

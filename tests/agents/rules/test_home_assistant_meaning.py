@@ -183,6 +183,7 @@ def test_maps_are_merged_and_folders_included_as_in_home_assistant(tmp_path: Fil
     assert found["octal"] == 8
 
 
+@pytest.mark.slow
 def test_a_large_import_is_one_write(kv: Kv, fake: FakeClient, tmp_path: FilePath, monkeypatch: pytest.MonkeyPatch):
     sizes, batch = [], fake.batch
 

@@ -32,6 +32,7 @@ def recorded_days(name: str) -> list[Day]:
     return [written_day(load_file(DATA / config), (DATA / day).read_text())]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*RECORDED, "forms-actions.txt"])
 def test_the_rules_do_what_home_assistant_has_done(name: str):
     found = [line(command) for day in recorded_days(name) for command in in_rules(day)]

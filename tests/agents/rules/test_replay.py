@@ -50,6 +50,7 @@ def test_a_rule_that_watches_its_own_output_sees_the_record():
     assert [(line.time, line.value) for line in lines if line.rule] == [(at("09:00"), False)]
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.integers(1, 3000), st.booleans(), max_size=15))
 def test_a_rule_agrees_with_the_record_of_its_own_work(motion: dict[int, bool]):
     past = [PastChange(at("00:00") + timedelta(seconds=s), MOTION, value) for s, value in sorted(motion.items())]

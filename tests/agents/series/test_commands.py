@@ -53,6 +53,7 @@ def series(address: str, kv_here: Run, tmp_path: Path, monkeypatch: pytest.Monke
     return run
 
 
+@pytest.mark.slow
 def test_meter_readings_are_imported_compared_plotted_and_corrected(series: Run):
     Path("m.csv").write_text(
         "date,value (kWh)\n2024-01-01,0\n2024-02-01,300\n2025-01-01,3000\n2025-01-09,9e9\n2025-02-01,3250\n"
@@ -71,6 +72,7 @@ def test_meter_readings_are_imported_compared_plotted_and_corrected(series: Run)
     assert "nothing is recorded" in series("query meter", code=2).err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["csv", "jsonl", "lp"])
 def test_an_export_can_be_imported(series: Run, form: str):
     cells = ["21.5", "true", "'=1+1", "'12", '"a,""b""\nc"', *([] if form == "lp" else [""])]
@@ -216,6 +218,7 @@ def test_any_values_fit_the_picture_and_units_stay_text(values: list[float], asc
     assert "<a>" in "".join(ElementTree.fromstring(svg.picture(lines, 0, 10)).itertext())
 
 
+@pytest.mark.slow
 def test_no_line_is_drawn_through_a_gap():
     points = Points([0, 3], [1, 2], [1, 2], [1, 9], gaps=[(1, 3)])
     assert columns(points, 0, 4, 4) == [(1, 1), None, None, (2, 9)]

@@ -170,6 +170,7 @@ def test_lines_expire_without_a_trace_in_the_hours(rig: Rig):
     assert rig.store.db.execute("SELECT count(*) FROM hours").fetchone() == (0,)
 
 
+@pytest.mark.slow
 def test_a_page_reads_only_the_newest_blocks(rig: Rig, monkeypatch):
     paths = [Path(("home", number)) for number in range(30)]
     rig.store.name((LOGBOOK / path, About(LINES)) for path in paths)

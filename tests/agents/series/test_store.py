@@ -57,6 +57,7 @@ def test_a_block_returns_its_points(points: dict[int, Any]):
     assert decode(encode(track(points))) == track(points)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(15))
 def test_points_and_hours_do_not_depend_on_order_compression_or_restarts(tmp_path: FilePath, seed: int):
     rng, model, store = random.Random(seed), {}, Store(tmp_path, T0)
@@ -94,6 +95,7 @@ def test_counters(store: Store, readings: list[Any], wraps: int | None, gain: in
     assert sum(hour.gain for hour in store.hours(TEMP, T0, T0 + 4 * DAY, NEVER)) == gain
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("readings", "gain"),
     [
@@ -125,6 +127,7 @@ def test_a_reading_is_judged_by_what_follows(store: Store, readings: list[Any], 
         store.compress()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_stored_hours_have_the_true_use_whatever_glitches_come(store: Store, seed: int):
     rng, apart = random.Random(seed), (60 * SECOND, HOUR, DAY)[seed % 3]
@@ -214,6 +217,7 @@ for first in itertools.count((store.series[path].value or 0) + 1, 100):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kills", [1, pytest.param(40, marks=[pytest.mark.proof, pytest.mark.timeout(900)])])
 def test_random_kills_neither_lose_nor_duplicate_points(tmp_path: FilePath, kills: int):
     rng = random.Random(1)
@@ -241,6 +245,7 @@ def test_expiry_keeps_the_hours_and_the_value_that_held(store: Store):
     assert store.hours(TEMP, T0, T0 + 5 * DAY, NEVER) == hours
 
 
+@pytest.mark.slow
 def test_a_full_store_drops_old_points_before_hours(store: Store):
     rng, now = random.Random(0), T0 + 20 * DAY
     fill(store, {time: rng.random() for time in range(T0, now, 120 * SECOND)})

@@ -74,6 +74,7 @@ async def test_a_monitor_deleted_by_another_client_is_recreated(rack: Rack):
         assert kv.at("v") is True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("entry", "count"), [({}, 201), ({"edges": "falling"}, 200), ({"edges": "both"}, 401), ({"active_low": True}, 200)]
 )
@@ -164,6 +165,7 @@ async def test_a_pulse_keeps_its_timer_across_a_reconnect(rack: Rack, half_open:
         assert (rack.timers(), rack.daemon.levels[OUT]) == ({}, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mode", "restore", "is_on"),
     [("pulse", False, True), ("write", True, True), ("write", False, False), ("oneshot", True, False)],
@@ -259,6 +261,7 @@ async def test_a_wrong_entry_is_explained(entry: dict[str, Any], message: str):
         assert message in kv.at(f"{ERRORS}.x")["message"]
 
 
+@pytest.mark.slow
 async def test_a_full_rail_shares_one_connection(rack: Rack, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(
         "kvagents.framework.running.bindings.PLANNED_AT_ONCE", 1000

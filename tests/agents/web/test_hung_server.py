@@ -6,10 +6,13 @@ import json
 import signal
 import time
 
+import pytest
+
 from kvagents.web.guard import MAX_WAITED_S
 from tests.agents.web.server import WebProcess, place
 
 
+@pytest.mark.slow
 def test_a_write_that_has_waited_too_long_is_not_carried_out(node, tmp_path):
     with WebProcess(node.address, folder=tmp_path) as web:
         web.write({"hung.door": "closed"})

@@ -104,6 +104,7 @@ def _calls_of_an_update(nodes: int) -> float:
     return calls / nodes
 
 
+@pytest.mark.slow
 def test_an_update_costs_a_node_of_a_mesh_in_proportion_to_the_nodes() -> None:
     few, more, many = (_calls_of_an_update(nodes) for nodes in (3, 6, 9))
     assert many - more < 1.03 * (more - few)

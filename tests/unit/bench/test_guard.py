@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from bench import guard
 
 
+@pytest.mark.slow
 def test_calls_for_each_operation() -> None:
     found, record = guard.counts(), guard.on_record()
     assert found.keys() == record.keys()

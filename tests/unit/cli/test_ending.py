@@ -126,6 +126,7 @@ anyio.run(in_order, work, backend=sys.argv[1])
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backend", ["asyncio", "trio"])
 def test_the_process_ends_by_the_signal(backend: str) -> None:
     done: Any = subprocess.run([sys.executable, "-c", _PROGRAM, backend], env=environment(), capture_output=True)

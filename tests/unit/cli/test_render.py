@@ -67,6 +67,7 @@ def test_short_value(value: object, text: str) -> None:
     assert short_value(value) == text
 
 
+@pytest.mark.slow
 @given(st.text(st.characters(exclude_categories=["Cs", "Cc", "Cf"])) | st.floats(allow_nan=False) | st.integers())
 def test_a_short_value_can_be_typed(value: object) -> None:
     assert parse_value(short_value(value)) == value

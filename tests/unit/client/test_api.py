@@ -33,7 +33,10 @@ from kvnode.node.clients.load import take_in
 from kvnode.node.config.load import leaves
 from kvnode.testing.inprocess import WAIT_S
 from kvnode.testing.served import ServedNode, served_client
+from tests.support.loops import anyio_backend
 from tests.support.strangers import version
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 
@@ -127,6 +130,7 @@ async def test_a_batch_is_all_or_nothing() -> None:
         assert (await kv.get("b")).value == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("write", "code"),
     [

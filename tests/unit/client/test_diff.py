@@ -177,6 +177,7 @@ class Wire:
         monkeypatch.setattr(session, "framed", counted_frame)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("anyio_backend", ["asyncio"])  # bytes are the same on all
 async def test_the_cost_of_one_difference_among_ten_thousand(monkeypatch: pytest.MonkeyPatch) -> None:
     """Bytes of both nodes in both directions; the entries themselves take some 800 000."""

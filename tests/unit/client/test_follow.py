@@ -145,6 +145,7 @@ async def test_patterns_that_do_not_fit_into_one_message_are_refused_at_once() -
             kv.follow([f"{number}.+.{'x' * 15_000}" for number in range(300)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [50, 2_000])
 async def test_what_is_written_together_is_seen_together_on_every_node(size: int) -> None:
     """2 000 entries are more than one message of nodes takes, and more than one to a client."""

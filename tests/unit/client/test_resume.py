@@ -33,6 +33,9 @@ from kvnode.testing.inprocess import WAIT_S, eventually, running_node
 from kvnode.testing.served import FAST, ScriptedNode, ServedNode, scripted, served_client
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 
@@ -89,6 +92,7 @@ def values_at(node: ServedNode, *prefix: str) -> dict[str, Any]:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_a_watch_wanders_between_two_nodes(seed: int) -> None:
     """Writes on both nodes, connections cut at random, one node not to be reached now and then."""

@@ -34,6 +34,9 @@ from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.memory import MemoryTransport
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 

@@ -10,6 +10,9 @@ from kvnode.client.session import Session
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import framed
 from tests.support.clocks import DAY_S, HOUR_S, Machine
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 

@@ -186,6 +186,7 @@ def test_a_thread_that_waits_is_told_of_the_end() -> None:
     assert told == [Closed]
 
 
+@pytest.mark.slow
 def test_calls_from_many_threads() -> None:
     def work(number: int) -> list[int]:
         kv.set(f"t.n{number}", number, ack="memory")

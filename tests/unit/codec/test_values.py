@@ -79,6 +79,7 @@ def from_msgpack(packed: bytes) -> Any:
 # -- there and back --------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @given(values)
 def test_what_is_packed_is_unpacked(value: Any) -> None:
     assert same(unpack(pack(value)), value)
@@ -115,6 +116,7 @@ def test_the_json_is_strict_json_and_one_line(value: Any) -> None:
     json.loads(text, parse_constant=refuse)
 
 
+@pytest.mark.slow
 @given(st.dictionaries(keys, values, max_size=6), st.randoms())
 def test_canonical_bytes_do_not_depend_on_the_order_of_maps(value: dict[Any, Any], random: Any) -> None:
     pairs = list(value.items())
@@ -282,6 +284,7 @@ def test_a_value_that_contains_itself_is_refused() -> None:
         pack(loop)
 
 
+@pytest.mark.slow
 def test_size_is_bounded_to_the_byte() -> None:
     most = b"x" * (MAX_VALUE_BYTES - 5)
     assert len(pack(most)) == MAX_VALUE_BYTES
@@ -366,6 +369,7 @@ def test_any_bytes_end_in_a_value_or_one_error(packed: bytes) -> None:
         assert same(unpack(pack(value)), value)
 
 
+@pytest.mark.slow
 @given(values, st.data())
 def test_damaged_bytes_end_in_a_value_or_one_error(value: Any, data: st.DataObject) -> None:
     packed = bytearray(pack(value))

@@ -57,6 +57,7 @@ def grown(do: Callable[[], None]) -> float:
         tracemalloc.stop()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("times", [1, 3])
 def test_a_key_that_is_written_here(times: int) -> None:
     node = replica("A")
@@ -70,6 +71,7 @@ def test_a_key_that_is_written_here(times: int) -> None:
     assert len(node.tree) == COUNT + 1, "the record of the node, too"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("times", [1, 3])
 def test_a_key_that_comes_from_a_peer(times: int) -> None:
     writer, node = replica("A"), replica("B")

@@ -40,6 +40,7 @@ def two_trees(count: int, differing: int, **limits: Any) -> Net:
     return net
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("differing", [1, 10, 300])
 def test_a_walk_finds_what_differs(differing: int) -> None:
     net = two_trees(1_000, differing)

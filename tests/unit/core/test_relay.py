@@ -92,6 +92,7 @@ def test_a_writable_link_that_is_none_is_ignored() -> None:
     assert net["A"].take_effects() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["live", "session"])
 def test_large_values_fit_into_frames(how: str) -> None:
     net = linked_pair()

@@ -12,6 +12,9 @@ from hypothesis import strategies as st
 
 from kvnode.data.clock import GAP_S, SETTLE_S, STEP_S, SYSTEM, Clock, StepDetector, running_on, suspension_meter
 from tests.support.clocks import DAY_S, START_S, YEAR_S, Machine
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 
 def test_an_even_clock_and_a_small_correction_are_trusted() -> None:

@@ -84,6 +84,7 @@ _values = st.one_of(_scalars, st.lists(_scalars, max_size=3))
 _inner = st.dictionaries(st.sampled_from([*NODE["properties"]["limits"]["properties"], "level", "x"]), _values)
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.sampled_from([*NODE["properties"], "x"]), st.one_of(_values, _inner), max_size=4))
 def test_it_never_says_yes_where_the_validator_says_no(document: dict[str, Any]) -> None:
     assert not conforms(document, NODE) or is_valid(document)
@@ -104,6 +105,7 @@ _nested = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(_nested)
 def test_nor_for_the_attributes_of_agents(value: Any) -> None:
     for rule in _AGENT_RULES:

@@ -43,6 +43,7 @@ def whole(form: str, values: list[Any]) -> bytes:
     return b"".join(FORMS[form].write(value) for value in values)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", sorted(FORMS))
 @given(values=st.lists(_values, max_size=4))
 def test_any_values_come_back(form: str, values: list[Any]) -> None:
@@ -145,6 +146,7 @@ def test_input_that_is_none_is_refused_in_one_line(form: str, data: bytes, says:
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", sorted(FORMS))
 @given(data=st.binary(max_size=60))
 def test_no_bytes_raise_anything_else(form: str, data: bytes) -> None:

@@ -142,6 +142,7 @@ def test_unusable_files_name_the_cause(reader, text, why):
 WORDS = st.sampled_from(["key", "value", "kvs", "type", "zset", "topic", "payload", "$time", "$map", "@", "YQ==", ""])
 
 
+@pytest.mark.slow
 @settings(max_examples=60, derandomize=True)
 @given(st.recursive(WORDS | st.none() | st.integers(), lambda x: st.lists(x) | st.dictionaries(WORDS, x), max_leaves=8))
 def test_no_document_crashes_a_reader_or_reaches_the_system_tree(document):

@@ -45,6 +45,7 @@ def test_shortened_paths_are_put_together_again() -> None:
 _elements = st.lists(st.text("ab", min_size=1, max_size=2) | st.integers(0, 2), min_size=1, max_size=5)
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(_elements, st.booleans()), max_size=30))
 def test_any_sequence_of_paths_comes_back(paths: list[tuple[list[Any], bool]]) -> None:
     def write(file: MoatFile) -> None:

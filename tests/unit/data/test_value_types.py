@@ -54,6 +54,7 @@ def random_regex(rng: Random, depth: int) -> str:
     return form % (random_regex(rng, depth - 1), random_regex(rng, depth - 1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rounds", ROUNDS)
 def test_schemas_agree_with_jsonschema(rounds: int) -> None:
     rng = Random(1)

@@ -4,6 +4,9 @@ import anyio
 import pytest
 
 from kvnode.data.system.wakeup import Wakeup
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 
 @pytest.mark.parametrize("backend", ["asyncio", "trio"])

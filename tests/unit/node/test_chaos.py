@@ -116,6 +116,7 @@ def _values(node: TestNode) -> list[tuple[Dot, bytes]]:
     return [(v.dot, v.body) for _, siblings in node.replica.tree.scan() for v in siblings if not v.is_tombstone]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_after_any_trouble_all_have_the_same_and_nothing_acknowledged_is_lost(seed: int) -> None:
     chaos = Chaos(seed)

@@ -24,6 +24,9 @@ from kvnode.store.wal_frames import PACKED
 from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.testing.processes import COMMAND_TIMEOUT_S, environment, free_port
 from kvnode.transport.address import Address
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 
@@ -108,6 +111,7 @@ async def test_what_is_on_disk_is_there_after_a_restart(tmp_path: Path) -> None:
         assert (await kv.get("x")).value == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slow_s", [0.0, math.inf])
 @pytest.mark.parametrize("compress", ["auto", "always", "never"])
 async def test_what_was_compressed_or_not_is_read_whatever_the_settings_say(
@@ -249,6 +253,7 @@ print(gc.get_freeze_count())
 """
 
 
+@pytest.mark.slow
 def test_what_a_process_has_made_when_it_is_ready_is_kept_from_the_garbage_collector() -> None:
     """Or each of its rounds over modules and tree holds the event loop up."""
     done = subprocess.run(

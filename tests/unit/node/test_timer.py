@@ -8,6 +8,9 @@ from kvnode.node.driver import system_clock
 from kvnode.node.timer import NEVER, Alarm
 from kvnode.testing.inprocess import WAIT_S
 from kvnode.transport.tasks import background_tasks
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 

@@ -12,6 +12,9 @@ from kvnode.cli.proxy import proxy
 from kvnode.core.entry import Siblings
 from kvnode.testing.inprocess import TestNode, eventually, running_node
 from kvnode.transport.tcp import TcpTransport
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 
@@ -50,6 +53,7 @@ def held(node: TestNode) -> dict[bytes, Siblings]:
     return dict(node.replica.tree.scan())
 
 
+@pytest.mark.slow
 async def test_links_that_break_in_the_middle_of_frames() -> None:
     limits = Limits()
     tcp = TcpTransport()

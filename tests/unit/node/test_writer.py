@@ -17,6 +17,9 @@ from kvnode.node.errors import Stopping
 from kvnode.node.writer import LINGER_S, MERGE_ABOVE, Writer
 from kvnode.store.base import StoreIOError
 from kvnode.testing.inprocess import eventually
+from tests.support.loops import anyio_backend
+
+__all__ = ["anyio_backend"]
 
 pytestmark = pytest.mark.anyio
 

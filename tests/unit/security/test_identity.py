@@ -42,6 +42,7 @@ def test_known_statements_cost_no_signature_check(tmp_path):
     assert keys._loaded.cache_info() == before
 
 
+@pytest.mark.slow
 def test_a_trust_file_of_the_first_format_keeps_its_meaning(tmp_path):
     shutil.copy(Path(__file__).parents[2] / "fixtures/trust-1", tmp_path / "trust")
     PrivateKey.from_number(21).write(tmp_path / "key.pem")

@@ -37,6 +37,7 @@ def reference(pattern: str, path: Path) -> bool:
     return re.fullmatch(text, "".join(f"/{word}" for word in path)) is not None and (path[0] != "@" or words[0] == "@")
 
 
+@pytest.mark.slow
 @settings(derandomize=True, max_examples=150)
 @given(st.lists(st.tuples(st.lists(PATTERNS, max_size=2), st.lists(PATTERNS, max_size=1)), max_size=3))
 def test_rights_are_what_the_rules_say(rules: list[tuple[list[str], list[str]]]):

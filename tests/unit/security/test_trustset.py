@@ -23,6 +23,7 @@ def cluster() -> TrustSet:
     return trust
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("block", range(10))
 def test_random_histories_agree_and_no_removed_name_comes_back(block: int):
     for seed in range(50 * block, 50 * (block + 1)):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import tracemalloc
 
+import pytest
+
 from kvnode.core.effects import Persist
 from kvnode.store.base import Batch
 from kvnode.store.rowindex import RowIndex
@@ -28,6 +30,7 @@ def test_a_row_takes_little_more_than_sixteen_bytes() -> None:
     assert took / COUNT < 20
 
 
+@pytest.mark.slow
 def test_a_key_that_is_written_over_and_over_takes_no_more() -> None:
     index, end = RowIndex(), 0
     for n in range(COUNT):

@@ -63,6 +63,7 @@ def is_sound(directory: Path) -> bool | None:
         return None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ALL_DAMAGE)
 def test_what_is_given_was_written_and_what_is_missing_is_told(
     killed: tuple[Path, list[Held]], name: str, tmp_path: Path

@@ -237,6 +237,7 @@ def damaged(data: bytes, changes: list[Any]) -> bytes:
     return bytes(out)
 
 
+@pytest.mark.slow
 @given(st.lists(edits, min_size=1, max_size=4))
 @example([("bytes", 60, b"\x7f")])  # user_version: reads as a later schema
 @example([("page", PAGE_BYTES, b"\0")])  # the root of a table

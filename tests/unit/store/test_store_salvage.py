@@ -244,6 +244,7 @@ def test_a_later_schema_is_refused_in_one_line_and_left_alone(filled: Path, raw:
 # -- a process that dies while it salvages ---------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("before", [True, False])
 def test_a_salvage_that_is_cut_short_is_finished_by_the_next_process(
     master: Path, everything: Held, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, before: bool

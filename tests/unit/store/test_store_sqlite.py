@@ -65,6 +65,7 @@ def test_the_file_says_what_it_is(filled: Path) -> None:
         assert db.execute("PRAGMA page_size").fetchone() == (files.PAGE_BYTES,)
 
 
+@pytest.mark.slow
 def test_the_log_is_bounded_and_gone_at_the_end(tmp_path: Path) -> None:
     store = opened(tmp_path)
     log = tmp_path / f"{FILE_NAME}-wal"

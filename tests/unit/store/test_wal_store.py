@@ -402,6 +402,7 @@ def test_a_damaged_commit_with_sound_ones_behind_it_is_a_doubt(killed: Path) -> 
     assert (again.rows, again.known, again.doubts) == ({**found.rows, b"new": b"1"}, {INC: Ticks.of(1)}, ())
 
 
+@pytest.mark.slow
 @given(st.integers(0, 1), st.integers(0, 1 << 30), st.integers(0, 7))
 @example(number=1, at=262144, bit=0)
 def test_a_bit_anywhere(master: Path, number: int, at: int, bit: int) -> None:
@@ -678,6 +679,7 @@ def test_a_transaction_that_was_not_completed_is_undone(half_done: Path, killed:
     assert len(held(half_done).rows) == len(change(30).rows) + 400
 
 
+@pytest.mark.slow
 def test_a_look_at_it_changes_nothing(half_done: Path, killed: Path, tmp_path: Path) -> None:
     before = {path.name: path.read_bytes() for path in half_done.iterdir()}
     report = check(str(half_done / FILE_NAME))
@@ -792,6 +794,7 @@ def test_commits_go_on_while_a_segment_goes_to_the_snapshot(gated: tuple[WalStor
     assert sizes == {segments.STEP_BYTES}, "room that is there is used again"
 
 
+@pytest.mark.slow
 def test_room_for_a_very_large_commit_is_given_back(tmp_path: Path) -> None:
     store = loaded(tmp_path)
     commit(store, 1)

@@ -128,6 +128,7 @@ anyio.run(main, backend="BACKEND")
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backend", ["asyncio", "trio"])
 def test_a_process_ends_though_the_name_server_is_silent(backend: str) -> None:
     done = subprocess.run(

@@ -28,6 +28,7 @@ async def charging():
         yield home, agent
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 @pytest.mark.parametrize(
     ("sensor", "reading", "alarm"),
@@ -57,6 +58,7 @@ async def test_every_alarm_asks_for_zero_current_and_opens_the_relay_within_2_s(
         assert alarm in home.world.kv.errors()
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_a_crash_opens_the_relay_and_keeps_the_state_of_charge():
     async with charging() as (home, agent):
@@ -127,6 +129,7 @@ def test_a_recurring_alarm_locks_the_relay_open(every_s, closings):
     assert sum([monitor.step(*step)["set.relay"] for step in steps][::3]) == closings
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_the_lock_survives_a_crash_and_ends_on_request(monkeypatch):
     monkeypatch.setattr("kvagents.energy.battery.monitor.MAX_TRIPS", 1)

@@ -41,6 +41,7 @@ def test_energy_from_the_battery_keeps_the_price_at_which_it_was_stored():
     assert discharge["cost"] / discharge["energy"] == pytest.approx(0.2, abs=0.02)
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_totals_survive_a_restart_and_a_wrong_clock():
     def imported():

@@ -52,6 +52,7 @@ class Rig:
         return setpoints.get("car.set.phases"), setpoints["car.set.current"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("control", ["limits", "grid", "power"])
 @pytest.mark.parametrize("count", [500, pytest.param(20_000, marks=pytest.mark.proof)])
 def test_no_input_makes_it_exceed_a_hard_limit(control, count):

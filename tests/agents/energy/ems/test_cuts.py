@@ -12,6 +12,7 @@ from tests.agents.energy.home import open_home
 pytestmark = pytest.mark.anyio
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("size", [2, 3, pytest.param(4, marks=pytest.mark.proof)])
 async def test_the_inverter_is_released_between_any_two_writers(size):
@@ -47,6 +48,7 @@ async def test_the_inverter_is_released_between_any_two_writers(size):
         assert all(None in pair for pair in itertools.pairwise(writers))
 
 
+@pytest.mark.slow
 async def test_a_standby_at_the_inverter_takes_over_after_a_cut():
     async with open_home(size=2) as home:
         home.world.start(Ems(), node=0)

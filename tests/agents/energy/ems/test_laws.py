@@ -45,6 +45,7 @@ def longest(flags):
     return max((len(list(run)) for flag, run in groupby(flags) if flag), default=0)
 
 
+@pytest.mark.slow
 def test_no_limit_is_exceeded_for_longer_than_the_devices_need(seed):
     dice = Random(seed)
     limit = dice.uniform(7000, 15_000)
@@ -59,6 +60,7 @@ def test_no_limit_is_exceeded_for_longer_than_the_devices_need(seed):
     assert sum(over) < 0.1 * len(over)
 
 
+@pytest.mark.slow
 def test_in_steady_conditions_the_currents_come_to_rest(seed):
     dice = Random(seed)
     loop = random_site(dice, ["fast", "pv", "min+pv"], import_max=dice.uniform(7000, 15_000))
@@ -79,6 +81,7 @@ def test_surplus_is_used(seed):
     assert loop.plant.grid > -300 or loop.offer() == 16
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("taker", ["car", "battery"])
 def test_no_sun_is_thrown_away_while_something_wants_it(seed, taker):
     dice = Random(seed)
@@ -101,6 +104,7 @@ def test_no_sun_is_thrown_away_while_something_wants_it(seed, taker):
     assert fmean(one.grid for one in log) > -feed_max - 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_plan", [False, True])
 def test_no_sun_is_thrown_away_while_a_heat_pump_could_store_it(seed, has_plan):
     dice = Random(seed)
@@ -128,6 +132,7 @@ def test_no_sun_is_thrown_away_while_a_heat_pump_could_store_it(seed, has_plan):
     assert fmean(one.grid for one in run(15, sun=1000)) < 100
 
 
+@pytest.mark.slow
 def test_a_lost_reading_starts_and_raises_nothing(seed):
     dice = Random(seed)
     loop = random_site(dice, ["fast", "pv", "min+pv"], count=1, has_battery=True, import_max=9000)
@@ -140,6 +145,7 @@ def test_a_lost_reading_starts_and_raises_nothing(seed):
     assert all(after <= before for before, after in pairwise(offers))
 
 
+@pytest.mark.slow
 def test_a_deadline_that_can_be_met_is_met(seed):
     dice = Random(seed)
     limit, vehicle = dice.uniform(6000, 12_000), SimulatedCar(phases=dice.choice([1, 3]), capacity=10, soc=60)

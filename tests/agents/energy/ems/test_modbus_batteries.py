@@ -1,5 +1,7 @@
 """The manager drives the bundled Modbus batteries, or keeps their inverter within their limits."""
 
+import pytest
+
 from kvnode.testing.house import play
 from tests.agents.modbus.in_memory import device
 
@@ -17,6 +19,7 @@ SITE = """
 """
 
 
+@pytest.mark.slow
 def test_sunspec_storage_is_charged_held_and_released(device):
     storage = device.chain((802, 62), (124, 24))[124]
     device.words |= {40006: 5000, 40007: 5000, 40013: 62, storage + 2: 5000, storage + 8: 62}
@@ -42,6 +45,7 @@ def test_sunspec_storage_is_charged_held_and_released(device):
     assert states[-1] == released
 
 
+@pytest.mark.slow
 def test_a_hybrid_inverter_charges_and_is_released_after_a_crash(device):
     device.words |= {40069: 203, 40253: 160, 40261: 4, 40343: 124, 40345: 10_000, 40351: 62}
     play("""
@@ -69,6 +73,7 @@ def test_a_hybrid_inverter_charges_and_is_released_after_a_crash(device):
     assert states[-1] == (0, 100, 100)
 
 
+@pytest.mark.slow
 def test_the_limits_of_a_seplos_bms_reach_the_inverter_s_setpoints(device):
     device.words |= {0x1000: 5000, 0x1005: 620, 0x100F: 60, 0x1010: 20}
     play(f"""{SITE}

@@ -13,6 +13,7 @@ from tests.agents.energy.home import NOW, SELF_CONSUMPTION, open_home, plan, ste
 pytestmark = pytest.mark.anyio
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("control", ["limits", "grid", "power"])
 async def test_a_stale_meter_releases_the_battery_until_it_is_back(control):
     async with open_home(battery={"control": control}) as home:
@@ -27,6 +28,7 @@ async def test_a_stale_meter_releases_the_battery_until_it_is_back(control):
         assert not home.world.kv.errors()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sensor", "fault", "within_s", "word"),
     [
@@ -45,6 +47,7 @@ async def test_a_bad_reading_releases_the_battery(sensor, fault, within_s, word)
         assert home.why() == f"released: home.{sensor} is {word}"
 
 
+@pytest.mark.slow
 async def test_a_meter_that_repeats_itself_is_caught():
     async with open_home(battery={"control": "power"}) as home:
         home.break_sensor("grid.power", "stuck")
@@ -61,6 +64,7 @@ async def test_without_the_meter_a_car_charges_at_minimum_current():
         assert home.plant.setpoints["car.set.current"] == 6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("control", ["limits", "grid", "power"])
 async def test_stale_bms_limits_block_the_battery_even_without_the_meter(control):
     async with open_home(battery={"control": control}) as home:
@@ -77,6 +81,7 @@ async def test_stale_pv_counts_as_zero():
         assert (home.plant.battery, home.world.kv.at("home.energy.why")["flows"]["pv"]) == (-3000, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("last", "expected"), [(2000, 2000), (3500, 3000)])
 async def test_a_stale_operator_signal_leaves_the_stricter_limit(last, expected):
     async with open_home(grid={"import_fallback": 3000, "max_age": {"limit.import": 20}}) as home:
@@ -88,6 +93,7 @@ async def test_a_stale_operator_signal_leaves_the_stricter_limit(last, expected)
         assert home.why() == "driving: limited by import limit"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loss", ["crash", "cut", "node of ems", "node of device"])
 async def test_a_lost_ems_is_released_within_30_s(loss):
     async with open_home(size=2) as home:
@@ -118,6 +124,7 @@ async def test_an_orderly_end_releases_at_once():
         assert not home.plant.setpoints
 
 
+@pytest.mark.slow
 async def test_a_restart_waits_for_its_inputs_and_ramps_from_the_measured_power():
     async with open_home(battery={"control": "power", "ramp": 300}) as home:
         await home.ems.kill()
@@ -146,6 +153,7 @@ async def test_an_old_plan_gives_way_to_self_consumption_above_the_reserve():
         assert (home.why(), home.plant.battery) == ("driving: limited by reserve", 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("jump_s", [90, -90])
 async def test_after_a_clock_jump_only_a_new_plan_is_followed(jump_s):
     async with open_home() as home:
@@ -157,6 +165,7 @@ async def test_after_a_clock_jump_only_a_new_plan_is_followed(jump_s):
         assert home.plant.battery == -3000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("signal", "value"), [("state.power", 700), ("set.contested", True)])
 async def test_a_second_master_gets_the_inverter_for_five_minutes(signal, value):
     async with open_home() as home:
@@ -169,6 +178,7 @@ async def test_a_second_master_gets_the_inverter_for_five_minutes(signal, value)
             )
 
 
+@pytest.mark.slow
 async def test_pv_is_curtailed_only_by_what_the_battery_cannot_take():
     async with open_home(steady_plant(pv=9000), grid={"feed_max": 1000}) as home:
         home.world.kv.put("home.energy.plan", plan(battery=0, value=0))  # would rather feed in

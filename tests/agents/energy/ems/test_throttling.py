@@ -26,6 +26,7 @@ def test_a_car_starts_after_a_minute_of_throttling():
     assert (loop.offer() >= 6, loop.why()) == (True, "trying throttled PV")
 
 
+@pytest.mark.slow
 def test_a_dull_hour_costs_few_trials():
     log = with_car(2000).run(3600)
     assert 1 <= starts(log) <= 3
@@ -84,6 +85,7 @@ def test_a_battery_finds_the_sun_that_the_inverter_throttles_by_itself():
     assert loop.plant.pv == pytest.approx(4000)
 
 
+@pytest.mark.slow
 def test_a_battery_does_not_probe_at_night():
     loop = Loop(pv=0, grid=NO_EXPORT, battery={"control": "grid"})
     loop.run(2700)

@@ -42,6 +42,7 @@ async def open_cellar(node=0, **pump):
         assert cellar.pump.dry_s == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("end", "seconds"), [("kill", 30), ("stop", 1)])
 async def test_an_end_releases_the_devices_and_the_next_instance_cools_down_first(end, seconds):
     async with open_cellar() as cellar:
@@ -54,6 +55,7 @@ async def test_an_end_releases_the_devices_and_the_next_instance_cools_down_firs
         assert cellar.devices.setpoints["pump"]["on"] is False
 
 
+@pytest.mark.slow
 async def test_a_cellar_that_is_cut_off_heats_on_and_the_other_side_does_not_drive():
     async with open_cellar() as cellar:
         world = cellar.world
@@ -76,6 +78,7 @@ async def test_an_agent_that_is_cut_off_from_its_devices_lets_them_rest_afterwar
         assert (cellar.why()["state"], cellar.pump.starts) == ("down", 1)
 
 
+@pytest.mark.slow
 async def test_after_the_loss_of_its_node_it_cools_down_first():
     async with open_cellar(node=1) as cellar:
         node = cellar.world.nodes[1]
@@ -87,6 +90,7 @@ async def test_after_the_loss_of_its_node_it_cools_down_first():
         assert (cellar.why()["state"], cellar.pump.starts) == ("down", 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["frozen", "dropped", float("nan")])
 async def test_a_failed_flow_meter_stops_the_source_and_is_still_missed_after_a_restart(fault):
     async with open_cellar(max_age=15) as cellar:
@@ -113,6 +117,7 @@ def edit(kv, part, changes):
     kv.put(path, kv.at(path) | changes if isinstance(changes, dict) else changes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("part", "typo"), [("", {"zone": "Mars"}), (".rooms", {"dya": 22}), (".pump", "{max: 60")])
 async def test_a_typo_does_not_interrupt_the_plant(part, typo):
     async with open_cellar() as cellar:
@@ -127,6 +132,7 @@ async def test_a_typo_does_not_interrupt_the_plant(part, typo):
         assert not kv.errors()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["", ".pump"])
 @pytest.mark.parametrize("stop", [ABSENT, {"enabled": False}, {"enabled": "no"}])
 async def test_deleting_or_disabling_stops_the_plant_despite_a_typo(part, stop):
@@ -142,6 +148,7 @@ async def test_deleting_or_disabling_stops_the_plant_despite_a_typo(part, stop):
         assert not any(cellar.devices.setpoints.values())
 
 
+@pytest.mark.slow
 async def test_the_last_good_configuration_survives_a_restart():
     async with open_cellar() as cellar:
         edit(cellar.world.kv, "", {"dest": 7})

@@ -27,6 +27,7 @@ def cellar(story, turn=""):
     play(CELLAR.replace(" TURN", turn) + story)
 
 
+@pytest.mark.slow
 def test_holding_the_pump_off_puts_the_fire_out():
     cellar("""
         hold flat.rooms.pump false for 10 min
@@ -48,6 +49,7 @@ def test_a_hold_cannot_keep_a_boiler_with_turns_burning():
     )
 
 
+@pytest.mark.slow
 def test_a_safety_rule_stops_the_boiler_and_the_heating_says_so():
     cellar(
         """
@@ -62,6 +64,7 @@ def test_a_safety_rule_stops_the_boiler_and_the_heating_says_so():
     )
 
 
+@pytest.mark.slow
 def test_the_rooms_are_kept_warm_until_the_clock_is_set_and_no_step_stops_the_boiler():
     cellar("""
         clock of cellar is 1970-01-01

@@ -60,6 +60,7 @@ def test_relays_and_thermometers_are_valid_and_bound_to_the_paths_of_the_plant(k
     assert bound <= {plant.reads["outside"], *used}
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 @pytest.mark.parametrize("text", [FIRST_STEPS, GUIDE], ids=["three entries", "first evening"])
 async def test_the_boiler_heats_the_flat_and_goes_out_when_the_agent_stops(text):

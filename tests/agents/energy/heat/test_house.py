@@ -34,6 +34,7 @@ def test_a_crash_in_each_state(name):
     assert trial.coldest > 19
 
 
+@pytest.mark.slow
 def test_a_day_stays_warm_although_the_heat_pump_fails():
     simulation = Simulation(plant_of(home_entries()), Winter(1), 73)
     simulation.run(DAY)

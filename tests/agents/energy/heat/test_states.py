@@ -132,6 +132,7 @@ def plants():
 VALUES = (None, math.nan, math.inf, "7", True, False, -127, 0, 0.3, 1, 7, 20, 35, 50, 61.5, 70, 86, 99, 5000)
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None, derandomize=True)
 @given(st.randoms(use_true_random=True))
 def test_the_laws_hold_and_can_be_explained_whatever_the_inputs(random):

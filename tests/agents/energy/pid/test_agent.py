@@ -48,6 +48,7 @@ async def test_manual_control_and_new_gains_cause_no_jump():
         assert world.kv.at("valve") == 70 + 2 * STEP
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("event", ["restart", "hold", "retune"])
 @pytest.mark.parametrize(("far", "nearer", "output"), [(30, 24, 0), (12, 18, 100)])
 async def test_resuming_at_a_limit_does_not_wind_up_the_integral(event, far, nearer, output):

@@ -85,6 +85,7 @@ def test_of_a_run_that_has_begun_only_the_rest_is_planned():
     assert running(plan, "dryer") == {0: 2000, 1: 1500}
 
 
+@pytest.mark.slow
 def test_a_heat_pump_keeps_its_minimum_power_and_run_time():
     heat = [slot["heat"] for slot in planned(pump=ALL_DEVICES["pump"])["slots"][:48]]
     runs = [list(run) for is_on, run in groupby([*heat, 800, 800, 800], bool) if is_on]
@@ -92,6 +93,7 @@ def test_a_heat_pump_keeps_its_minimum_power_and_run_time():
     assert sum(heat[slot] for slot in CHEAP) > sum(heat) / 2
 
 
+@pytest.mark.slow
 def test_throttled_sun_is_not_taken_for_cloud():
     site = home_site(grid={"feed_max": 0}, pump=ALL_DEVICES["pump"] | {"heat_loss": 100})
 
@@ -117,6 +119,7 @@ def test_a_full_charge_is_planned_on_request():
     assert max(slot["soc"] for slot in planned({"battery/full_charge": True}, battery={"full": 80})["slots"]) == 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("values", "parts", "breach"),
     [
@@ -137,6 +140,7 @@ def test_a_night_tariff_follows_the_clock_change(day, cheap_hours):
     assert sum(slot["buy"] == 0.2 for slot in slots[:48]) == 4 * cheap_hours
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("count", [5, pytest.param(500, marks=pytest.mark.proof)])
 def test_random_problems_give_a_sound_plan_or_a_reason(count):
@@ -180,6 +184,7 @@ def test_an_infeasible_or_wrong_result_is_never_returned(monkeypatch):
         Solver().solve(model)
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_the_agent_steers_the_plant_learns_and_keeps_its_last_plan_when_it_fails(monkeypatch):
     async def inline(call, *arguments):  # virtual time would not wait for a thread

@@ -10,6 +10,7 @@ from kvnode.testing.served import served_client
 pytestmark = pytest.mark.anyio
 
 
+@pytest.mark.slow
 async def test_recent_events_come_first_and_only_on_request():
     async with served_client("a") as (_, kv):
         for number in range(MAX_EVENTS + 1):

@@ -63,6 +63,7 @@ def test_a_scope_covers_what_it_says(path: Path, base: Path, pattern: Pattern | 
         assert scope.holds(path.key, held) == wanted
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(paths, st.none() | patterns, st.none() | st.integers(0, 2)), max_size=8),
     paths,

@@ -197,6 +197,7 @@ def test_what_must_be_given_is_asked_for() -> None:
     assert data == "data: expected the path of a folder: give --data, KVNODE_DATA or the key data of the file"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "line"),
     [

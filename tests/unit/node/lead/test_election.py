@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -253,6 +254,7 @@ FAULTS = st.tuples(
 )
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.lists(FAULTS, max_size=6))
 def test_after_any_faults_one_host_runs_everything_and_stays(faults: list[tuple[str, str, float]]):

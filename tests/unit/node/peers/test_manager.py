@@ -314,6 +314,7 @@ async def test_a_lost_peer_that_was_both_given_and_discovered_has_one_row() -> N
             assert [(row.name, row.address) for row in b.peers.rows()] == [("a", address)]
 
 
+@pytest.mark.slow
 async def test_nodes_of_one_machine_find_each_other_only_when_nobody_leads_there() -> None:
     patient = replace(FAST_DIAL, learn_again_s=1.5)  # links are told with a second's delay
     async with AsyncExitStack() as stack:

@@ -25,6 +25,7 @@ def service() -> str:
     return f"_kvt{os.getpid()}._tcp.local."
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_a_node_that_is_announced_is_found(service: str) -> None:
     async with mdns.announced(

@@ -102,6 +102,7 @@ async def test_bindings_of_one_agent_share_a_bus_and_give_it_up_with_the_last():
         assert kv.at(BUS)["released"]
 
 
+@pytest.mark.slow
 async def test_two_agents_of_one_process_respect_each_other():
     kv, toy, other = tree(), Toy(), Toy()
     async with running(kv, toy), running(kv, other, "u"):

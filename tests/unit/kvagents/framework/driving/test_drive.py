@@ -318,6 +318,7 @@ async def test_renewals_are_recorded_only_where_a_command_must_not_run_twice(mor
     assert sum(str(path) == "@.commands.pump.t.set" for path, _ in kv.writes) == records
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("expires_before_the_start", [True, False])
 async def test_a_lease_that_was_renewed_after_a_crash_still_ends_safely(expires_before_the_start: bool):
     kv, pump = tree({"agent.pump.t": PUMP, "@.commands.pump.t.set": {"time": wall()}}), Pump(raw=1)
@@ -345,6 +346,7 @@ async def test_a_lease_that_arrives_expired_does_not_undo_a_plain_command():
         assert (pump.raw, kv.at(COMMAND_ERROR)["code"]) == (1, "stale_command")
 
 
+@pytest.mark.slow
 async def test_restore_does_not_bring_back_a_command_that_was_not_renewed():
     kv, pump = tree({"agent.pump.t": {**PUMP, "restore": True, "renew_within": 15}}), Pump()
     async with running(kv, pump):
@@ -365,6 +367,7 @@ async def test_a_binding_that_restarts_does_not_renew_its_command():
         assert pump.done == [1, 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lease_ends_first", [True, False])
 async def test_a_leased_value_does_not_stay_because_the_next_command_failed(lease_ends_first: bool):
     kv, pump = tree({"agent.pump.t": PUMP}), Pump()

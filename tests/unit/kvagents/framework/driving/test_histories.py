@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -102,6 +103,7 @@ class Household:
         return self.is_on if self.safety is None else self.safety
 
 
+@pytest.mark.slow
 @given(st.lists(STEPS, max_size=14))
 def test_the_lamp_is_as_the_safety_hold_or_the_newest_choice_or_wish_says(steps):
     """Nothing moves a safety hold, a wish is reached, and nothing older undoes a choice."""
@@ -116,6 +118,7 @@ def test_the_lamp_is_as_the_safety_hold_or_the_newest_choice_or_wish_says(steps)
         assert hall.errors == {}
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.tuples(STEPS | MISHAPS, st.sampled_from([0, 0, 2, 6, 70])), max_size=20),
     st.fixed_dictionaries({}, optional={"restore": st.booleans(), "fail_safe": st.just(0), "joins": st.booleans()}),

@@ -76,6 +76,7 @@ async def test_a_point_is_declared_while_its_device_is_away():
         assert await verdict(kv) == "lost: the pump is gone"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Planned, Pump], ids=["from the plan", "by a plug-in that names no flows"])
 @pytest.mark.parametrize("while_stopped", [False, True])
 async def test_a_value_whose_dest_has_moved_stays_but_is_not_a_reading(kind, while_stopped):
@@ -210,6 +211,7 @@ async def test_not_available_is_a_fault_without_an_error():
         assert await verdict(kv) == "fresh"
 
 
+@pytest.mark.slow
 async def test_a_steady_value_stays_fresh_and_silence_opens_an_error():
     kv, pump = agents_tree({"dest": "pump", "stale_after": 100}), Planned()
     async with running(kv, pump):

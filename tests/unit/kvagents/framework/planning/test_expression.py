@@ -193,6 +193,7 @@ _terms = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(_terms, _values)
 def test_any_expression_ends_with_a_small_result_or_an_error(text: str, value: Any) -> None:
     try:

@@ -20,6 +20,7 @@ PLACES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES.values(), ids=PLACES)
 def test_day_and_night_follow_the_sun_all_year(place: Place) -> None:
     day, night = Span.parse("sunrise..sunset"), Span.parse("sunset..sunrise")

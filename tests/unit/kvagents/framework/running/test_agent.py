@@ -91,6 +91,7 @@ async def test_a_failing_binding_is_retried_with_growing_delays_and_leaves_the_o
         assert kv.at(STATUS)["errors"] == 1
 
 
+@pytest.mark.slow
 async def test_the_longest_delay_is_five_minutes(toy: Toy):
     toy.broken["a"] = Failed("gone", "the bus is gone")
     kv = VirtualNode({"agent.toy.t.a": {}})
@@ -256,6 +257,7 @@ async def test_a_removed_binding_takes_its_record_along(toy: Toy):
         assert kv.at(f"{ERRORS}.a") is None
 
 
+@pytest.mark.slow
 async def test_the_status_shows_signs_of_life(toy: Toy):
     kv = VirtualNode({"agent.toy.t.a": {}})
     async with running(kv, toy):

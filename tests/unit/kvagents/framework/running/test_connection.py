@@ -108,6 +108,7 @@ async def test_all_go_through_one_connection_which_a_changed_lamp_does_not_touch
         assert kind.log[-1] == "close gw2"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noticed_by", ["gateway", "lamp"])
 async def test_a_lost_connection_is_one_record_and_commands_are_carried_out_when_it_is_back(noticed_by: str):
     kv, kind = house(100), Lamps()
@@ -130,6 +131,7 @@ async def test_a_lost_connection_is_one_record_and_commands_are_carried_out_when
         assert kv.at("is.l99") == 99
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("failing", "record"), [("open", "@.errors.lamps.t"), ("run", "@.errors.lamps.t.l0")])
 @pytest.mark.parametrize(("code", "pause_s"), [("unreachable", 10), ("login", 300)])
 async def test_only_a_device_that_is_out_of_reach_is_tried_often(failing: str, record: str, code: str, pause_s: int):

@@ -178,6 +178,7 @@ async def test_quick_presses_are_all_written_in_order():
         assert ([write[-1] for write in kv.writes], writer.waiting) == (list(range(7)), 0)
 
 
+@pytest.mark.slow
 async def test_a_flood_of_presses_is_bounded_and_ends_with_the_last(caplog):
     kv = VirtualNode()
     async with running(kv) as writer:
