@@ -28,6 +28,9 @@ joining     keep a new card from founding a second house
 address     hold the house's own address on the lead
 steward     make a host run what the tree says
 watcher     notice when that changes
+health      report how the host's programs are doing
+processes   their state, according to whatever runs them
+services    the same, according to systemd
 readiness   say when a host has followed an apply
 running     the steward's rounds, in the foreground and with services
 foreground  start and stop programs as the steward says

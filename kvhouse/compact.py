@@ -7,9 +7,12 @@ imported modules and the event loop. The process reads its lineup from a file, a
 from __future__ import annotations
 
 import gc
+import itertools
 import logging
+import os
 import signal
 import sys
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from contextvars import ContextVar
@@ -25,13 +28,17 @@ from anyio.abc import TaskGroup
 from kvagents.framework.errors import CannotServe
 from kvagents.framework.running.process import run_loop
 from kvagents.framework.running.server import Launch
+from kvhouse import processes
 from kvhouse.launching import BadOption, launch_of, node_settings
-from kvhouse.lineup import BROKER, NODE, Description, decoded
+from kvhouse.lineup import BROKER, NODE, Description, Lineup, decoded
+from kvhouse.processes import Process, ending
 from kvhouse.supervisor import next_pause_s, reporting
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
 from kvnode.data.system.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
 from kvnode.node.descriptors import have_descriptors
 from kvnode.node.errors import StartError
+from kvnode.service.manager import ServiceManager
+from kvnode.service.watchdog import show_progress
 
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
@@ -42,22 +49,30 @@ log: Final = logging.getLogger("kvnode.house")
 _CURRENT: Final[ContextVar[Launch | None]] = ContextVar("program", default=None)
 """The program that a task belongs to. None is the one that hosts the others."""
 
+Tell = Callable[[str, Process], None]
+"""Takes the state of a program, for the health report."""
+Hosting = Callable[[Tell], AbstractAsyncContextManager[None]]
 
-async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: Callable[[], bool]) -> None:
+
+async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: Callable[[], bool], tell: Tell) -> None:
     """Run `main` again whenever it ends or fails. Once it `is_over`, return or raise its error instead."""
-    pause_s = 0.0
-    while True:
+    pause_s, failure = 0.0, ""
+    for restarts in itertools.count():
         started = anyio.current_time()
+        tell(name, Process(os.getpid(), time.monotonic(), restarts, failure))
+        failure = "ended"
         try:
             await main()
         except Exception as error:
             if is_over():
                 raise
             cause = unwrap(error)
+            failure = ending(Exit.FAILED, str(cause) or type(cause).__name__)
             log.error("failed: %s", cause, exc_info=None if isinstance(cause, (CannotServe, StartError)) else error)
         await anyio.lowlevel.checkpoint_if_cancelled()
         if is_over():
             return
+        tell(name, Process(restarts=restarts, failure=failure))
         pause_s = next_pause_s(pause_s, anyio.current_time() - started)
         complain(f"{name} has ended; restarting it in {pause_s:g} s")
         await anyio.sleep(pause_s)
@@ -66,14 +81,15 @@ async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: C
 class Guests:
     """The programs that run beside the node or the broker, in `tasks`."""
 
-    def __init__(self, tasks: TaskGroup) -> None:
+    def __init__(self, tasks: TaskGroup, tell: Tell = lambda name, process: None) -> None:
         self._tasks: Final = tasks
+        self._tell: Final = tell
         self._running: Final[dict[str, tuple[anyio.CancelScope, anyio.Event]]] = {}
 
     def start(self, name: str, program: Launch) -> None:
         """Keep a program running."""
         self._running[name] = anyio.CancelScope(), anyio.Event()
-        self._tasks.start_soon(self._keep, program, *self._running[name])
+        self._tasks.start_soon(self._keep, name, program, *self._running[name])
 
     async def stop(self, names: Collection[str]) -> None:
         """Stop programs, and wait for them."""
@@ -83,15 +99,15 @@ class Guests:
         for _, ended in stopping:
             await ended.wait()
 
-    async def _keep(self, program: Launch, scope: anyio.CancelScope, ended: anyio.Event) -> None:
+    async def _keep(self, name: str, program: Launch, scope: anyio.CancelScope, ended: anyio.Event) -> None:
         _CURRENT.set(program)
         with scope:
-            await _restarting(program.name, program.main, is_over=lambda: False)
+            await _restarting(name, program.main, lambda: False, self._tell)
         ended.set()
 
 
 @asynccontextmanager
-async def _node_running(config: NodeConfig) -> AsyncIterator[None]:
+async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
     """Keep the node running during the block. Raises StartError, in a group, if its first start fails."""
     from kvnode.node.service import run_node
 
@@ -99,6 +115,8 @@ async def _node_running(config: NodeConfig) -> AsyncIterator[None]:
 
     def ready(_: object) -> None:
         nonlocal has_served
+        if not has_served:
+            watching.start_soon(show_progress, ServiceManager())
         has_served = True
 
     async def main() -> None:
@@ -107,23 +125,35 @@ async def _node_running(config: NodeConfig) -> AsyncIterator[None]:
         if is_wanted:
             await run_node(config, ready=ready, stop=stop, restart=stop.set)
 
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(_restarting, "node", main, lambda: not (has_served and is_wanted))
-        yield
-        is_wanted = False
-        stop.set()
+    async with anyio.create_task_group() as watching:
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(_restarting, NODE, main, lambda: not (has_served and is_wanted), tell)
+            yield
+            is_wanted = False
+            stop.set()
+        watching.cancel_scope.cancel()
 
 
 @asynccontextmanager
-async def _broker_running(broker: Launch) -> AsyncIterator[None]:
+async def _broker_running(broker: Launch, tell: Tell) -> AsyncIterator[None]:
     async with anyio.create_task_group() as tasks:
+        tell(BROKER, Process(os.getpid()))
+        manager = ServiceManager()
+        manager.tell("READY=1")
+        tasks.start_soon(show_progress, manager)
         tasks.start_soon(broker.main)
         yield
         tasks.cancel_scope.cancel()
 
 
-async def _serve(host: str, hosting: AbstractAsyncContextManager[None], file: FilePath) -> None:
+async def _serve(host: str, hosting: Hosting, file: FilePath) -> None:
     running: dict[str, Description] = {}
+    states: dict[str, Process] = {}
+    socket = _lineup_in(file).socket
+
+    def tell(name: str, state: Process) -> None:
+        states[name] = state
+        processes.save(socket, processes.GUESTS, states)
 
     async def follow(wanted: Mapping[str, Description]) -> None:
         for stage in sorted({one.stage for one in running.values()}, reverse=True):
@@ -137,19 +167,20 @@ async def _serve(host: str, hosting: AbstractAsyncContextManager[None], file: Fi
                 running[name] = wanted[name]
             except BadOption as error:
                 complain(f"{name} cannot start: {error}")
+                tell(name, Process(failure=ending(Exit.USAGE, str(error))))
         gc.freeze()  # what the start has made lives on, so the collector can skip it
 
     with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
-        async with hosting, anyio.create_task_group() as tasks:
-            guests = Guests(tasks)
-            await follow(_shared_in(file))
+        async with hosting(tell), anyio.create_task_group() as tasks:
+            guests = Guests(tasks, tell)
+            await follow(_lineup_in(file).shared())
             while await anext(signals) == signal.SIGHUP:
-                await follow(_shared_in(file))
+                await follow(_lineup_in(file).shared())
             await follow({})
 
 
-def _shared_in(file: FilePath) -> dict[str, Description]:
-    return decoded(file.read_bytes()).shared()
+def _lineup_in(file: FilePath) -> Lineup:
+    return decoded(file.read_bytes())
 
 
 class _ByProgram(logging.Formatter):
@@ -186,7 +217,7 @@ def log_apart(handler: logging.Handler, node_level: str, *, has_debug: bool) -> 
         logging.getLogger(name).setLevel(logging.DEBUG if has_debug else logging.INFO)
 
 
-def _prepare_node(node: Description) -> tuple[logging.Handler, str, AbstractAsyncContextManager[None]]:
+def _prepare_node(node: Description) -> tuple[logging.Handler, str, Hosting]:
     """Return the log handler, the log level, and a context in which the node runs. Raises BadOption."""
     with suppress(ModuleNotFoundError):
         import_module("aiohttp")  # before the web server, which leaves out what the clients of agents need
@@ -196,18 +227,19 @@ def _prepare_node(node: Description) -> tuple[logging.Handler, str, AbstractAsyn
     for warning in settings.warnings:
         log.warning(warning)
     have_descriptors(2 * config.limits.max_connections)  # as many again for the servers' clients
-    return handler, config.log.level, _node_running(config)
+    return handler, config.log.level, partial(_node_running, config)
 
 
-def _prepare_broker(program: Description) -> tuple[logging.Handler, str, AbstractAsyncContextManager[None]]:
+def _prepare_broker(program: Description) -> tuple[logging.Handler, str, Hosting]:
     broker = launch_of(program)
-    return set_up_logging(broker.log_level, name=broker.name, kind="agent"), broker.log_level, _broker_running(broker)
+    handler = set_up_logging(broker.log_level, name=broker.name, kind="agent")
+    return handler, broker.log_level, partial(_broker_running, broker)
 
 
 def main(file: FilePath) -> None:
     """Run the shared programs of the lineup in `file` until SIGTERM. Raises CliError."""
     signal.signal(signal.SIGHUP, signal.SIG_IGN)  # until the loop takes it; the file is read after that
-    programs = _shared_in(file)
+    programs = _lineup_in(file).shared()
     host, prepare = (NODE, _prepare_node) if NODE in programs else (BROKER, _prepare_broker)
     try:
         handler, level, hosting = prepare(programs[host])

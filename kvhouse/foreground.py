@@ -7,12 +7,13 @@ the start, and whenever the watcher wakes it, it runs the :mod:`~kvhouse.steward
 from __future__ import annotations
 
 import json
+import math
 import os
 import signal
 import socket
 import sys
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
@@ -22,14 +23,19 @@ from typing import Final
 
 import msgspec
 
+from kvhouse import processes
 from kvhouse.lineup import BROKER, NODE, SHARED, Description, Lineup, Request, decoded
 from kvhouse.supervisor import Program, Supervisor, reporting
 from kvnode.cli.address import is_served
 from kvnode.cli.errors import Exit
+from kvnode.data.system.versions import installed_version
+from kvnode.service.manager import PIPE_VARIABLE
+from kvnode.service.unit import PROGRAM_START_S, PROGRAM_WATCHDOG_S, WATCHDOG_S
 
 MAX_SCRATCH_BYTES: Final = 30
 """A longer TMPDIR leaves too little room for the paths of a simulation's sockets."""
 _SHORT: Final = "/tmp"  # noqa: S108 - only the parent of a private folder with a random name
+_NOT_INHERITED: Final = ("STATE_DIRECTORY", "NOTIFY_SOCKET", PIPE_VARIABLE, "WATCHDOG_USEC", "KVNODE_INSECURE")
 _SHARED: Final = (
     "anyio._backends._asyncio",
     "cryptography.hazmat.backends.openssl.backend",
@@ -64,9 +70,17 @@ class _Programs:
         self._supervisor: Final = supervisor
         self._running: Final[dict[str, tuple[Description, Program]]] = {}
         self.lineup: Lineup | None = None
+        self._socket = ""
+        supervisor.on_change = self._publish
+
+    def _publish(self, programs: Sequence[Program]) -> None:
+        if self._socket:
+            running = {one.name: one.process() for one in programs if not one.runs_once}
+            processes.save(self._socket, processes.SUPERVISED, running)
 
     def follow(self, wanted: Lineup) -> dict[str, int | None]:
         """Stop and start programs until these run, and return their processes."""
+        self._socket = wanted.socket
         alone = {name: one for name, one in wanted.programs.items() if not one.is_shared}
         shared, first = (SHARED, NODE) if NODE in wanted.shared() else (BROKER, BROKER)
         if wanted.shared():
@@ -78,13 +92,16 @@ class _Programs:
         for name, description in sorted(alone.items(), key=lambda pair: pair[1].stage):
             if name not in self._running:
                 main = partial(_run_shared, wanted.file) if name == shared else partial(_run_alone, description)
-                program = self._supervisor.start(Program(name, partial(reporting, main), description.stage))
+                is_node = description.kind == NODE
+                program = Program(name, partial(reporting, main), description.stage)
+                program.watchdog_s = WATCHDOG_S if is_node and name != shared else PROGRAM_WATCHDOG_S
+                program.start_s = math.inf if is_node else PROGRAM_START_S
+                self._supervisor.start(program)
                 self._running[name] = description, program
-                if description.kind == NODE and self.lineup is None:
+                if is_node and self.lineup is None:
                     self._supervisor.wait_until(program, partial(is_served, FilePath(wanted.socket)))
         self.lineup = wanted
-        names = {name: shared if one.is_shared else name for name, one in wanted.programs.items()}
-        return {name: self._running[process][1].pid for name, process in names.items()}
+        return {name: self._running[wanted.process_of(name)][1].pid for name in wanted.programs}
 
     def consult(self, request: Request) -> int:
         """Run a steward, and follow each lineup that it sends. Returns its exit code."""
@@ -99,7 +116,7 @@ class _Programs:
         with ours:
             with theirs:
                 main = partial(reporting, partial(_round, request, self.lineup, start))
-                steward = self._supervisor.start(Program("steward", main, sys.maxsize, prints=True))
+                steward = self._supervisor.start(Program("steward", main, sys.maxsize, prints=True, runs_once=True))
             while message := self._supervisor.receive(ours):
                 reply = json.dumps(self.follow(decoded(message)))
                 with suppress(BrokenPipeError):  # its exit code says why
@@ -115,11 +132,12 @@ def _round(request: Request, before: Lineup | None, start: Callable[[Lineup], Ma
 
 def run(request: Request) -> int:
     """Run a host until a signal stops it. With `request.install`, systemd runs its programs. Raises CliError."""
-    for name in ("STATE_DIRECTORY", "NOTIFY_SOCKET", "WATCHDOG_USEC", "KVNODE_INSECURE"):  # meant for this process only
+    for name in _NOT_INHERITED:
         os.environ.pop(name, None)
     for name in () if request.compact else _SHARED:
         with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
             import_module(name)
+    installed_version()  # cached now, because the programs run what was installed at this moment
     code: int = Exit.OK
     with ExitStack() as stack:
         if request.simulate:

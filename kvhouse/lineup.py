@@ -49,6 +49,16 @@ class Description(msgspec.Struct, frozen=True):
         return 0 if self.kind == NODE else 2 if self.name else 1
 
 
+class Watched(msgspec.Struct, frozen=True):
+    """What the watcher of a host reports on: the process of each program, and with systemd the unit of each process."""
+
+    host: str
+    processes: dict[str, str]
+    shared: list[str]
+    units: dict[str, str] = {}
+    systemctl: list[str] = []
+
+
 class Lineup(msgspec.Struct, frozen=True):
     """All programs of a host, by name. An agent's is ``KIND/NAME``."""
 
@@ -64,6 +74,12 @@ class Lineup(msgspec.Struct, frozen=True):
     def shared(self) -> dict[str, Description]:
         """Return the programs that run in one process."""
         return {name: one for name, one in self.programs.items() if one.is_shared}
+
+    def process_of(self, name: str) -> str:
+        """Return the name of the process that runs a program."""
+        if not self.programs[name].is_shared:
+            return name
+        return SHARED if self.programs[NODE].is_shared else BROKER
 
 
 def decoded(data: bytes) -> Lineup:

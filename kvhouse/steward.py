@@ -20,7 +20,7 @@ import anyio
 import msgspec
 
 from kvagents.framework.running.survey import Survey, survey
-from kvhouse import applying, founding, readiness, roster, standin
+from kvhouse import applying, founding, readiness, roster, standin, units
 from kvhouse.checks import check
 from kvhouse.compiling import Host, House, compile_house
 from kvhouse.errors import Invalid
@@ -38,7 +38,7 @@ from kvhouse.hosts import (
     root_of,
 )
 from kvhouse.joining import with_invited_peers
-from kvhouse.lineup import BROKER, WATCHER, Description, Lineup, Request
+from kvhouse.lineup import BROKER, WATCHER, Description, Lineup, Request, Watched
 from kvhouse.options import check_here, check_options
 from kvhouse.tree import Tree, read_tree
 from kvhouse.watcher import fingerprint
@@ -235,10 +235,19 @@ class Steward:
         watching = {"socket": wanted.socket, "seen": fingerprint(tree.watched), "supervisor": os.getppid()}
         if is_waiting:
             watching["seen"] = ""
+        watching["watched"] = msgspec.to_builtins(self._watched(wanted))
         wanted.programs[WATCHER] = Description(
             WATCHER, "", watching, self._request.compact and not self._request.install
         )
         return tree, found, wanted
+
+    def _watched(self, programs: Lineup) -> Watched:
+        processes = {name: programs.process_of(name) for name in programs.programs}
+        watched = Watched(self.layout.name, processes, list(programs.shared()))
+        if not self._request.install:
+            return watched
+        services = {programs.process_of(name): units.unit_of(programs, name) for name in programs.programs}
+        return msgspec.structs.replace(watched, units=services, systemctl=self.layout.places.systemctl())
 
     async def _compare(self, link: CommandSession, house: House) -> None:
         """Apply the house to a new cluster. Later starts never do, so that an old checkout cannot roll it back."""

@@ -1,13 +1,16 @@
-"""Runs programs as child processes: restarts those that die, and stops them in order.
+"""Runs programs as child processes: restarts those that die or hang, and stops them in order.
 
 Children are forked, so they share the modules that the parent has imported. The parent never has an event loop or a
 key. Each child has its own process group, so that Ctrl-C reaches only the parent.
+
+A child shows progress as it would to systemd, but on a pipe. See :mod:`kvnode.service.watchdog`.
 """
 
 from __future__ import annotations
 
 import ctypes
 import gc
+import math
 import os
 import select
 import signal
@@ -19,17 +22,25 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path as FilePath
 from typing import Any, Final, NoReturn, Self
 
+from kvhouse.processes import HUNG, Process, ending
 from kvnode.cli.errors import CliError, Exit, complain, explain, unwrap
 from kvnode.cli.main import main as kv_main
+from kvnode.data.system.versions import installed_version
+from kvnode.service.manager import PIPE_VARIABLE, ServiceManager
+from kvnode.service.watchdog import Stall
 
 FIRST_PAUSE_S: Final = 1.0
 LONGEST_PAUSE_S: Final = 30.0
 """The pause before a restart doubles up to this, and starts over once a program has run this long."""
 STOP_S: Final = 30.0
 POLL_S: Final = 0.05
+LOOK_S: Final = 1.0
+MAX_REASON_CHARS: Final = 300
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
+_FAILED: Final = "X_FAILED="
 _PR_SET_PDEATHSIG: Final = 1
 _PR_SET_NAME: Final = 15
 
@@ -47,6 +58,11 @@ class Program:
     stage: int = 0
     prints: bool = False
     """True if it shares the standard output of the supervisor."""
+    runs_once: bool = False
+    watchdog_s: float | None = None
+    """Once it has said that it is ready, it is killed if it shows no progress for this long."""
+    start_s: float = math.inf
+    """With a watchdog, the time that it has to get ready."""
     pid: int | None = None
     started: float = 0.0
     pause_s: float = 0.0
@@ -54,6 +70,44 @@ class Program:
     """When to restart it."""
     status: int | None = None
     """How its last run ended: its exit code, or minus the number of a signal."""
+    restarts: int = 0
+    failure: str = ""
+    watch: _Watch | None = None
+
+    def process(self) -> Process:
+        """Describe it for the health report."""
+        return Process(self.pid or 0, self.started, self.restarts, self.failure, installed_version())
+
+
+class _Watch:
+    """The notifications of one run of a program."""
+
+    def __init__(self) -> None:
+        self.reader, self.writer = os.pipe()
+        os.set_blocking(self.reader, False)
+        os.set_blocking(self.writer, False)
+        self.is_ready = self.is_hung = False
+        self.reason = ""
+        self._stall: Stall | None = None
+
+    def read(self) -> None:
+        """Take what the program has sent."""
+        with suppress(BlockingIOError):
+            for line in os.read(self.reader, 1 << 16).decode(errors="replace").splitlines():
+                self._stall = None
+                self.is_ready |= line == "READY=1"
+                self.is_hung |= line == "WATCHDOG=trigger"
+                if line.startswith(_FAILED):
+                    self.reason = line.removeprefix(_FAILED)[:MAX_REASON_CHARS]
+
+    def look(self, pid: int, now: float, watchdog_s: float, start_s: float) -> None:
+        """Find out whether the program hangs."""
+        self.read()
+        if self._stall is None:
+            self._stall = Stall(FilePath(f"/proc/{pid}"), LOOK_S, now)
+        elif self.is_ready or start_s < math.inf:
+            self._stall.look(now)
+            self.is_hung |= self._stall.exceeds(watchdog_s if self.is_ready else start_s)
 
 
 def next_pause_s(last_s: float, ran_s: float) -> float:
@@ -68,6 +122,7 @@ def reporting(work: Callable[[], int | None]) -> int:
     except Exception as error:
         code, text = explain(unwrap(error))
         complain(text)
+        ServiceManager().tell(_FAILED + text)
         return code
 
 
@@ -90,6 +145,9 @@ class Supervisor:
         self._is_woken = False
         self._woken, self._waker = socket.socketpair()
         self._handlers: dict[int, Any] = {}
+        self._look_at = 0.0
+        self.on_change: Callable[[Sequence[Program]], None] = lambda programs: None
+        """Called after a program has been started, or has failed."""
 
     def __enter__(self) -> Self:
         self._waker.setblocking(False)
@@ -110,7 +168,7 @@ class Supervisor:
         return sort is Stopped
 
     def start(self, program: Program) -> Program:
-        """Start a program. :meth:`keep_running` restarts it."""
+        """Start a program. Unless it `runs_once`, it is restarted whenever the caller waits."""
         self._programs.append(program)
         self._fork(program)
         return program
@@ -136,8 +194,8 @@ class Supervisor:
         """Read a line from a child. It is empty if the child has ended. Raises Stopped."""
         received = b""
         while not received.endswith(b"\n"):
-            if line not in select.select([line, self._woken], [], [])[0]:
-                self._wait(0)
+            if not select.select([line], [], [], 0)[0]:
+                self._wait(None, line)
             elif part := line.recv(1 << 16):
                 received += part
             else:
@@ -155,48 +213,66 @@ class Supervisor:
     def keep_running(self) -> None:
         """Restart each program that ends, until SIGUSR1 asks for attention. Raises Stopped."""
         while not self._is_woken:
-            now = time.monotonic()
-            for program in self._programs:
-                if program.pid is None and program.due is None:
-                    self._schedule(program, now)
-                elif program.due is not None and program.due <= now:
-                    self._fork(program)
-            dues = [program.due - now for program in self._programs if program.due is not None]
-            self._wait(max(min(dues), 0) if dues else None)
+            self._wait(None)
         self._is_woken = False
 
+    def _tend(self) -> float:
+        """Kill the programs that hang, and restart those that have ended. Return the time until this is due again."""
+        now = time.monotonic()
+        if now >= self._look_at:
+            self._look_at = now + LOOK_S
+            self._kill_hung(now)
+        for program in self._programs:
+            if program.pid is None and program.due is None and not program.runs_once:
+                self._schedule(program, now)
+            elif program.due is not None and program.due <= now:
+                program.restarts += 1
+                self._fork(program)
+        dues = [program.due for program in self._programs if program.due is not None]
+        return max(min([self._look_at, *dues]) - now, 0)
+
+    def _kill_hung(self, now: float) -> None:
+        for program in self._programs:
+            if program.pid is not None and program.watch is not None and program.watchdog_s is not None:
+                program.watch.look(program.pid, now, program.watchdog_s, program.start_s)
+                if program.watch.is_hung:
+                    os.kill(program.pid, signal.SIGKILL)
+
     def _schedule(self, program: Program, now: float) -> None:
-        program.pause_s = next_pause_s(program.pause_s, now - program.started)
+        is_hung = program.failure == HUNG  # the watchdog has spaced these restarts already
+        program.pause_s = FIRST_PAUSE_S if is_hung else next_pause_s(program.pause_s, now - program.started)
         program.due = now + program.pause_s
-        status = program.status or 0
-        how = f"was ended by signal {-status}" if status < 0 else f"exited with {status}"
+        how = HUNG if is_hung else ending(program.status or 0)
         complain(f"{program.name} {how}; restarting it in {program.pause_s:g} s")
+        self.on_change(self._programs)
 
     def _on_signal(self, number: int, _: object) -> None:
         self._is_woken |= number == signal.SIGUSR1
         self._is_stopping |= number not in (signal.SIGCHLD, signal.SIGUSR1)
 
-    def _wait(self, timeout_s: float | None) -> None:
+    def _wait(self, timeout_s: float | None, *lines: socket.socket) -> None:
         if not self._is_stopping:
-            self._reap(timeout_s)
+            due_s = self._tend()
+            self._reap(due_s if timeout_s is None else min(timeout_s, due_s), *lines)
         if self._is_stopping:
             raise Stopped
 
-    def _reap(self, timeout_s: float | None) -> None:
-        """Wait for a signal, and note which children have ended. In a container, this collects orphans too."""
-        if select.select([self._woken], [], [], timeout_s)[0]:
+    def _reap(self, timeout_s: float, *lines: socket.socket) -> None:
+        """Wait for a signal or a line, and note which children have ended. In a container, it collects orphans too."""
+        if self._woken in select.select([self._woken, *lines], [], [], timeout_s)[0]:
             self._woken.recv(4096)
         with suppress(ChildProcessError):
             while (ended := os.waitpid(-1, os.WNOHANG))[0]:
                 for program in self._programs:
                     if program.pid == ended[0]:
-                        program.pid, program.status = None, os.waitstatus_to_exitcode(ended[1])
+                        _note_end(program, os.waitstatus_to_exitcode(ended[1]))
 
     def _stop(self, programs: Sequence[Program]) -> None:
         for number in (signal.SIGTERM, signal.SIGKILL):
             for program in programs:
                 if program.pid is not None:
                     os.kill(program.pid, number)
+                    os.kill(program.pid, signal.SIGCONT)
             deadline = time.monotonic() + STOP_S
             while any(program.pid for program in programs) and (left_s := deadline - time.monotonic()) > 0:
                 self._reap(left_s)
@@ -207,13 +283,15 @@ class Supervisor:
         program.started, program.due, parent = time.monotonic(), None, os.getpid()
         signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)  # until the child has dropped the parent's handlers
         try:
+            program.watch = None if program.watchdog_s is None else _Watch()
             program.pid = os.fork()
         except OSError as error:
             complain(f"cannot start {program.name}: {error.strerror}")
-            program.status = Exit.FAILED
+            _note_end(program, Exit.FAILED)
         if program.pid == 0:
             self._be_child(program, parent)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
+        self.on_change(self._programs)
 
     def _be_child(self, program: Program, parent: int) -> NoReturn:
         code: int = Exit.FAILED
@@ -223,6 +301,7 @@ class Supervisor:
                 signal.signal(number, signal.SIG_DFL)
             self._woken.close()
             self._waker.close()
+            self._hand_over_pipe(program)
             os.setsid()
             with open(os.devnull, "r+b") as nothing:  # standard output is for the parent's lines alone
                 os.dup2(nothing.fileno(), 0)
@@ -240,3 +319,25 @@ class Supervisor:
             traceback.print_exc()
         finally:
             os._exit(code)
+
+    def _hand_over_pipe(self, program: Program) -> None:
+        """Leave a child with only the end of its own pipe, and name that in its environment."""
+        for other in self._programs:
+            if other.watch is not None:
+                os.close(other.watch.reader)
+                if other is not program:
+                    os.close(other.watch.writer)
+        if program.watch is not None and program.watchdog_s is not None:
+            os.environ[PIPE_VARIABLE] = str(program.watch.writer)
+            os.environ["WATCHDOG_USEC"] = str(int(program.watchdog_s * 1e6))
+            os.environ["WATCHDOG_PID"] = str(os.getpid())
+
+
+def _note_end(program: Program, status: int) -> None:
+    watch, program.watch = program.watch, None
+    program.pid, program.status, program.failure = None, status, ending(status)
+    if watch is not None:
+        watch.read()
+        program.failure = HUNG if watch.is_hung else ending(status, watch.reason)
+        os.close(watch.reader)
+        os.close(watch.writer)

@@ -68,6 +68,14 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
     return found | {_steward_unit(layout): steward_text(layout.name, command, places, user=user)}
 
 
+def unit_of(programs: Lineup, name: str) -> str:
+    """Return the name of the unit that runs a program."""
+    program = programs.programs[name]
+    if name == NODE or program.is_shared:
+        return Unit(programs.host, ()).file_name
+    return AgentUnit(folder_kind(program), program.name, ()).file_name
+
+
 def _address_command(program: Description) -> list[str]:
     return [sys.executable, "-m", "kvhouse.address", program.options["address"], program.options["node"]]
 
@@ -123,7 +131,10 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) ->
     if start:
         programs = [file for file in files if not file.name.startswith(STEWARD)]
         service.run([places.systemctl("enable", "--no-reload", *wanted)])
-        service.run([places.systemctl("restart" if file in changed else "start", file.name) for file in programs])
+        for group in (programs[:1], programs[1:]):  # the node, and then all others at once
+            for verb, is_changed in (("restart", True), ("start", False)):
+                if names := [file.name for file in group if (file in changed) == is_changed]:
+                    service.run([places.systemctl(verb, *names)])
 
 
 def steward(layout: Layout, verb: str) -> None:

@@ -1,4 +1,7 @@
-"""Wakes the supervisor of a host when the configuration in the tree is no longer the one that it has acted on."""
+"""Wakes the supervisor of a host when the configuration in the tree is no longer the one that it has acted on.
+
+The same program writes the host's health report.
+"""
 
 from __future__ import annotations
 
@@ -7,13 +10,15 @@ import os
 import signal
 from collections.abc import Mapping
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 import anyio
+import msgspec
 
 from kvagents.framework.running.server import Launch
-from kvhouse.lineup import WATCHER
-from kvnode.client import Change, Reading, Uptodate, connect
+from kvhouse.health import HealthReporter
+from kvhouse.lineup import WATCHER, Watched
+from kvnode.client import Change, Client, Reading, Uptodate, connect
 from kvnode.core.path import Path
 from kvnode.data.applied import RECORD
 from kvnode.data.outcomes import unmarked
@@ -40,21 +45,27 @@ def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:
     return hashlib.sha256(" ".join(dots).encode()).hexdigest()[:16]
 
 
-def launch(socket: str, seen: str, supervisor: int) -> Launch:
+def launch(socket: str, seen: str, supervisor: int, watched: Mapping[str, Any]) -> Launch:
     """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on.
 
     If that is empty, the supervisor waits for something else, and is woken now and then.
     """
-    return Launch(WATCHER, "warning", partial(_watch, socket, seen, supervisor))
+    return Launch(WATCHER, "warning", partial(_serve, socket, seen, supervisor, msgspec.convert(watched, Watched)))
 
 
-async def _watch(socket: str, seen: str, supervisor: int) -> None:
+async def _serve(socket: str, seen: str, supervisor: int, watched: Watched) -> None:
+    async with connect(f"unix:{socket}", author="kv up", patient=True) as client, anyio.create_task_group() as tasks:
+        tasks.start_soon(HealthReporter(client, socket, watched).run)
+        await _watch(client, seen, supervisor)
+
+
+async def _watch(client: Client, seen: str, supervisor: int) -> None:
     while not seen:
         await anyio.sleep(RETRY_S)
         os.kill(supervisor, signal.SIGUSR1)
     entries: dict[Path, Change] = {}
     is_complete = False
-    async with connect(f"unix:{socket}", patient=True) as client, client.follow(["agent.#", str(RECORD)]) as stream:
+    async with client.follow(["agent.#", str(RECORD)]) as stream:
         while True:
             for item in await stream.take():
                 is_complete |= isinstance(item, Uptodate)

@@ -227,6 +227,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "kvnode.node.setaside": ("kvnode.node.clients.quarantine",),
     "kvnode.node.settings": ("kvnode.node.config.load",),
     "kvnode.node.streams": ("kvnode.node.clients.streams",),
+    "kvnode.node.systemd": ("kvnode.service.manager",),
     "kvnode.node.troubles": ("kvnode.node.upkeep.error_records",),
     "kvnode.node.verifying": ("kvnode.node.peers.verify",),
     "kvnode.node.waiting": ("kvnode.node.ack_waiters",),

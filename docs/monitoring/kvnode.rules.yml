@@ -115,3 +115,58 @@ groups:
         annotations:
           summary: "{{ $labels.node }} was started more than five times within an hour"
           action: "Check its log."
+
+      - alert: KvnodeProgramDown
+        expr: kvnode_program_up == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.program }} does not work"
+          action: "kv doctor names the cause."
+
+      - alert: KvnodeProgramRestarted
+        expr: increase(kvnode_program_restarts_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.program }} was restarted after a crash or a hang"
+          action: "kv errors list --all names the cause, and the log has the details."
+
+      - alert: KvnodeProgramOutdated
+        expr: kvnode_program_outdated == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.program }} does not run the installed release"
+          action: "Restart kv up, or repeat kv up --install."
+
+      - alert: KvnodeOpenErrors
+        expr: kvnode_open_errors{severity=~"error|critical"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: the house has {{ $value }} open errors of severity {{ $labels.severity }}"
+          action: "kv errors lists them; kv errors ack silences one that you know about."
+
+      - alert: KvnodeValuesLost
+        expr: kvnode_values{quality=~"lost|stale"} > 0
+        for: 1h
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $value }} values are {{ $labels.quality }}"
+          action: "kv errors names the devices, and kv why PATH explains one value."
+
+      - alert: KvnodeNoLead
+        expr: max(kvnode_lead) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "none of the monitored hosts leads the house"
+          action: "Run kv status on each host. Check that Prometheus scrapes all of them."
+
+      - alert: KvnodeBackupOld
+        expr: time() - kvnode_backup_timestamp_seconds > 7 * 86400
+        for: 2d
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has had no good backup for more than a week"
+          action: "kv doctor says why."

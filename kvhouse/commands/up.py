@@ -56,7 +56,7 @@ async def up(
 
     The first start founds a secured cluster and applies the house. Later starts run what was last applied, even if the
     files have a mistake. Agents start and stop as kv apply and the page change the house. Each is a process with the
-    rights that it needs, and is restarted if it dies.
+    rights that it needs, and is restarted if it dies or hangs.
     """
     from kvhouse import foreground
     from kvhouse.lineup import Request

@@ -143,6 +143,10 @@ class Inspection:
         """Have the node examine itself and its machine. With `bundle`, the reply includes a full support bundle."""
         return await self._ask(lambda id: ip.Diagnose(id, bundle), dict[str, Any], extra_s=EXAMINE_TIMEOUT_S)
 
+    async def metrics(self) -> str:
+        """Return the metrics of the node and its house, in Prometheus text format."""
+        return await self._ask(ip.Metrics, str)
+
     async def _ask(
         self, make: Callable[[int], AnyRequest], kind: type[T], *, extra_s: float = 0.0, again: bool = True
     ) -> T:

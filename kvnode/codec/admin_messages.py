@@ -191,4 +191,10 @@ class Diagnose(Message, frozen=True, array_like=True, tag=95):
     bundle: bool = False
 
 
-InspectRequest = History | Prints | Held | Lacks | Verify | Aside | Restore | Discard | Diagnose
+class Metrics(Message, frozen=True, array_like=True, tag=115):
+    """Read the metrics of the node and its house. Answer: a text in Prometheus format."""
+
+    id: int
+
+
+InspectRequest = History | Prints | Held | Lacks | Verify | Aside | Restore | Discard | Diagnose | Metrics

@@ -147,6 +147,7 @@ NEWER: Final[Mapping[type[Message], str]] = {
     ip.Restore: "restoring from its quarantine",
     ip.Discard: "emptying its quarantine",
     ip.Diagnose: "diagnosing itself",
+    ip.Metrics: "sending its metrics",
 }
 """Descriptions of the requests that older releases do not support."""
 

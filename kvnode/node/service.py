@@ -36,7 +36,7 @@ from kvnode.node.clients.server import ClientServer
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import EACH_AGENT, NodeConfig
 from kvnode.node.diagnosis.doctor import Doctor
-from kvnode.node.diagnosis.metrics import metrics_of, reasons_not_ready
+from kvnode.node.diagnosis.metrics import Metric, metrics_of, metrics_of_house, reasons_not_ready
 from kvnode.node.lead.candidate import Candidate
 from kvnode.node.lead.witnesses import Lan, Surroundings
 from kvnode.node.peers.discovery import is_wildcard, own_addresses
@@ -51,6 +51,9 @@ from kvnode.node.upkeep.retired import tell_when_retired
 from kvnode.node.upkeep.scrubber import Scrubber
 from kvnode.node.upkeep.upgrade import Upgrader, start_again
 from kvnode.security.identity import Identity
+from kvnode.service.manager import ServiceManager
+from kvnode.service.unit import WATCHDOG_S
+from kvnode.service.watchdog import show_progress
 from kvnode.store.base import Store
 from kvnode.transport.address import Address, parse_address
 from kvnode.transport.base import Listener
@@ -64,7 +67,6 @@ from .errors import StartError, Stopping
 from .membership import Membership
 from .reception import Reception
 from .startup import identity_of, listening, opened
-from .systemd import ServiceManager
 
 STOP_TIMEOUT_S: Final = 5.0
 """The time limit for a graceful shutdown. A commit in progress is always allowed to finish."""
@@ -132,7 +134,9 @@ class Node:
             compare_clocks=self.peers.compare_clocks,
             log=recent_lines,
         )
-        inspector = Inspector(self.driver, verify=self.peers.verifier.verify, examine=doctor.examine)
+        inspector = Inspector(
+            self.driver, verify=self.peers.verifier.verify, examine=doctor.examine, metrics=self._metrics
+        )
         limits = ClientLimits(connections=max(config.limits.max_connections // 2, 1))
         self.clients: Final = ClientServer(self.driver, limits=limits, inspector=inspector, membership=self.membership)
         self._reception: Final = Reception(self.membership, self.peers, self.clients, insecure=config.insecure)
@@ -192,7 +196,7 @@ class Node:
 
     async def _feed_watchdog(self) -> None:
         with suppress(Stopping):
-            await self._manager.feed_watchdog(lambda: self.driver.call(lambda replica, now: None))
+            await show_progress(self._manager, lambda: self.driver.call(lambda replica, now: None), WATCHDOG_S)
 
     async def _drive(self, *, task_status: TaskStatus[None] = anyio.TASK_STATUS_IGNORED) -> None:
         await self.driver.run(task_status=task_status)
@@ -213,16 +217,19 @@ class Node:
                 for connection in list(self._reception.connections - self.peers.connections()):
                     tasks.start_soon(connection.finish, "the node is stopping")
 
+    async def _metrics(self) -> list[Metric]:
+        house = self.clients.house
+        errors, qualities = await house.open_errors(), await house.qualities(self.clients.encoder.absent)
+        status = self.clients.status()
+        return [*metrics_of(status), *metrics_of_house(status, errors, qualities)]
+
     async def _start_health(self, tasks: TaskGroup) -> None:
         address = self.config.http_address
         if address is None:
             return
         from kvnode.node.diagnosis.health import Probes, serve_health  # imports h11, which most nodes do not need
 
-        probes = Probes(
-            not_ready=lambda: reasons_not_ready(self.driver.status()),
-            metrics=lambda: metrics_of(self.driver.status()),
-        )
+        probes = Probes(not_ready=lambda: reasons_not_ready(self.clients.status()), metrics=self._metrics)
         try:
             port = await tasks.start(serve_health, address, probes)
         except (OSError, ValueError) as err:

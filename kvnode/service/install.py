@@ -15,13 +15,13 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvnode.service.errors import NOT_FOUND, REFUSED, USAGE, ServiceError
-from kvnode.service.unit import AGENT_STATE, HOMES, STATE
+from kvnode.service.unit import AGENT_STATE, HOMES, PROGRAM_START_S, STATE
 from kvnode.service.whereabouts import barrier, code, source, sudo
 
 SYSTEM_UNITS: Final = FilePath("/etc/systemd/system")
 SYSTEM_CONFIGS: Final = FilePath("/etc/kvnode")
 RUNNING: Final = FilePath("/run/systemd/system")
-SYSTEMCTL_TIMEOUT_S: Final = 60.0
+SYSTEMCTL_TIMEOUT_S: Final = 2.0 * PROGRAM_START_S
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,6 +17,9 @@ HOMES: Final = ("/home", "/root", "/run/user")
 HOUSE_MARK: Final = "# Written by `kv up --install`, which also removes it."
 WATCHDOG_S: Final = 30
 """systemd restarts a node whose driver loop has not run for this long."""
+PROGRAM_WATCHDOG_S: Final = 8
+"""The same for the event loop of any other program, or of a node that shares its process."""
+PROGRAM_START_S: Final = 300
 
 _SANDBOX: Final = (
     "CapabilityBoundingSet=",
@@ -116,7 +119,8 @@ class Unit:
 
     def text(self) -> str:
         """The unit file."""
-        lines = ("Type=notify", f"WatchdogSec={WATCHDOG_S}", "TimeoutStartSec=infinity", "TimeoutStopSec=30")
+        watchdog = _watchdog_lines(PROGRAM_WATCHDOG_S if self.guests else WATCHDOG_S)
+        lines = (*watchdog, "TimeoutStartSec=infinity", "TimeoutStopSec=30")
         order = ("# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}")
         own = [*_NODE, *_device_lines(self.devices, self.groups)]
         for folder in self.guests:
@@ -170,8 +174,18 @@ class AgentUnit:
             *_device_lines(self.devices, self.groups),
             *(f"BindReadOnlyPaths={folder}:{place}" for folder, place in self.mounts),
         )
-        lines = ("Type=exec", "TimeoutStopSec=30", f"Slice={_agent_slice(user=self.user)}")
+        lines = (
+            *_watchdog_lines(PROGRAM_WATCHDOG_S),
+            f"TimeoutStartSec={PROGRAM_START_S}",
+            "TimeoutStopSec=30",
+            f"Slice={_agent_slice(user=self.user)}",
+        )
         return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, (), lines, own)
+
+
+def _watchdog_lines(seconds: int) -> tuple[str, ...]:
+    """The default signal would write a core dump, with the program's secrets in it."""
+    return "Type=notify", f"WatchdogSec={seconds}", "WatchdogSignal=SIGKILL"
 
 
 def _own_folder(folder: str) -> list[str]:

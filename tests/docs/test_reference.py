@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kvnode.node.config.load import flag_of, leaves, load
-from kvnode.node.diagnosis.metrics import metrics_of
+from kvnode.node.diagnosis.metrics import metrics_of, metrics_of_house
 from tests.unit.node.diagnosis.test_metrics import status
 
 ROOT = Path(__file__).parents[2]
@@ -37,7 +37,8 @@ def test_the_file_on_the_configuration_page_is_one(tmp_path: Path) -> None:
 def test_every_metric_is_documented_and_only_they() -> None:
     page = (ROOT / "docs/reference/metrics.md").read_text(encoding="utf-8")
     rows = re.findall(r"^\| `(kvnode_\w+)` \| (\w+) \| .* \| (.*) \|$", page, re.MULTILINE)
-    assert rows == [(metric.name, metric.kind, metric.help) for metric in metrics_of(status())]
+    metrics = [*metrics_of(status()), *metrics_of_house(status(), [], {})]
+    assert rows == [(metric.name, metric.kind, metric.help) for metric in metrics]
 
 
 @pytest.mark.parametrize("key", [key for key, _ in leaves()])

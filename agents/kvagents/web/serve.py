@@ -22,6 +22,7 @@ from anyio.abc import TaskStatus
 
 from kvagents.framework import STATUS_EVERY_S, CannotServe, report_health, say_goodbye
 from kvagents.framework.running.server import Launch, first_node, load_reporter
+from kvagents.web import monitoring
 from kvagents.web.app import make_app
 from kvagents.web.assets import Assets, installed_pages
 from kvagents.web.certificate import CertificateError, context_of
@@ -87,6 +88,7 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
             load = partial(Assets, pages)
             files = load if options.develop else cache(load)
             app = make_app(visitors, guard, files, is_https=context is not None, admin_key=options.admin_key)
+            monitoring.add_routes(app, kv, visitors)
             runner = web.AppRunner(app, access_log=None, shutdown_timeout=CLOSING_S, handler_cancellation=True)
             try:
                 url = await _listen(runner, options.listen, context)

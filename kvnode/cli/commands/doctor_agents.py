@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.entry_checks import KEYS, system_mistakes
 from kvnode.client.points import visible
 from kvnode.core.path import Path
+from kvnode.data._health import PROGRAM_FAILED
 from kvnode.data.applied import RECORD
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
 from kvnode.data.holds import Decision, far_rules
@@ -52,12 +53,17 @@ async def _open_errors(client: Client) -> AsyncIterator[Finding]:
     async with client.tree(ERRORS) as rows:
         async for row in rows:
             record = ErrorRecord.from_value(row.value)
-            if record is not None and record.is_open and row.path[2:3] != ("node",):
+            if record is not None and record.is_open and not _is_told_by_node(row.path, record, client.node):
                 by_agent.setdefault(record.subsystem, []).append(record)
     for agent, records in by_agent.items():
         worst = max(records, key=lambda record: record.severity)
         severity = "error" if worst.severity >= Severity.ERROR else "warning"
         yield severity, "agents", f"{agent} has {counted(len(records), 'open error')}: {worst.message}", "see kv errors"
+
+
+def _is_told_by_node(place: Path, record: ErrorRecord, node: str) -> bool:
+    """Return True for an error that is among the node's own findings."""
+    return place[2:3] == ("node",) or (record.subsystem == f"host/{node}" and record.code == PROGRAM_FAILED)
 
 
 async def _unread(client: Client) -> AsyncIterator[Finding]:

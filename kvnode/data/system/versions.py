@@ -27,6 +27,11 @@ def installed_version() -> str:
         return UNKNOWN
 
 
+def version_on_disk() -> str:
+    """Return the version that a program would run if it started now. After an upgrade, it is not this one's."""
+    return next(_named(), None) or installed_version()
+
+
 def _named() -> Iterator[str]:
     """Read versions from the names of the folders that installers create.
 

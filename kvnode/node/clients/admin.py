@@ -6,7 +6,7 @@ requests the rest.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final
 
 from kvnode.codec import admin_messages as ip
@@ -15,6 +15,7 @@ from kvnode.core.entry import encode_record
 from kvnode.core.messages import KeyRange
 from kvnode.core.path import key_range_end, path_key
 from kvnode.core.reconcile import MOST_RANGES, tell_prints
+from kvnode.node.diagnosis.metrics import Metric, render
 from kvnode.node.driver import Driver
 from kvnode.store.base import StoreError
 
@@ -35,8 +36,8 @@ Examine = Callable[[bool], Awaitable[Any]]
 class Inspector:
     """Handlers for administrative requests.
 
-    `verify` compares with peers, and `examine` runs the node's doctor. If they are omitted (in tests), those requests
-    are refused.
+    `verify` compares with peers, `examine` runs the node's doctor, and `metrics` collects them. If they are omitted (in
+    tests), those requests are refused.
     """
 
     def __init__(
@@ -45,10 +46,12 @@ class Inspector:
         *,
         verify: Callable[[ip.Verify, bytes, float], Awaitable[list[ip.Verified]]] | None = None,
         examine: Examine | None = None,
+        metrics: Callable[[], Awaitable[Sequence[Metric]]] | None = None,
     ) -> None:
         self._driver: Final = driver
         self._verify: Final = verify
         self._examine: Final = examine
+        self._metrics: Final = metrics
         aside = SetAside(driver)
         self.answers: Final[Mapping[type[Message], Answer]] = {
             ip.History: Recall(driver).answer,
@@ -60,6 +63,7 @@ class Inspector:
             ip.Restore: aside.restore,
             ip.Discard: aside.discard,
             ip.Diagnose: self.diagnose,
+            ip.Metrics: self.metrics,
             Compact: self.compact,
         }
 
@@ -114,6 +118,12 @@ class Inspector:
         if self._examine is None:
             raise RequestError("unavailable", "this node cannot examine itself")
         return await self._examine(request.bundle)
+
+    async def metrics(self, request: ip.Metrics, author: str) -> str:
+        """See :class:`~kvnode.codec.admin_messages.Metrics`."""
+        if self._metrics is None:
+            raise RequestError("unavailable", "this node has no metrics")
+        return render(await self._metrics())
 
     async def compact(self, request: Compact, author: str) -> tuple[int, int]:
         """See :class:`~kvnode.codec.client_messages.Compact`."""

@@ -18,6 +18,7 @@ from kvnode.codec.follow_messages import Changes, Follow
 from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.path import Path, PathError
 from kvnode.core.tree import Tree
+from kvnode.data.errors import ERRORS
 from kvnode.data.hosts import HOSTS
 from kvnode.security.rights import MAX_REMEMBERED, READ, WRITE, Rights
 
@@ -136,6 +137,11 @@ def _send_event(rights: Rights, request: p.SendEvent) -> None:
         raise denied(f"send events at {checked_path(request.path)}")
 
 
+def _metrics(rights: Rights, request: a.Metrics) -> None:
+    if not rights.reads_all_below(ERRORS):
+        raise denied(f"read the metrics; that takes the right to read {ERRORS}.#")
+
+
 def _anything(rights: Rights, request: Any) -> None:
     """Allow any logged-in user."""
 
@@ -164,6 +170,7 @@ RULES: Final[Mapping[type[msgspec.Struct], Callable[[Rights, Any], None]]] = {
     a.Verify: _read_all,
     p.Batch: _batch,
     p.SendEvent: _send_event,
+    a.Metrics: _metrics,
     p.Status: _anything,
     a.Lacks: _anything,
     p.Grant: _anything,

@@ -12,6 +12,8 @@ from kvnode.codec.client import choose_protocol, framed
 from kvnode.core.effects import Notify
 from kvnode.core.messages import Event
 from kvnode.data.text.plural import counted
+from kvnode.node.diagnosis.house import HouseView
+from kvnode.node.diagnosis.metrics import reasons_not_ready
 from kvnode.node.driver import Driver
 from kvnode.node.membership import OPERATOR, Caller, Membership
 from kvnode.transport.base import Connection
@@ -38,6 +40,7 @@ class ClientServer(Shared):
         membership = membership or Membership(None, driver.replica.name, None)
         super().__init__(driver, limits or ClientLimits(), inspector or Inspector(driver), membership)
         self._sessions: Final[dict[ClientSession, None]] = {}
+        self.house: Final = HouseView(driver)
         self.membership.on_change(lambda news: self._rights_changed())
         self._remove: Final = (driver.on_notify(self._notify), driver.on_deliver(self._deliver))
 
@@ -89,7 +92,10 @@ class ClientServer(Shared):
             "followed": len(self.followers),
         }
         plain = sorted({session.label for session in sessions if session.is_plain})
-        return self.driver.status() | {"clients": clients} | ({"plain_clients": plain} if plain else {})
+        status = self.driver.status() | {"clients": clients} | ({"plain_clients": plain} if plain else {})
+        if (health := self.house.health()) is not None:
+            status["health"] = health
+        return status | {"ready": not reasons_not_ready(status)}
 
     def stale(self, key: bytes) -> None:
         """Handle an entry that has gone stale without changing."""

@@ -236,7 +236,7 @@ class ClientSession:
     def _status(self, request: p.Status) -> None:
         status = self._shared.status()
         if self._gate.view is not None:  # the other fields reveal the members and their activity
-            status = {key: status[key] for key in ("node", "cluster", "version") if key in status}
+            status = {key: status[key] for key in ("node", "cluster", "version", "ready") if key in status}
         self._send(p.Done(request.id, status))
 
     def _gc_explain(self, request: p.GcExplain) -> None:

@@ -16,7 +16,7 @@ import anyio.to_thread
 
 from kvnode.data.schemas import read_schema
 from kvnode.data.system.redact import Redactor, is_secret_name, secret_keys
-from kvnode.data.system.versions import installed_version, is_compiled
+from kvnode.data.system.versions import installed_version, is_compiled, version_on_disk
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.driver import Driver, system_wall_ms
@@ -67,6 +67,7 @@ class Doctor:
         if self._config.data_dir is not None and not self._driver.store.hangs:
             found += findings.of_disk(await anyio.to_thread.run_sync(facts.disk_facts, self._config.data_dir))
         found += findings.of_versions(status["software"], _versions(status))
+        found += findings.of_installation(status, version_on_disk())
         found += findings.of_deletes(deletes, status["tombstones"])
         cleaner = cleaner_of(self._config)
         answer: dict[str, Any] = {"findings": cleaner.data([asdict(finding) for finding in found])}

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Literal, NamedTuple
 
 from kvnode.core.handshake import ITSELF
+from kvnode.data._health import HostHealth
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.text.plural import counted
 
@@ -121,6 +122,8 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
         what = f"{counted(count, 'log line')} dropped because the log was not being read"
         yield Finding("warning", "log", what, "check the terminal or program that reads the node's standard error")
     yield from of_reports(status["reports"])
+    for problem in status.get("health", {}).get("problems", ()):
+        yield Finding("error", "programs", problem, "see the messages of kv up, or journalctl -u 'kv*'")
 
 
 def _of_view(status: Mapping[str, Any]) -> Iterator[Finding]:
@@ -236,6 +239,17 @@ def of_versions(own: str | None, peers: Mapping[str, str | None]) -> Iterator[Fi
         yield Finding(
             "warning", "versions", what, "normal during an upgrade; otherwise bring all nodes to the same version"
         )
+
+
+def of_installation(status: Mapping[str, Any], installed: str) -> Iterator[Finding]:
+    """Check that the node and the other programs of its host run the release that is `installed` there."""
+    health = HostHealth.from_value(status.get("health"))
+    running = {name: one.version for name, one in health.programs.items()} if health else {}
+    running["node"] = status["software"]
+    way = "restart kv up, or repeat kv up --install" if health else "restart it, or run kv cluster upgrade"
+    for version in sorted(set(running.values()) - {installed, "", None}):
+        names = ", ".join(name for name, own in running.items() if own == version)
+        yield Finding("warning", "upgrade", f"{installed} is installed, but {version} still runs in: {names}", way)
 
 
 def of_deletes(reasons: Counter[str], tombstones: int) -> Iterator[Finding]:

@@ -11,7 +11,7 @@ h11 handles the HTTP protocol; this module feeds it bytes and enforces limits on
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
@@ -37,13 +37,13 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Probes:
-    """Callbacks that report the node's state. Both run on the event loop and must be quick.
+    """Callbacks that report the node's state. Both run on the event loop and must not block it.
 
     `not_ready` returns one line per reason not to use this node, and no lines if it is ready.
     """
 
     not_ready: Callable[[], Sequence[str]]
-    metrics: Callable[[], Sequence[Metric]]
+    metrics: Callable[[], Awaitable[Sequence[Metric]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,24 +98,24 @@ class _Server:
                 return
             if request is None:
                 return
-            await _send(stream, connection, self._answer(request), head=request.method == b"HEAD")
+            await _send(stream, connection, await self._answer(request), head=request.method == b"HEAD")
             if connection.our_state is not h11.DONE or connection.their_state is not h11.DONE:
                 return
             connection.start_next_cycle()
 
-    def _answer(self, request: h11.Request) -> _Answer:
+    async def _answer(self, request: h11.Request) -> _Answer:
         if not _is_local(_header(request, b"host")):
             return _Answer(403, b"the Host header must name a loopback address\n")
         if request.method not in (b"GET", b"HEAD"):
             return _Answer(405, b"only GET and HEAD\n", headers=(("Allow", "GET, HEAD"),))
         path = request.target.partition(b"?")[0]
         try:
-            return self._page(path)
+            return await self._page(path)
         except Exception:
             log.exception("health page failed", extra={"page": path.decode("ascii", "replace")})
             return _Answer(500, b"this page failed, see the node's log\n")
 
-    def _page(self, path: bytes) -> _Answer:
+    async def _page(self, path: bytes) -> _Answer:
         if path == b"/healthz":
             return _Answer(200, b"ok\n")
         if path == b"/readyz":
@@ -123,7 +123,7 @@ class _Server:
             text = "".join(f"{reason}\n" for reason in reasons) or "ready\n"
             return _Answer(503 if reasons else 200, text.encode())
         if path == b"/metrics":
-            return _Answer(200, render(self._probes.metrics()).encode(), CONTENT_TYPE)
+            return _Answer(200, render(await self._probes.metrics()).encode(), CONTENT_TYPE)
         return _Answer(404, b"not found; try /healthz, /readyz or /metrics\n")
 
 

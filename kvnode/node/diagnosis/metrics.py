@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal
+
+from kvnode.data._health import HostHealth
+from kvnode.data.errors import ErrorRecord, Severity
+from kvnode.data.sources import Quality
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -97,7 +101,7 @@ def metrics_of(status: Mapping[str, Any]) -> list[Metric]:
     kinds = Counter(row["kind"] for row in status["reports"])
     return [
         gauge("kvnode_info", "Always 1; the labels identify the node.", {_info(status): 1}),
-        gauge("kvnode_ready", "1 if this node is ready to serve clients.", not reasons_not_ready(status)),
+        gauge("kvnode_ready", "1 if this node and the programs of its host work.", not reasons_not_ready(status)),
         gauge("kvnode_entries", "Paths that hold a value.", status["entries"]),
         gauge("kvnode_conflicts", "Paths with concurrent values.", status["conflicts"]),
         gauge("kvnode_tombstones", "Deletes that have not been garbage-collected yet.", status["tombstones"]),
@@ -127,6 +131,36 @@ def metrics_of(status: Mapping[str, Any]) -> list[Metric]:
     ]
 
 
+def metrics_of_house(
+    status: Mapping[str, Any], errors: Sequence[ErrorRecord], qualities: Mapping[Quality, int]
+) -> list[Metric]:
+    """Derive the metrics of a house from a node's status, the open errors, and the number of points of each quality."""
+    health = HostHealth.from_value(status.get("health")) or HostHealth(0, "", {})
+    severities = {str(severity): sum(error.severity is severity for error in errors) for severity in Severity}
+    subsystems = Counter(error.subsystem for error in errors)
+    working = {name: not one.problem for name, one in health.programs.items()}
+    restarts = {name: one.restarts for name, one in health.programs.items()}
+    outdated = {name: name in health.outdated() for name in health.programs}
+    role = status["hosts"].get(status["node"], {"role": "lead"})["role"]
+    values = {str(quality): qualities.get(quality, 0) for quality in Quality}
+    backup = {} if health.backup is None else {(): health.backup.last}
+    return [
+        gauge("kvnode_version_info", "Always 1; the label is the node's release.", _by("version", {_own(status): 1})),
+        gauge("kvnode_open_errors", "Errors that are neither resolved nor acknowledged.", _by("severity", severities)),
+        gauge("kvnode_subsystem_open_errors", "The same for each agent or host.", _by("subsystem", subsystems)),
+        gauge("kvnode_program_up", "0 if the program is down, or has just been restarted.", _by("program", working)),
+        counter("kvnode_program_restarts_total", "Restarts after a crash or a hang.", _by("program", restarts)),
+        gauge("kvnode_program_outdated", "1 if it does not run the installed release.", _by("program", outdated)),
+        gauge("kvnode_lead", "1 if this host leads, or has no standby.", role == "lead"),
+        gauge("kvnode_values", "Values that agents provide, by their quality.", _by("quality", values)),
+        gauge("kvnode_backup_timestamp_seconds", "When the last good nightly backup was made, or 0.", backup),
+    ]
+
+
+def _own(status: Mapping[str, Any]) -> str:
+    return status["software"] or "unknown"
+
+
 def reasons_not_ready(status: Mapping[str, Any]) -> list[str]:
     """Return one line per reason not to use this node, or an empty list if it is ready."""
     reasons = []
@@ -134,6 +168,8 @@ def reasons_not_ready(status: Mapping[str, Any]) -> list[str]:
         reasons.append(f"the store cannot be written: {status['store']['error']}")
     if not status["current"]:
         reasons.append("this node may be out of date, and has not finished its first session with a peer yet")
+    if "health" in status:
+        reasons += status["health"]["problems"]
     return reasons
 
 

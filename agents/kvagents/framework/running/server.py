@@ -17,6 +17,9 @@ from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.logs import set_up_logging
+from kvnode.data.system.versions import installed_version
+from kvnode.service.manager import ServiceManager, running_status
+from kvnode.service.watchdog import show_progress
 
 log: Final = logging.getLogger(__name__)
 
@@ -37,6 +40,9 @@ class Launch:
 
     async def _until_signal(self) -> None:
         async with until_signal() as tasks:
+            manager = ServiceManager()
+            manager.tell("READY=1", running_status(installed_version()))
+            tasks.start_soon(show_progress, manager)
             tasks.start_soon(self.main)
 
 
@@ -46,6 +52,7 @@ def run_server(name: str, log_level: str, main: Callable[[], Awaitable[None]]) -
     try:
         run_loop(main)
     except* CannotServe as errors:
+        ServiceManager().tell(f"STATUS={first_error(errors)}")
         raise Unreachable(str(first_error(errors))) from None
     return 0
 

@@ -18,7 +18,12 @@ from kvnode.transport.address import parse_address
 
 pytestmark = pytest.mark.anyio
 
-GOOD = Probes(lambda: (), lambda: [gauge("kvnode_entries", "Entries held.", 3)])
+
+async def some_metrics() -> list[Any]:
+    return [gauge("kvnode_entries", "Entries held.", 3)]
+
+
+GOOD = Probes(lambda: (), some_metrics)
 
 
 @asynccontextmanager
@@ -66,7 +71,7 @@ async def test_the_three_pages() -> None:
 
 
 async def test_not_ready_tells_why() -> None:
-    async with served(Probes(lambda: ["the store is read-only", "no session yet"], list)) as port:
+    async with served(Probes(lambda: ["the store is read-only", "no session yet"], some_metrics)) as port:
         assert await get(port, "/readyz") == (503, "the store is read-only\nno session yet\n")
         assert await get(port, "/healthz") == (200, "ok\n")
 
@@ -147,7 +152,7 @@ async def test_there_are_only_so_many_connections() -> None:
 
 
 async def test_a_page_that_fails_is_a_500_and_a_log_line(caplog: pytest.LogCaptureFixture) -> None:
-    def broken() -> list[Any]:
+    async def broken() -> list[Any]:
         raise RuntimeError("boom")
 
     async with served(Probes(lambda: (), broken)) as port:

@@ -75,6 +75,8 @@ def status(**more: Any) -> dict[str, Any]:
         "session": "00ff",
         "cluster": "home",
         "current": True,
+        "software": "1.0",
+        "hosts": {},
         "peers": [],
         "members": ["attic", "cellar"],
         "entries": 7,

@@ -1,0 +1,106 @@
+"""Writes a host's health report, and keeps an open error for each of its problems."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Mapping
+from typing import Final
+
+import anyio
+
+from kvhouse import processes
+from kvhouse.lineup import ADDRESS, BROKER, NODE, SHARED, Watched
+from kvhouse.processes import GUESTS, SUPERVISED, Process
+from kvhouse.services import Services
+from kvnode.client import Client, Del, KvError, Put
+from kvnode.core.path import Path
+from kvnode.data._health import HEALTH, PROGRAM_FAILED, REPORT_EVERY_S, HostHealth, ProgramHealth
+from kvnode.data.clock import SYSTEM, until_next
+from kvnode.data.errors import ErrorBook
+from kvnode.data.system.versions import version_on_disk
+
+LOOK_S: Final = 1.0
+_SUBJECTS: Final = {
+    NODE: "the node",
+    BROKER: "the MQTT broker",
+    "web": "the web server",
+    ADDRESS: "the program that holds the house's address",
+    SHARED: "the process that the node shares with other programs",
+}
+
+log: Final = logging.getLogger("kvnode.house")
+
+
+def judge(
+    watched: Watched, running: Mapping[str, Process], guests: Mapping[str, Process], now: float
+) -> tuple[dict[str, ProgramHealth], dict[str, str]]:
+    """Return the health of each program, and the problem of each process or task that has one. Pure."""
+    programs, problems = {}, {}
+    for name, process_name in watched.processes.items():
+        process = running.get(process_name)
+        if process is None:
+            continue
+        task = guests.get(name, Process()) if name in watched.shared else Process()
+        culprit, trouble = process_name, process.trouble(now)
+        if not trouble:
+            culprit, trouble = name, task.trouble(now)
+        if trouble:
+            problems[culprit] = f"{_SUBJECTS.get(culprit, f'the agent {culprit}')} on {watched.host} {trouble}"
+        programs[name] = ProgramHealth(problems.get(culprit, ""), process.restarts + task.restarts, process.version)
+    return programs, problems
+
+
+class HealthReporter:
+    """Reports on the host whose node has this `socket`."""
+
+    def __init__(self, client: Client, socket: str, watched: Watched) -> None:
+        self._client: Final = client
+        self._socket: Final = socket
+        self._watched: Final = watched
+        self._services: Final = Services(watched.systemctl, watched.units) if watched.units else None
+        self._book: Final = ErrorBook(Path(("host", watched.host)))
+        self._written: HostHealth | None = None
+        self._due = 0.0
+
+    async def run(self) -> None:
+        """Report until cancelled."""
+        while True:
+            try:
+                await self._adopt_errors()
+                while True:
+                    await self._report()
+                    await anyio.sleep(until_next(LOOK_S))
+            except (KvError, OSError) as error:
+                log.debug("cannot report the health of this host: %s", error)
+                await anyio.sleep(LOOK_S)
+
+    async def _adopt_errors(self) -> None:
+        async with self._client.tree(self._book.top) as rows:
+            stored = {row.path: row.value async for row in rows}
+        for place, value in stored.items():
+            self._book.adopt(place, value)
+        self._book.compare(stored)
+
+    async def _report(self) -> None:
+        running = processes.load(self._socket, SUPERVISED) if self._services is None else await self._services.look()
+        now = time.monotonic()
+        programs, problems = judge(self._watched, running, processes.load(self._socket, GUESTS), now)
+        if self._written is not None and self._written.programs == programs and now < self._due:
+            return
+        report = HostHealth(SYSTEM.now().timestamp(), version_on_disk(), programs)
+        self._keep_errors({Path(name.split("/")): message for name, message in problems.items()})
+        changed = {self._book.place(path): value for path, value in self._book.take_changed().items()}
+        writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
+        writes.append(Put(HEALTH / (self._watched.host,), report.value()))
+        await self._client.batch(writes, ack="memory" if changed else "lazy", idempotent=True)
+        self._written, self._due = report, now + REPORT_EVERY_S
+
+    def _keep_errors(self, problems: Mapping[Path, str]) -> None:
+        now = SYSTEM.now()
+        still_open = {record.path for record in self._book.open()}
+        for path in still_open - problems.keys():
+            self._book.works(path, now)
+        for path, message in problems.items():
+            if path not in still_open or self._book[path].message != message:
+                self._book.fail(path, PROGRAM_FAILED, message, now)

@@ -1,0 +1,60 @@
+"""How the processes of a host are doing, according to whatever runs them, and what that means. Pure but for the files.
+
+The supervisor, and a process that programs share, each keep a small file for the watcher beside the node's socket.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path as FilePath
+from typing import Final
+
+import msgspec
+
+SETTLED_S: Final = 30.0
+"""A restarted program counts as sound once it has run for this long."""
+SUPERVISED: Final = ".processes.json"
+GUESTS: Final = ".guests.json"
+HUNG: Final = "made no progress"
+
+
+class Process(msgspec.Struct, frozen=True):
+    """A process, or a task in a shared one. `pid` is 0 while it is down, and `started` is on the monotonic clock."""
+
+    pid: int = 0
+    started: float = 0.0
+    restarts: int = 0
+    failure: str = ""
+    """How its last run ended, such as "exited with 1". Empty if none has failed."""
+    version: str = ""
+
+    def trouble(self, now: float) -> str:
+        """Return what is wrong with it, as the rest of a sentence, or an empty text."""
+        if not self.failure or (self.pid and now >= self.started + SETTLED_S):
+            return ""
+        return f"{self.failure}, and was restarted" if self.pid else f"{self.failure}, and is not running"
+
+
+def ending(status: int, reason: str = "") -> str:
+    """Describe an exit code, or minus the number of a signal. `reason` is what the program itself has said."""
+    if reason:
+        return f"failed ({reason})"
+    return f"was ended by signal {-status}" if status < 0 else f"exited with {status}"
+
+
+def save(socket: str, suffix: str, processes: Mapping[str, Process]) -> None:
+    """Replace a file. It is not synced, and a full disk is left for the node to report."""
+    file = FilePath(socket).with_suffix(suffix)
+    new = file.with_suffix(".new")
+    with suppress(OSError):
+        new.write_bytes(msgspec.json.encode(processes))
+        new.replace(file)
+
+
+def load(socket: str, suffix: str) -> dict[str, Process]:
+    """Read a file. The result is empty if there is none."""
+    try:
+        return msgspec.json.decode(FilePath(socket).with_suffix(suffix).read_bytes(), type=dict[str, Process])
+    except (OSError, msgspec.DecodeError):
+        return {}

@@ -1,0 +1,68 @@
+"""The health report of a host, at ``@.house.health.HOST``. Pure.
+
+``kv up`` writes it whenever it changes, and once a minute. It also keeps an open error for each of its problems. The
+node derives its readiness, its metrics and the findings of ``kv doctor`` from it. Times are seconds since 1970.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, Self
+
+import msgspec
+
+from kvnode.core.path import Path
+
+HEALTH: Final = Path(("@", "house", "health"))
+PROGRAM_FAILED: Final = "program_failed"
+"""The code of the errors about programs, which are below ``@.errors.host.HOST``."""
+REPORT_EVERY_S: Final = 60.0
+OVERDUE_S: Final = 2.5 * REPORT_EVERY_S
+
+
+class ProgramHealth(msgspec.Struct, frozen=True):
+    """One program. `problem` is a sentence while it is down, or has only just been restarted."""
+
+    problem: str = ""
+    restarts: int = 0
+    version: str = ""
+    """The release that it runs, if that is known."""
+
+
+class BackupHealth(msgspec.Struct, frozen=True):
+    """The nightly backups. `last` is the time of the newest good one, or 0."""
+
+    folder: str
+    last: float = 0.0
+    is_beside_data: bool = False
+    """True if the folder is on the same disk as the host's data."""
+    problem: str = ""
+
+
+class HostHealth(msgspec.Struct, frozen=True):
+    """A host's programs by name, the release that is installed there, and its backups unless they are turned off."""
+
+    seen: float
+    installed: str
+    programs: dict[str, ProgramHealth]
+    backup: BackupHealth | None = None
+
+    def value(self) -> dict[str, Any]:
+        """Return the value of the entry."""
+        value: dict[str, Any] = msgspec.to_builtins(self)
+        return value
+
+    @classmethod
+    def from_value(cls, value: Any) -> Self | None:
+        """Parse the value of an entry. Return None for anything else."""
+        try:
+            return msgspec.convert(value, cls)
+        except msgspec.ValidationError:
+            return None
+
+    def problems(self) -> list[str]:
+        """Return a sentence for each process that does not work."""
+        return list(dict.fromkeys(one.problem for one in self.programs.values() if one.problem))
+
+    def outdated(self) -> dict[str, str]:
+        """Return the release of each program that does not run the installed one."""
+        return {name: one.version for name, one in self.programs.items() if one.version not in ("", self.installed)}

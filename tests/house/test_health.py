@@ -1,0 +1,148 @@
+"""A program that hangs or fails is restarted, and doctor, errors, health checks and metrics all say so."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from kvhouse.health import judge
+from kvhouse.lineup import Watched
+from kvhouse.processes import SETTLED_S, Process
+from kvhouse.services import Services
+from kvnode.cli.ports import free_port
+from kvnode.client import sync
+from tests.support.houses import RealHouse, real_house
+from tests.support.nodes import wait_for
+
+__all__ = ["real_house"]
+
+SHED = """\
+values:
+  home.shed.temp: {kind: temperature}
+  home.shed.heater: {kind: switch}
+rules:
+  frost: {in: home.shed, while: temp < 4, do: {heater: true}, else: {heater: false}}
+"""
+WATCHED = Watched("attic", {"broker": "broker", "mqtt/house": "broker", "web": "web"}, ["broker", "mqtt/house"])
+
+
+def test_a_shared_process_is_one_problem_until_it_has_run_for_a_while() -> None:
+    running = {"broker": Process(7, 100, 1, "made no progress"), "web": Process(8)}
+    programs, problems = judge(WATCHED, running, {}, 101)
+    assert problems == {"broker": "the MQTT broker on attic made no progress, and was restarted"}
+    assert [name for name, one in programs.items() if one.problem] == ["broker", "mqtt/house"]
+    programs, problems = judge(WATCHED, running, {}, 100 + SETTLED_S)
+    assert not problems
+    assert programs["broker"].restarts == 1
+
+
+def test_a_task_that_fails_in_a_sound_process_is_a_problem() -> None:
+    guests = {"mqtt/house": Process(failure="failed (a bug)"), "web": Process(failure="left by an earlier run")}
+    _, problems = judge(WATCHED, {"broker": Process(7), "web": Process(8)}, guests, 1)
+    assert problems == {"mqtt/house": "the agent mqtt/house on attic failed (a bug), and is not running"}
+
+
+def test_the_cause_outlasts_the_restart_by_systemd() -> None:
+    services = Services(["systemctl"], {"web": "kvagent-web.service"})
+
+    def trouble(now: int, shown: str) -> str:
+        return services.take("\n".join(["Id=kvagent-web.service", *shown.split()]), now)["web"].trouble(now)
+
+    assert trouble(1, "ActiveState=activating Result=success") == ""
+    assert trouble(2, "ActiveState=activating Result=watchdog") == "made no progress, and is not running"
+    restarted = "ActiveState=active Result=success MainPID=7 NRestarts=1 ExecMainStartTimestampMonotonic=4000000"
+    assert trouble(5, restarted) == "made no progress, and was restarted"
+    assert trouble(40, restarted) == ""
+    assert trouble(50, "ActiveState=inactive Result=success") == ""
+    assert trouble(60, "ActiveState=inactive Result=success") == "was stopped, and is not running"
+
+
+def fetch(url: str, login: str = "") -> tuple[int, str]:
+    request = urllib.request.Request(url, headers={"Authorization": f"Bearer {login}"} if login else {})
+    try:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60) as reply:
+            return reply.status, reply.read().decode()
+    except urllib.error.HTTPError as refusal:
+        with refusal:
+            return refusal.code, refusal.read().decode()
+
+
+def child(parent: int, name: str) -> int:
+    pids = Path(f"/proc/{parent}/task/{parent}/children").read_text().split()
+    return next(int(pid) for pid in pids if Path(f"/proc/{pid}/comm").read_text().strip() == name)
+
+
+@pytest.mark.slow
+@pytest.mark.integration
+def test_a_hung_agent_is_restarted_and_every_monitor_sees_it(real_house: RealHouse) -> None:
+    house = real_house
+    meter = f'agents:\n  modbus.house.meter: {{host: "127.0.0.1:{free_port()}"}}\n'
+    house.write(SHED)
+    with house.up() as process, sync.connect(house.address) as client:
+        house.until("@.house.health.house", lambda report: "rules/house" in report["programs"])
+        assert "no problems found" in house.kv("doctor")
+        assert fetch(f"{house.url}healthz") == (200, "ok\n")
+        assert fetch(f"{house.url}metrics")[0] == 401
+        house.kv("user", "add", "monitor")
+        login = f"monitor:{house.kv('user', 'token', 'monitor', 'prometheus')}"
+        assert fetch(f"{house.url}metrics", login)[0] == 403
+        house.kv("grant", "monitor", "read", "@.errors.#")
+
+        os.kill(child(process.pid, "rules/house"), signal.SIGSTOP)
+        client.set("home.shed.temp", 1)
+        house.until("home.shed.heater", True)
+        sentence = "the agent rules/house on house made no progress, and was restarted"
+        house.until("@.errors.host.house.rules.house", lambda error: error["message"] == sentence)
+        assert fetch(f"{house.url}healthz")[0] == 503
+        seen = fetch(f"{house.url}metrics", login)[1].splitlines()
+        assert 'kvnode_program_up{program="rules/house"} 0' in seen
+        assert 'kvnode_program_restarts_total{program="rules/house"} 1' in seen
+        assert 'kvnode_subsystem_open_errors{subsystem="host/house"} 1' in seen
+        assert house.kv("doctor", code=1).count(sentence) == 1
+
+        house.write(meter + "values:\n  home.grid: {kind: power, modbus.house.meter: {register: 12}}\n", "meter.yaml")
+        house.apply()
+        wait_for(lambda: 'kvnode_values{quality="lost"} 1' in fetch(f"{house.url}metrics", login)[1], "a lost value")
+
+
+@pytest.mark.proof
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize(("name", "options"), [("broker", ()), ("web", ()), ("house", ("--compact",))])
+def test_a_hung_server_is_restarted_and_its_error_ends(real_house: RealHouse, name: str, options) -> None:
+    real_house.init()
+    with real_house.up(*options) as process:
+        hung = child(process.pid, name)
+        os.kill(hung, signal.SIGSTOP)
+        wait_for(lambda: not os.path.exists(f"/proc/{hung}"), "the end of the process")
+        real_house.until(f"@.errors.host.house.{name}", lambda error: "made no progress" in error["message"])
+        real_house.kv("doctor", code=1)
+        real_house.until(f"@.errors.host.house.{name}", lambda error: error["resolved"])
+        assert "no problems found" in real_house.kv("doctor")
+        assert fetch(f"{real_house.url}healthz")[0] == 200
+
+
+@pytest.mark.proof
+@pytest.mark.timeout(900)
+def test_a_load_of_twenty_restarts_nothing(real_house: RealHouse) -> None:
+    """The house and the load share one processor, also during the start."""
+    real_house.init()
+    processors = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {min(processors)})
+    burners = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(20)]
+    try:
+        with real_house.up():
+            time.sleep(float(os.environ.get("LOAD_S", "120")))
+            assert "restarting" not in real_house.log
+    finally:
+        os.sched_setaffinity(0, processors)
+        for burner in burners:
+            burner.kill()
+            burner.wait()
