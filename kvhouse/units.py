@@ -15,11 +15,12 @@ from kvagents.framework.running import registry
 from kvhouse.hosts import MOUNTED, Layout, folder_kind, user_of_program
 from kvhouse.launching import command_line
 from kvhouse.lineup import ADDRESS, NODE, WATCHER, Description, Lineup, Request
-from kvnode.cli.errors import CliError
+from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.key_files import admin_folder
+from kvnode.data.system.versions import installed_at, version_on_disk
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.unit import HOUSE_MARK, AgentUnit, Unit, steward_text
+from kvnode.service.unit import AgentUnit, Unit, steward_text
 from kvnode.service.whereabouts import code
 
 STEWARD: Final = "kvhouse-"
@@ -65,7 +66,9 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
     places = {"XDG_CONFIG_HOME": admin_folder().parents[1]}
     if user:
         places["XDG_STATE_HOME"] = layout.places.state.parent
-    return found | {_steward_unit(layout): steward_text(layout.name, command, places, user=user)}
+    found[_steward_unit(layout)] = steward_text(layout.name, command, places, user=user)
+    installation = f"# Release {version_on_disk()}, installed at {installed_at()}\n"  # so that an upgrade restarts all
+    return {name: text + installation for name, text in found.items()}
 
 
 def unit_of(programs: Lineup, name: str) -> str:
@@ -91,8 +94,7 @@ def _steward_unit(layout: Layout) -> str:
 
 def unwanted_units(places: Places, wanted: Mapping[str, str]) -> list[FilePath]:
     """Return the units that an earlier ``kv up --install`` wrote and the house no longer has, the node's last."""
-    files = [file for file in sorted(places.units.glob("kv*.service")) if file.name not in wanted and file.is_file()]
-    return [file for file in files if file.read_bytes().startswith(HOUSE_MARK.encode())]
+    return [file for file in places.house_units() if file.name not in wanted]
 
 
 def describe(places: Places, wanted: Mapping[str, str]) -> str:
@@ -123,6 +125,8 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) ->
     """Write units, and start all but the steward's. A running service is restarted only if its unit has changed."""
     files = {places.units / name: text for name, text in wanted.items()}
     changed = [file for file, text in files.items() if not file.exists() or file.read_text(encoding="utf-8") != text]
+    for file in (file for file in changed if file.exists() and file not in places.house_units()):
+        complain(f"the house takes over {file.name}; its options now come from the house's files")
     service.write(InstallPlan([(file, files[file]) for file in changed], []), places, _WORDS)
     sys.stdout.write("".join(f"wrote {file}\n" for file in changed))
     sys.stdout.flush()
@@ -135,6 +139,23 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) ->
             for verb, is_changed in (("restart", True), ("start", False)):
                 if names := [file.name for file in group if (file in changed) == is_changed]:
                     service.run([places.systemctl(verb, *names)])
+
+
+def stop(places: Places, *, uninstall: bool) -> int:
+    """Stop all services of the house: the steward first, and the node last. Raises CliError."""
+    files = sorted(places.house_units(), key=lambda file: not file.name.startswith(STEWARD))
+    if not files:
+        raise CliError(f"no house is installed in {places.units}; for system services, use sudo", Exit.NOT_FOUND)
+    service.check_writable(InstallPlan([(file, "") for file in files], []), places, ("up",))
+    for file in files:
+        if uninstall:
+            service.remove(places, file.name, file.name, ())
+        else:
+            service.run([places.systemctl("stop", file.name)])
+        sys.stdout.write(f"removed {file}\n" if uninstall else f"stopped {file.name}\n")
+    kept = f"its data and keys stay in {places.state}, {places.agents} and {places.configs}"
+    complain(f"{kept if uninstall else 'it starts again at boot'}; to start it now: kv up DIR --install")
+    return Exit.OK
 
 
 def steward(layout: Layout, verb: str) -> None:

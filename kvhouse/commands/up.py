@@ -22,6 +22,7 @@ from kvnode.cli.errors import usage
         "kv up house --simulate",
         "kv up house --compact",
         "sudo kv up house --install",
+        "sudo kv up --uninstall",
         "sudo kv up house --install --host cellar --invitation cellar.invitation",
     ),
 )
@@ -32,11 +33,11 @@ from kvnode.cli.errors import usage
 @click.option("--compact", is_flag=True, help="Save memory: run all that touches no hardware in one process.")
 @click.option("--simulate", is_flag=True, help="Run all agents in a scratch folder, with stand-ins for their devices.")
 @click.option("--install", is_flag=True, help="Install systemd services instead, and remove those no longer wanted.")
-@click.option(
-    "--user/--system", "user", default=None, help="With --install: user or system (default for root) services."
-)
+@click.option("--user/--system", "user", default=None, help="Use user services, or system services (default for root).")
 @click.option("--start/--no-start", default=True, help="With --install: start them (default), or only write the files.")
 @click.option("--dry-run", is_flag=True, help="With --install: print the units without changing anything.")
+@click.option("--stop", is_flag=True, help="Stop the installed services, until the next boot or --install.")
+@click.option("--uninstall", is_flag=True, help="Stop and remove the installed services. All data and keys are kept.")
 @click.option("--follow", is_flag=True, hidden=True, help="With --install: keep the services in step with the tree.")
 async def up(
     console: Console,
@@ -51,6 +52,8 @@ async def up(
     dry_run: bool,
     compact: bool = False,
     follow: bool = False,
+    stop: bool = False,
+    uninstall: bool = False,
 ) -> AfterLoop:
     """Run this host of the house in DIR: its node, MQTT broker, web interface and agents, until SIGTERM or Ctrl-C.
 
@@ -61,6 +64,13 @@ async def up(
     from kvhouse import foreground
     from kvhouse.lineup import Request
 
+    if stop or uninstall:
+        from kvhouse import units
+        from kvnode.service.install import Places
+
+        if install or simulate or dry_run or not start:
+            raise usage("--stop and --uninstall cannot be combined with --install, --simulate, --no-start or --dry-run")
+        return AfterLoop(partial(units.stop, Places.chosen(user), uninstall=uninstall))
     if simulate and (install or invitation):
         raise usage("--simulate cannot be combined with --install or --invitation")
     if compact and simulate:

@@ -15,7 +15,7 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvnode.service.errors import NOT_FOUND, REFUSED, USAGE, ServiceError
-from kvnode.service.unit import AGENT_STATE, HOMES, PROGRAM_START_S, STATE
+from kvnode.service.unit import AGENT_STATE, HOMES, HOUSE_MARK, PROGRAM_START_S, STATE
 from kvnode.service.whereabouts import barrier, code, source, sudo
 
 SYSTEM_UNITS: Final = FilePath("/etc/systemd/system")
@@ -58,6 +58,11 @@ class Places:
         self.agents.mkdir(mode=0o700, parents=True, exist_ok=True)
         if not self.user:
             self.agents.chmod(0o755)
+
+    def house_units(self) -> list[FilePath]:
+        """Return the units that ``kv up --install`` has written, the node's last."""
+        files = (file for file in sorted(self.units.glob("kv*.service")) if file.is_file() and os.access(file, os.R_OK))
+        return [file for file in files if file.read_bytes().startswith(HOUSE_MARK.encode())]
 
     def systemctl(self, *words: str) -> list[str]:
         """Return a systemctl command for the matching service manager."""

@@ -56,6 +56,22 @@ def test_a_house_as_user_services(kv_here: Kv, root: Path) -> None:
     assert kv_here("up", str(root / "house"), "--install", "--user", "--no-start").out == ""
 
 
+def test_an_upgrade_changes_every_unit_and_uninstalling_keeps_the_data(
+    kv_here: Kv, root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    words = ("up", str(root / "house"), "--install", "--user", "--no-start")
+    kv_here("init", str(root / "house"))
+    first = kv_here(*words).out
+    with monkeypatch.context() as patch:
+        patch.setattr("kvhouse.units.version_on_disk", lambda: "99.0")
+        assert kv_here(*words).out == first
+    removed = kv_here("up", "--uninstall", "--user").out.splitlines()
+    assert [Path(line).stem for line in (removed[0], removed[-1])] == ["kvhouse-house", "kvnode-house"]
+    assert not list((root / "systemd/user").iterdir())
+    assert (root / "kvnode/house/key.pem").exists()
+    assert "no house is installed" in kv_here("up", "--stop", "--user").err
+
+
 def test_system_services_of_a_house_can_reach_their_files(kv_here: Kv, root: Path) -> None:
     kv_here("init", str(root / "house"))
     assert kv_here("up", str(root / "house"), "--install", "--system", "--no-start").code == 0

@@ -106,12 +106,24 @@ async def _ask(console: Console, config: NodeConfig | None, *, bundle: bool) -> 
         async with sessions.open_client(address, console.timeout_s) as client:
             answer = await client.inspection.diagnose(bundle=bundle)
             more = [_finding(*found) for found in await agent_findings(client)]
+            if address.startswith("unix:"):
+                more += _older_than_this_command(await client.status())
             return answer | {"findings": [*answer["findings"], *more]}
     except Exception as exc:
         error = unwrap(exc)
         if getattr(error, "code", None) not in _GONE:
             raise
         return await _stopped(address, str(error), config, bundle=bundle)
+
+
+def _older_than_this_command(status: dict[str, Any]) -> list[dict[str, Any]]:
+    """Up to release 0.4.6, a node does not notice that it has been upgraded."""
+    from kvnode.data.system.versions import installed_version
+    from kvnode.node.diagnosis.findings import of_installation
+
+    if "ready" in status or not status.get("software"):
+        return []
+    return [asdict(finding) for finding in of_installation(status, installed_version())]
 
 
 def _address_of(config: NodeConfig) -> str:

@@ -7,9 +7,11 @@ from typing import Any, Final
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.errors import complain
 from kvnode.cli.render import Output
 from kvnode.cli.table import Table
 from kvnode.cli.text import printable
+from kvnode.data._health import HostHealth
 from kvnode.data.text.plural import counted
 from kvnode.data.text.times import age
 
@@ -23,7 +25,7 @@ _COUNTS: Final = {
 
 @command("status", examples=("kv status", "kv status --format json", "kv status --node unix:/run/kvnode/attic.sock"))
 async def status(console: Console) -> None:
-    """Show a node, its peers and its counters.
+    """Show a node, its version, its peers and its counters.
 
     LAG is the number of changes that a peer has not yet confirmed to have on disk. With --format json, the object has
     node, peers (name, state, lag, address), entries, conflicts, tombstones and more.
@@ -35,11 +37,17 @@ async def status(console: Console) -> None:
         _show(out, found)
     else:
         out.one(found, str)
+    if "peers" not in found:
+        complain("peers, hosts and counters are not shown: only an operator may see them")
 
 
 def _show(out: Output, found: dict[str, Any]) -> None:
+    title = f"node {found.get('node', '?')} of cluster {found.get('cluster', '?')}"
+    if "peers" not in found:
+        out.line(printable(title))
+        return
     current = "current" if found.get("current", True) else "catching up, not current yet"
-    out.line(printable(f"node {found.get('node', '?')} of cluster {found.get('cluster', '?')}: {current}"))
+    out.line(printable(f"{title}: {current}"))
     counts = [counted(found[name], *nouns) for name, nouns in _COUNTS.items() if name in found]
     out.line(", ".join(counts))
     if view := found.get("view"):
@@ -50,10 +58,26 @@ def _show(out: Output, found: dict[str, Any]) -> None:
         error = f": {store['error']}" if store.get("error") else ""
         lost = "; it lost data that has not been recovered from a peer yet" if store.get("doubted") else ""
         out.line(printable(f"store {store.get('state', '?')}{error}{lost}"))
+    _programs(out, found)
     hosts = found.get("hosts", {})
     _hosts(out, hosts)
     _peers(out, found.get("peers", []), {name for name, host in hosts.items() if host["role"] == "unheard"})
     _reports(out, found.get("reports", []))
+
+
+def _programs(out: Output, found: dict[str, Any]) -> None:
+    """Show the node's release, and the other programs of its host unless all are sound and run that one."""
+    health = HostHealth.from_value(found.get("health"))
+    if version := found.get("software"):
+        newer = f", but {health.installed} is installed" if health and health.installed != version else ""
+        out.line(printable(f"version {version}{newer}"))
+    if health is None:
+        return
+    for name, own in health.outdated().items():
+        if own != version:
+            out.line(printable(f"{name} runs version {own}"))
+    for problem in found["health"]["problems"]:
+        out.line(printable(problem))
 
 
 def _hosts(out: Output, hosts: dict[str, dict[str, Any]]) -> None:
@@ -71,7 +95,7 @@ def _peers(out: Output, peers: list[dict[str, Any]], unheard: set[str]) -> None:
         out.line("no peers")
         return
     out.line("")
-    table = Table(out, ("PEER", "STATE", "LAG", "ADDRESS", "LAST ERROR"))
+    table = Table(out, ("PEER", "STATE", "LAG", "ADDRESS", "VERSION", "LAST ERROR"))
     for peer in peers:
         lag = peer.get("lag")
         state = str(peer.get("state", "?"))
@@ -80,6 +104,7 @@ def _peers(out: Output, peers: list[dict[str, Any]], unheard: set[str]) -> None:
             "silent" if state == "linked" and peer.get("name") in unheard else state,
             "partial" if peer.get("partial") else "?" if lag is None else str(lag),
             str(peer.get("address") or "-"),
+            str(peer.get("software") or "-"),
             str(peer.get("error") or ""),
         )
     table.end()

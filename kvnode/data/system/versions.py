@@ -32,8 +32,17 @@ def version_on_disk() -> str:
     return next(_named(), None) or installed_version()
 
 
+def installed_at() -> int:
+    """Return when kvnode was installed, or 0. This tells two builds of one version apart."""
+    return next((int(os.stat(folder).st_mtime) for folder, _ in _installations()), 0)
+
+
 def _named() -> Iterator[str]:
-    """Read versions from the names of the folders that installers create.
+    return (version for _, version in _installations())
+
+
+def _installations() -> Iterator[tuple[str, str]]:
+    """Yield the folders that installers create, each with the version in its name.
 
     importlib.metadata uses the same folders, but importing it takes a tenth of a command's time budget.
     """
@@ -41,7 +50,7 @@ def _named() -> Iterator[str]:
         with suppress(OSError):
             for name in os.listdir(place or os.curdir):
                 if match := _FOLDER.fullmatch(name):
-                    yield match[1]
+                    yield os.path.join(place, name), match[1]
 
 
 def is_compiled() -> bool:

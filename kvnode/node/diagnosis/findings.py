@@ -246,7 +246,7 @@ def of_installation(status: Mapping[str, Any], installed: str) -> Iterator[Findi
     health = HostHealth.from_value(status.get("health"))
     running = {name: one.version for name, one in health.programs.items()} if health else {}
     running["node"] = status["software"]
-    way = "restart kv up, or repeat kv up --install" if health else "restart it, or run kv cluster upgrade"
+    way = "restart kv up, or repeat kv up --install; without a house, run kv cluster upgrade"
     for version in sorted(set(running.values()) - {installed, "", None}):
         names = ", ".join(name for name, own in running.items() if own == version)
         yield Finding("warning", "upgrade", f"{installed} is installed, but {version} still runs in: {names}", way)
