@@ -186,7 +186,7 @@ def _lineup_in(file: FilePath) -> Lineup:
 class _ByProgram(logging.Formatter):
     """Gives each line the name and the log level of the program whose task wrote it."""
 
-    def __init__(self, node: logging.Formatter, node_level: str) -> None:
+    def __init__(self, node: TextFormatter | JsonFormatter, node_level: str) -> None:
         super().__init__()
         self._node: Final = node
         self._node_level: Final = node_level
@@ -200,16 +200,12 @@ class _ByProgram(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         """Format a record under the program's name."""
         program = _CURRENT.get()
-        if program is None:
-            return self._node.format(record)
-        if isinstance(self._node, TextFormatter):
-            return TextFormatter(program.name, colours=sys.stderr.isatty()).format(record)
-        return JsonFormatter(program.name, "agent").format(record)
+        return (self._node if program is None else self._node.for_agent(program.name)).format(record)
 
 
 def log_apart(handler: logging.Handler, node_level: str, *, has_debug: bool) -> None:
     """Make the node's log handler serve the other programs too. `has_debug` means that one logs at that level."""
-    assert handler.formatter is not None
+    assert isinstance(handler.formatter, (TextFormatter, JsonFormatter))
     by_program = _ByProgram(handler.formatter, node_level)
     handler.setFormatter(by_program)
     handler.addFilter(by_program)

@@ -58,6 +58,7 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
                 of_house=True,
                 mounts=[(str(layout.socket_of(user_of_program(one)).parent), str(MOUNTED))],
                 moves_address=is_address,
+                log_format=node.options.get("log-format", ""),
             )
             found[agent.file_name] = agent.text() + _revision([one] if one.secrets else [])
     how = ["--user" if user else "--system", *(["--compact"] if request.compact else [])]

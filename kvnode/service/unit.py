@@ -153,6 +153,7 @@ class AgentUnit:
     of_house: bool = False
     mounts: Sequence[tuple[str, str]] = ()
     moves_address: bool = False
+    log_format: str = ""
 
     @property
     def folder(self) -> str:
@@ -179,6 +180,7 @@ class AgentUnit:
             f"TimeoutStartSec={PROGRAM_START_S}",
             "TimeoutStopSec=30",
             f"Slice={_agent_slice(user=self.user)}",
+            *([f"Environment={quoted(f'KVNODE_LOG_FORMAT={self.log_format}')}"] if self.log_format else []),
         )
         return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, (), lines, own)
 
@@ -209,6 +211,7 @@ def steward_text(name: str, command: Sequence[str], environment: Mapping[str, ob
         "[Service]",
         f"ExecStart={' '.join(map(quoted, command))}",
         *(f"Environment={quoted(f'{key}={value}')}" for key, value in environment.items()),
+        f"SyslogIdentifier=kvhouse-{name}",
         "Type=exec",
         "KillMode=mixed",
         "Restart=always",
@@ -259,6 +262,7 @@ def _text(
         "",
         "[Service]",
         f"ExecStart={' '.join(map(quoted, unit.command))}",
+        f"SyslogIdentifier={unit.file_name.removesuffix('.service')}",
         *lines,
         "Restart=always",
         "RestartSec=2",

@@ -1,4 +1,4 @@
-"""Logging for nodes and agents: readable text on a terminal, otherwise one JSON object per line.
+"""Logging for nodes and agents: text on a terminal and in systemd's journal, otherwise one JSON object per line.
 
 The modules of kvnode use ``logging`` as it is; a field goes into ``extra`` and both forms show it::
 
@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 import re
 import sys
 from collections import deque
@@ -42,6 +43,9 @@ _STANDARD: Final = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asc
 _RESERVED: Final = frozenset({"time", "level", "node", "agent", "logger", "message", "error"})
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 _PLAIN: Final = re.compile(r"[^\s\"'=]+")
+_FORMAT_VARIABLE: Final = "KVNODE_LOG_FORMAT"
+_PRIORITIES: Final = ((logging.CRITICAL, 2), (logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
+_DEBUG_PRIORITY: Final = 7
 _COLOURS: Final = {logging.DEBUG: "2", logging.WARNING: "33", logging.ERROR: "31", logging.CRITICAL: "1;31"}
 
 
@@ -55,16 +59,12 @@ def set_up_logging(
 ) -> logging.Handler:
     """Send the log of this process to `stream` (default: standard error) and return the handler that does it.
 
-    `level` is debug, info, warning or error. ``auto`` is text if the stream is a terminal. `name` appears in every
-    line, in JSON under the key `kind`. A second call replaces what the first one set up.
+    `level` is debug, info, warning or error. ``auto`` is what ``$KVNODE_LOG_FORMAT`` says, or else text if the stream
+    is a terminal or the journal. `name` appears in every line, in JSON under the key `kind`. A second call replaces
+    what the first one set up.
     """
     stream = sys.stderr if stream is None else stream
-    terminal = stream.isatty()
-    formatter: logging.Formatter
-    if form == "text" or (form == "auto" and terminal):
-        formatter = TextFormatter(name, colours=terminal)
-    else:
-        formatter = JsonFormatter(name, kind)
+    formatter = _formatter_for(stream, os.environ.get(_FORMAT_VARIABLE, form) if form == "auto" else form, name, kind)
     handler = _handler(stream, formatter)
     handler.setFormatter(formatter)
     handler.set_name("kvnode")
@@ -81,6 +81,28 @@ def set_up_logging(
     if not others.handlers:
         others.addHandler(handler)
     return handler
+
+
+def _formatter_for(stream: TextIO, form: str, name: str, kind: str) -> logging.Formatter:
+    is_journal = _is_journal(stream)
+    if form == "text" or (form != "json" and (is_journal or stream.isatty())):
+        return TextFormatter(name, colours=stream.isatty(), journal=is_journal)
+    return JsonFormatter(name, kind, journal=is_journal)
+
+
+def _is_journal(stream: TextIO) -> bool:
+    """Compare the stream with ``$JOURNAL_STREAM`` (systemd.exec(5)), which a child with another one inherits too."""
+    try:
+        found = os.fstat(stream.fileno())
+    except (OSError, ValueError, AttributeError):
+        return False
+    return os.environ.get("JOURNAL_STREAM") == f"{found.st_dev}:{found.st_ino}"
+
+
+def _with_priority(text: str, level: int) -> str:
+    """Begin each line with its priority, which the journal takes off (sd-daemon(3))."""
+    priority = next((priority for least, priority in _PRIORITIES if level >= least), _DEBUG_PRIORITY)
+    return "\n".join(f"<{priority}>{line}" for line in text.split("\n"))
 
 
 def _handler(stream: TextIO, formatter: logging.Formatter) -> logging.Handler:
@@ -153,17 +175,26 @@ class RecentLines(logging.Handler):
 
 
 class TextFormatter(logging.Formatter):
-    """Time of day, level, node, message and ``key=value`` fields; a traceback follows on lines of its own."""
+    """Time of day, level, node, message and ``key=value`` fields; a traceback follows on lines of its own.
 
-    def __init__(self, name: str, *, colours: bool = False) -> None:
+    The `journal` keeps the time itself, and gets the level as a priority.
+    """
+
+    def __init__(self, name: str, *, colours: bool = False, journal: bool = False) -> None:
         super().__init__()
         self._name = name
         self._colours = colours
+        self._journal = journal
+
+    def for_agent(self, name: str) -> TextFormatter:
+        """Return the same format for another program."""
+        return TextFormatter(name, colours=self._colours, journal=self._journal)
 
     def format(self, record: logging.LogRecord) -> str:
         """Format a record as text."""
         time = datetime.fromtimestamp(record.created).astimezone().strftime("%H:%M:%S.%f")[:-3]
-        line = f"{time} {record.levelname:<7} {self._name}  {_clean(_message(record))}"
+        start = "" if self._journal else f"{time} {record.levelname:<7} "
+        line = f"{start}{self._name}  {_clean(_message(record))}"
         shown = " ".join(f"{key}={_quoted(value)}" for key, value in _fields(record))
         if shown:
             line += f"  {shown}"
@@ -173,16 +204,21 @@ class TextFormatter(logging.Formatter):
         if record.exc_info:
             trace = self.formatException(record.exc_info)
             line += "".join(f"\n    {_clean(part)}" for part in trace.splitlines())
-        return line
+        return _with_priority(line, record.levelno) if self._journal else line
 
 
 class JsonFormatter(logging.Formatter):
     """One JSON object; time in UTC (RFC 3339), and ``error`` with the traceback if there is one."""
 
-    def __init__(self, name: str, kind: str = "node") -> None:
+    def __init__(self, name: str, kind: str = "node", *, journal: bool = False) -> None:
         super().__init__()
         self._name = name
         self._kind = kind
+        self._journal = journal
+
+    def for_agent(self, name: str) -> JsonFormatter:
+        """Return the same format for another program."""
+        return JsonFormatter(name, "agent", journal=self._journal)
 
     def format(self, record: logging.LogRecord) -> str:
         """Format a record as JSON."""
@@ -197,7 +233,8 @@ class JsonFormatter(logging.Formatter):
             row[f"{key}_" if key in _RESERVED else key] = _jsonable(value)
         if record.exc_info:
             row["error"] = self.formatException(record.exc_info)
-        return json.dumps(row)
+        line = json.dumps(row)
+        return _with_priority(line, record.levelno) if self._journal else line
 
 
 def _message(record: logging.LogRecord) -> str:
