@@ -113,6 +113,13 @@ def check_readable(config: FilePath | None) -> None:
         raise ServiceError(f"the service could not start, because {why}; {way_out}, or add --user", USAGE)
 
 
+def refuse_on_house(places: Places, instead: str, unit: str | None = None) -> None:
+    """Raise ServiceError if a house is installed, or with `unit` if it has that one. It would undo any change."""
+    owned = [file.name for file in places.house_units()]
+    if owned and (unit is None or unit in owned):
+        raise ServiceError(f"the services of this host belong to a house; instead, {instead}", REFUSED)
+
+
 def carry_out(plan: InstallPlan, places: Places, *, start: bool, words: Sequence[str] = ("node", "install")) -> None:
     """Write the files and notify systemd. `words` is the invoking command, used in hints. Raises ServiceError."""
     write(plan, places, words)

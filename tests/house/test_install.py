@@ -72,6 +72,26 @@ def test_an_upgrade_changes_every_unit_and_uninstalling_keeps_the_data(
     assert "no house is installed" in kv_here("up", "--stop", "--user").err
 
 
+def test_other_installers_leave_a_house_alone_and_say_what_to_write(kv_here: Kv, root: Path) -> None:
+    kv_here("init", str(root / "house"))
+    kv_here("up", str(root / "house"), "--install", "--user", "--no-start")
+    before = {file: file.read_text() for file in (root / "systemd/user").iterdir()}
+    for command, advice in {
+        "mqtt install --listen [::]:1883 --no-start": 'broker: {"listen": ["[::]:1883"]} under this host',
+        "web install --host home.example --no-start": 'web: {"host": ["home.example"]} under this host',
+        "agent install knx house --host knx.lan --no-start": 'knx: {"host": "knx.lan"} under agents',
+        "node install --name house --no-start": "hosts: {house: {node:",
+        "hass setup --no-start": "start it with kv up --install",
+        "agent uninstall rules house": "remove the agent from the house's files",
+        "mqtt uninstall": "kv up --uninstall",
+        "node uninstall house": "kv up --uninstall",
+    }.items():
+        done = kv_here(*command.split(), "--user")
+        assert done.code == 4, command
+        assert advice in done.err
+    assert {file: file.read_text() for file in (root / "systemd/user").iterdir()} == before
+
+
 def test_system_services_of_a_house_can_reach_their_files(kv_here: Kv, root: Path) -> None:
     kv_here("init", str(root / "house"))
     assert kv_here("up", str(root / "house"), "--install", "--system", "--no-start").code == 0

@@ -1,6 +1,7 @@
 """``kv hass setup``: install the services that Home Assistant needs, and print the connection settings.
 
-It runs ordinary ``kv`` commands. Existing services are left alone.
+It runs ordinary ``kv`` commands. Existing services are left alone. A house has its services already, so there it only
+adds the login and the agent's entry.
 """
 
 from __future__ import annotations
@@ -18,9 +19,14 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvagents.framework import values_below
 from kvagents.framework.cli.console import Console
 from kvagents.framework.cli.systemd import folder_of, is_secured
-from kvnode.client import KvError
+from kvnode.client import KvError, parse_address
+from kvnode.client.points import visible
+from kvnode.core.path import Path
+from kvnode.data.applied import RECORD
+from kvnode.data.sources import STATUS
 from kvnode.service import install
 from kvnode.service.install import Places
 
@@ -65,20 +71,67 @@ def steps(
 
 def secured_steps(agent: str, *, add_user: bool, new_token: bool, more: Sequence[str]) -> list[SetupStep]:
     """Return the commands for a secured cluster. Home Assistant becomes a cluster user, so it can use any host."""
-    rights = [SetupStep(("grant", USER, mode, "#", "--except", "agent.#")) for mode in ("read", "write")]
     return [
-        *([SetupStep(("user", "add", USER)), *rights] if add_user else []),
-        *([_NEW_TOKEN] if new_token else []),
+        *_login_steps(add_user=add_user, new_token=new_token),
         SetupStep(("mqtt", "install", "--listen", f"0.0.0.0:{PORT}", "--cluster-users", *more)),
         SetupStep(("agent", "install", "hass", agent, *more)),
     ]
+
+
+def _login_steps(*, add_user: bool, new_token: bool) -> list[SetupStep]:
+    rights = [SetupStep(("grant", USER, mode, "#", "--except", "agent.#")) for mode in ("read", "write")]
+    return [*([SetupStep(("user", "add", USER)), *rights] if add_user else []), *([_NEW_TOKEN] if new_token else [])]
+
+
+async def _is_house(console: Console) -> bool:
+    """Return True if ``kv up`` runs the node that answers."""
+    try:
+        async with console.client() as client:
+            return await visible(client, RECORD / ("hosts", client.node)) is not None
+    except (KvError, OSError, click.ClickException):
+        return False
+
+
+async def _set_up_house(console: Console, agent: str, *, new_password: bool, dry_run: bool) -> None:
+    """Add the login, and an entry with which the house starts the agent."""
+    root = Path(("agent", "hass", agent))
+    async with console.client() as client:
+        host, trust = client.node, await client.trust.get()
+        has_agent = bool(await values_below(client, root))
+        record, broker = await visible(client, RECORD), await visible(client, STATUS / ("broker", host))
+    options = (record.value if record else {}).get("options", {}).get(host, {})
+    if "users" in options.get("servers", {}).get("broker", {}):
+        raise click.ClickException(f"this house's broker has a file of users; add {USER} to it with kv mqtt user add")
+    is_new = trust is not None and trust.value("user", USER) is None
+    todo = _login_steps(add_user=is_new, new_token=is_new or new_password)
+    if not has_agent:
+        todo.append(SetupStep(("set", str(root), "{}")))
+    if dry_run:
+        console.answer({"commands": [str(step) for step in todo]}, "\n".join(map(str, todo)))
+        return
+    printed = {step: _run(step, console.node) for step in todo}
+    listeners = [parse_address(text, PORT) for text in (broker.value if broker else {}).get("listen", ())]
+    listener = min(listeners, key=lambda one: one.is_loopback, default=parse_address("127.0.0.1", PORT))
+    names = [options["address"]] if options.get("address") else [platform.node(), *_addresses()]
+    if listener.host not in ("::", "0.0.0.0"):  # noqa: S104  # nothing is bound
+        names = [listener.host]
+    fields: dict[str, Any] = {"broker": names[0], "addresses": names[1:], "port": listener.port, "username": USER}
+    fields["password"] = printed.get(_NEW_TOKEN)
+    console.answer(fields, _instructions(fields))
+    if listener.is_loopback:
+        line = f'hosts: {{{host}: {{broker: {{listen: "[::]:{listener.port}"}}}}}}'
+        click.echo(f"only this machine reaches the broker; for another one, write {line} and run kv apply", err=True)
 
 
 async def setup(
     console: Console, agent: str, user: bool | None, start: bool, new_password: bool, dry_run: bool
 ) -> None:
     """Run ``kv hass setup``."""
+    if await _is_house(console):
+        await _set_up_house(console, agent, new_password=new_password, dry_run=dry_run)
+        return
     places = Places.chosen(user)
+    install.refuse_on_house(places, "start it with kv up --install, and repeat this command")
     users = folder_of(places, "mqtt", "") / "users"
     has_node = any(places.units.glob("kvnode-*.service")) or await _answers(console)
     host = platform.node()
@@ -143,8 +196,8 @@ def _addresses() -> list[str]:
     return [address for address in done.stdout.split() if "." in address][:1]
 
 
-def _run(step: SetupStep) -> str:
-    command = [sys.executable, "-m", "kvnode", *step.words]
+def _run(step: SetupStep, node: str | None = None) -> str:
+    command = [sys.executable, "-m", "kvnode", *step.words, *(["--node", node] if node else [])]
     done = subprocess.run(
         command, input=step.input or "", capture_output=True, text=True, timeout=STEP_TIMEOUT_S, check=False
     )

@@ -128,6 +128,8 @@ async def install(
     settings = _checked(places, config, given, secured=securing.is_wanted)
     securing.check(settings, start=start)
     name = settings.name
+    instead = f"put the node's options into its file, as in hosts: {{{name}: {{node: {{...}}}}}}, and run kv apply"
+    service.refuse_on_house(places, instead, Unit(name, ()).file_name)
     if securing.is_wanted and not options["listen"] and find_spec("zeroconf") is not None:
         given["mdns"] = True
     if not places.user and service.RUNNING.is_dir():  # else the files are for another machine
@@ -176,6 +178,7 @@ async def uninstall(console: Console, name: str, user: bool | None) -> None:
     """
     check_names([name])
     places = Places.chosen(user)
+    service.refuse_on_house(places, "remove all of them with kv up --uninstall", Unit(name, ()).file_name)
     keep = (places.configs / f"{name}.yaml", places.state / name)
     data, text = service.remove(places, Unit(name, ()).file_name, repr(name), keep)
     console.output().one(data, lambda: text)

@@ -28,6 +28,7 @@ from kvagents.framework.running.config_watch import override
 from kvagents.framework.running.run import options_of
 from kvnode.service import install as service
 from kvnode.service.install import Places
+from kvnode.service.unit import AgentUnit
 
 _FORMAT: Final = click.Option(
     ["--format"], type=click.Choice(("human", "json", "jsonl", "yaml")), help="Output format (default human)."
@@ -76,6 +77,7 @@ async def _install(
     check_name(name)
     with usage_errors():
         attributes = options_of(kind, given)
+    _refuse_on_house(places, kind, name, attributes, is_for_other_node=bool(given["node"] or console.node))
     what = Service(kind.kind, name, _run_words(console, kind, name, given), kind.devices)
     refuse_own_files(places, what, {"--data": given["data"], "--secrets": given["secrets"]})
     if not dry_run:
@@ -90,6 +92,14 @@ async def _install(
     entries = {str(ROOT / (kind.kind, name)): attributes} if attributes else {}
     shown = [f"# {path}\n{json.dumps(value)}\n" for path, value in entries.items() if dry_run]
     console.answer({"entries": entries, **plan.as_data(dry_run)}, "\n".join([*shown, plan.for_people(dry_run)]))
+
+
+def _refuse_on_house(
+    places: Places, kind: AgentKind[Any], name: str, attributes: Mapping[str, Any], *, is_for_other_node: bool
+) -> None:
+    key = kind.kind if name == "house" else f"{kind.kind}.{name}"
+    instead = f"write {key}: {json.dumps(attributes, default=str)} under agents in the house's file, and run kv apply"
+    service.refuse_on_house(places, instead, AgentUnit(kind.kind, name, ()).file_name if is_for_other_node else None)
 
 
 def _run_words(console: Console, kind: AgentKind[Any], name: str, given: Mapping[str, Any]) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import platform
 import re
@@ -131,6 +132,13 @@ def words_of(params: Sequence[click.Parameter], given: Mapping[str, Any]) -> lis
     return words
 
 
+def _as_options(params: Sequence[click.Parameter], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Turn parsed options into those of a house's file, without defaults and without the ones that the house sets."""
+    values = {param: given.get(param.name or "") for param in params if param.name not in ("data", "node")}
+    chosen = {param: value for param, value in values.items() if value not in (None, False, (), param.default)}
+    return {param.opts[0].removeprefix("--"): value for param, value in chosen.items()}
+
+
 @dataclass(frozen=True, slots=True)
 class HostServer:
     """A server of which each host has one, such as the broker. Its methods are the callbacks of its commands.
@@ -147,6 +155,9 @@ class HostServer:
     async def install(self, ctx: click.Context, user: bool | None, start: bool, dry_run: bool, **given: Any) -> None:
         """Install the service, and print what was done."""
         console, places, kind = console_of(ctx), Places.chosen(user), self.words[0]
+        server_name = "broker" if kind == "mqtt" else kind
+        line = f"{server_name}: {json.dumps(_as_options(self.options, given))}"
+        install.refuse_on_house(places, f"write {line} under this host in the house's file, and run kv apply")
         given |= {key: os.path.abspath(given[key]) for key in self.files if given[key]}  # noqa: ASYNC240  # no I/O
         server = Service(kind, "", [*self.words, *words_of(self.options, given)], by=f"kv {kind}", needs_data=True)
         refuse_own_files(places, server, {f"--{key.replace('_', '-')}": given[key] for key in self.files})
@@ -168,6 +179,8 @@ class HostServer:
 def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
     """Stop the service and remove its unit, but not its folder. Return machine- and human-readable reports."""
     unit = AgentUnit(kind, check_name(name), ()).file_name
+    instead = "remove the agent from the house's files, and run kv apply" if name else "run kv up --uninstall"
+    install.refuse_on_house(places, instead, unit)
     return install.remove(places, unit, f"{kind}/{name}".rstrip("/"), [folder_of(places, kind, name)])
 
 
