@@ -10,6 +10,7 @@ from typing import Any, Final
 from kvhouse import grants
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.session import CommandSession
+from kvnode.cli.sight import require
 from kvnode.client import ABSENT, NotFound, Reading
 from kvnode.core.path import Path
 from kvnode.data.applied import RECORD, hashes_in
@@ -59,6 +60,13 @@ async def rows_below(link: CommandSession, top: Path) -> dict[Path, Reading]:
     async with link.client.tree(top) as rows:
         with link.limit(READ_S):
             return {row.path: row async for row in rows}
+
+
+async def require_configuration(link: CommandSession) -> None:
+    """Raise CliError unless the user may read the whole configuration. Otherwise it would look as if it were empty."""
+    with link.limit():
+        for top in (SETTINGS[0], RECORD):
+            await require(link.client, top, whole=True)
 
 
 async def read_tree(link: CommandSession, more: Collection[Path] = ()) -> Tree:

@@ -24,7 +24,7 @@ async def export(console: Console, folder: FilePath) -> None:
     from kvhouse.compiling import House, compile_house
     from kvhouse.errors import Invalid
     from kvhouse.folder import files_in, merge, read_texts, write_texts
-    from kvhouse.tree import read_tree, rows_below
+    from kvhouse.tree import read_tree, require_configuration, rows_below
     from kvnode.client import ABSENT
     from kvnode.core.path import Path
     from kvnode.data.about import ABOUT
@@ -34,6 +34,7 @@ async def export(console: Console, folder: FilePath) -> None:
     texts = read_texts(folder) if files_in(folder) else {}
     house = compile_house(merge(texts)) if texts else House()
     async with console.session() as link:
+        await require_configuration(link)
         tree = await read_tree(link, house.entries)
         values = tree.values
         decided = applying.decided(values)

@@ -32,13 +32,14 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
     from kvhouse.folder import files_in, read_texts
     from kvhouse.moving import carry_out, plan_move
     from kvhouse.renaming import Rename
-    from kvhouse.tree import read_tree, rows_below
+    from kvhouse.tree import read_tree, require_configuration, rows_below
 
     if old.is_below(new) or new.is_below(old):
         raise usage("OLD and NEW must not be the same, nor lie below one another")
     if {old[0], new[0]} & {"@", "agent"} or "set" in (*old, *new):
         raise usage("only values can be renamed, not commands, nor entries below @ and agent; see kv move")
     async with console.session() as link:
+        await require_configuration(link)
         tree = await read_tree(link)
         if tree.record is not None and not files_in(folder):
             raise usage(f"this cluster is configured from files, and {folder} has none; name their folder with --dir")

@@ -36,7 +36,7 @@ async def planning(
     from kvhouse.applying import load, make_plan, without_gc
     from kvhouse.checks import check
     from kvhouse.founding import read_secrets
-    from kvhouse.tree import read_tree, rows_below
+    from kvhouse.tree import read_tree, require_configuration, rows_below
     from kvnode.client import KvError
     from kvnode.data.sources import SOURCES
 
@@ -50,6 +50,7 @@ async def planning(
                 warn(check(house).warnings)
             complain(f"{folder} has no mistakes, but comparing it with the tree needs a node")
             raise
+        await require_configuration(link)
         _check_on_this_host(house, folder, link)
         with without_gc():
             tree = await read_tree(link, house.entries)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterable, AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import anyio
@@ -64,8 +64,13 @@ async def open_session(settings: GlobalOptions) -> AsyncIterator[CommandSession]
 @asynccontextmanager
 async def open_client(address: str, timeout_s: float) -> AsyncIterator[Client]:
     """Connect a client. Tests replace this function with a fake."""
-    from kvnode.client import connect
+    from kvnode.client import KvError, connect
 
     identity = None if address.startswith("unix:") else own_identity()
     async with connect(address, author=AUTHOR, timeout=timeout_s, identity=identity) as client:
         yield client
+        if client.user is not None and client.trust.listed:
+            from .sight import tell_unseen
+
+            with anyio.move_on_after(timeout_s), suppress(KvError):
+                await tell_unseen(client, client.trust.listed)

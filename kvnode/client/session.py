@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import os
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from typing import Final, Protocol
 
@@ -21,6 +21,7 @@ from anyio.abc import SocketAttribute
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest, Needs, decode_answer, framed, is_served, needs_of, serves_all
 from kvnode.codec.framing import FrameError
+from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.transport.address import Address
@@ -33,6 +34,7 @@ from .errors import NOT_DONE, UNKNOWN, Closed, KvError, ProtocolError, StoreUnav
 from .handover import Handover
 from .options import Options
 
+_MAX_LISTED: Final = 64
 READS_AT_ONCE: Final = 32
 """Reads are flushed in groups of this size, so that the node can answer one group while the client builds the next.
 Writes wait for the end of the event loop's turn, so that the node can commit them together.
@@ -68,6 +70,8 @@ class Session:
         """The connected node's hello; None while disconnected."""
         self.connections = 0
         """The number of connections established so far."""
+        self.listed: Final[deque[Path]] = deque(maxlen=_MAX_LISTED)
+        """The subtrees of the last listings, which the node filters by the user's rights."""
         self.link_changed = anyio.Event()
         """Set and replaced on each connect, on each disconnect, and when the session is closed."""
         self._connection: Connection | None = None

@@ -12,6 +12,7 @@ from kvnode.codec import greeting as g
 from kvnode.codec import trust_messages as t
 from kvnode.codec.client import AnyRequest
 from kvnode.codec.framing import HEADER_BYTES
+from kvnode.core.path import Path
 from kvnode.security.greeting import Knock, raw_statements, read_statements
 from kvnode.security.identity import Identity, set_of
 from kvnode.security.keys import PrivateKey
@@ -45,6 +46,11 @@ class Trust:
         """Fetch a user's current read and write rights, which are unrestricted if the cluster is not secured."""
         trust = await self.get()
         return Rights((), operator=True) if trust is None else rights_of(trust, user)
+
+    @property
+    def listed(self) -> list[Path]:
+        """The subtrees that this client has listed last. A listing leaves out what the user may not read."""
+        return list(dict.fromkeys(self._session.listed))
 
     @property
     def is_refused(self) -> bool:

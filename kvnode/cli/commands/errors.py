@@ -14,6 +14,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.rows import PATH
 from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession
+from kvnode.cli.sight import require
 from kvnode.cli.table import Table, print_rows
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
@@ -117,6 +118,7 @@ def place_of(name: Path) -> Path:
 
 async def _troubles(console: Console, top: Path) -> list[Trouble]:
     async with console.client() as client:
+        await require(client, top)
         async with client.tree(ACKNOWLEDGED) as rows:
             known = {ERRORS / row.path[len(ACKNOWLEDGED) :]: row.value async for row in rows}
         async with client.tree(top) as rows:

@@ -14,6 +14,7 @@ from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import PATH
 from kvnode.cli.session import CommandSession
+from kvnode.cli.sight import require, tell_unseen
 from kvnode.cli.stdout import while_read
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Severity
@@ -66,6 +67,9 @@ async def watch(console: Console, subsystem: Path, severity: str) -> None:
     board = Board(Severity.parse(severity) or Severity.INFO)
     top = place_of(subsystem)
     async with while_read(), console.session() as link, anyio.create_task_group() as tasks:
+        with link.limit():
+            await require(link.client, top)
+            await tell_unseen(link.client, [top])
         # Read the acknowledgements first, so that acknowledged errors are not printed as open.
         read = anyio.Event()
         tasks.start_soon(_follow_acknowledgements, link, ACKNOWLEDGED / top[len(ERRORS) :], board, out, read)

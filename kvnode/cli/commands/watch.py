@@ -16,6 +16,7 @@ from kvnode.cli.handler import Handler
 from kvnode.cli.hints import nothing_below
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
+from kvnode.cli.sight import tell_unseen
 from kvnode.cli.stdout import while_read
 from kvnode.cli.template import template_option, values_output
 from kvnode.core.path import Path, Pattern
@@ -107,6 +108,7 @@ async def watch(
             console.session() as link,
             link.client.watch(path, pattern=pattern, depth=depth, latest=latest, keys=keys) as changes,
         ):
+            await tell_unseen(link.client, [path])
             async for change in changes:
                 if hint and end.is_marker(change):
                     complain(hint)
