@@ -42,5 +42,6 @@ renaming    rewrite a path in files and entries
 moving      carry out a rename
 schema      the JSON Schema for editors
 archive     back up and restore a host
+nightly     do so each night
 =========== ==========================================================================
 """

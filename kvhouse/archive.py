@@ -28,10 +28,10 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path as FilePath
 from pathlib import PurePosixPath
-from typing import Any, Final
+from typing import Any, BinaryIO, Final, cast
 
 from kvhouse.hosts import SOCKETS, Layout
-from kvnode.cli.errors import complain, usage
+from kvnode.cli.errors import CliError, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
 from kvnode.store.backup import restore
@@ -86,7 +86,40 @@ def write_backup(
     store: FilePath,
     show: Callable[[str], None],
 ) -> None:
-    """Write a backup. `store` is a copy of the node's store, in a private scratch folder beside `target`."""
+    """Write a backup, and read it back before it replaces `target`. Raises CliError.
+
+    `store` is a checked copy of the node's store, in a private scratch folder beside `target`.
+    """
+    part = store.with_name("backup.part")
+    with os.fdopen(new_file(str(part)), "w+b") as out:
+        stream_backup(out, layout, folders, store, show)
+        os.fsync(out.fileno())
+        if hasattr(os, "posix_fadvise"):  # so that it is read from the disk, and not from memory
+            os.posix_fadvise(out.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        out.seek(0)
+        if not _reads_back(out):
+            raise CliError(f"the backup does not read back as it was written; check the disk of {target.parent}")
+    part.replace(target)
+    sync_directory(str(target.parent))
+
+
+def _reads_back(source: BinaryIO) -> bool:
+    """Compare each member with its checksum, without writing anything."""
+    found = {}
+    with suppress(tarfile.TarError, EOFError, ValueError), tarfile.open(fileobj=source, mode="r:") as tar:
+        for member in tar:
+            data = tar.extractfile(member)
+            if data is not None and member.name == CHECKSUMS:
+                return bool(json.load(data) == found)
+            if data is not None and member.name != HEADER:
+                found[member.name] = hashlib.file_digest(cast("io.BufferedReader", data), "sha256").hexdigest()
+    return False
+
+
+def stream_backup(
+    out: BinaryIO, layout: Layout, folders: Mapping[str, FilePath], store: FilePath, show: Callable[[str], None]
+) -> None:
+    """Write a backup to a stream, which may be a pipe. `store` is in a private scratch folder."""
     members = {}
     for top, folder in folders.items():
         for file in _files(folder, links=int(top == "agents")):
@@ -95,26 +128,21 @@ def write_backup(
                 members[f"{top}/{inner}"] = file
     databases = {name: file for name, file in members.items() if _is_sqlite(file)}
     skipped = {*databases, *(name + suffix for name in databases for suffix in _BESIDE_SQLITE)}
-    part, copy = store.with_name("backup.part"), store.with_name("copy")
+    copy = store.with_name("copy")
     sums: dict[str, str] = {}
-    with os.fdopen(new_file(str(part)), "wb") as out:
-        with tarfile.open(fileobj=out, mode="w") as tar:
-            header = {"format": FORMAT, "node": layout.name, "system": not layout.places.user}
-            _add_json(tar, HEADER, header)
-            sums[STORE] = _add_file(tar, STORE, store, 0o600)
-            # Databases come last. A series store moves points from its logs into its database, never back.
-            for name in [*(name for name in members if name not in skipped), *databases]:
-                show(name)
-                with suppress(FileNotFoundError):  # its program has just deleted it
-                    mode = stat.S_IMODE(members[name].stat().st_mode)
-                    (_snapshot if name in databases else shutil.copyfile)(members[name], copy)
-                    sums[name] = _add_file(tar, name, copy, mode)
-                    copy.unlink()
-            _add_json(tar, CHECKSUMS, sums)
-        out.flush()
-        os.fsync(out.fileno())
-    part.replace(target)
-    sync_directory(str(target.parent))
+    with tarfile.open(fileobj=out, mode="w|") as tar:
+        _add_json(tar, HEADER, {"format": FORMAT, "node": layout.name, "system": not layout.places.user})
+        sums[STORE] = _add_file(tar, STORE, store, 0o600)
+        # Databases come last. A series store moves points from its logs into its database, never back.
+        for name in [*(name for name in members if name not in skipped), *databases]:
+            show(name)
+            with suppress(FileNotFoundError):  # its program has just deleted it
+                mode = stat.S_IMODE(members[name].stat().st_mode)
+                (_snapshot if name in databases else shutil.copyfile)(members[name], copy)
+                sums[name] = _add_file(tar, name, copy, mode)
+                copy.unlink()
+        _add_json(tar, CHECKSUMS, sums)
+    out.flush()
 
 
 def _snapshot(file: FilePath, copy: FilePath) -> None:

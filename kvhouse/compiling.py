@@ -18,7 +18,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.errors import Invalid, Where
-from kvhouse.folder import ADDRESS, ZONE, Item, Sections
+from kvhouse.folder import ADDRESS, BACKUP, ZONE, Item, Sections
 from kvhouse.model import Host as Host
 from kvhouse.model import House as House
 from kvhouse.model import Origin
@@ -125,6 +125,7 @@ class _Compiler:
         if not self._problems:
             self._add_zone()
             self._add_address()
+            self._add_backup()
             self._place_agents()
         if self._problems:
             raise Invalid(self._problems)
@@ -258,6 +259,17 @@ class _Compiler:
                 self._house.address = str(address)
                 return
         self._problems.append(item.where.says("expected a free IPv4 address, such as 192.168.1.10"))
+
+    def _add_backup(self) -> None:
+        item = self._sections.settings.get(BACKUP)
+        if item is None:
+            return
+        if isinstance(item.value, bool) or (isinstance(item.value, str) and item.value.startswith("/")):
+            self._house.backup = item.value
+        elif item.value in ("off", "no"):
+            self._house.backup = False
+        else:
+            self._problems.append(item.where.says("expected the full path of a folder, such as /mnt/usb, or false"))
 
     def _add_zone(self) -> None:
         zone = self._sections.settings.get(ZONE)

@@ -18,7 +18,8 @@ from kvnode.data.text.yaml_text import Map
 SECTIONS: Final = ("hosts", "agents", "values", "rules", "entries")
 ZONE: Final = "zone"
 ADDRESS: Final = "address"
-SETTINGS: Final = (ZONE, ADDRESS)
+BACKUP: Final = "backup"
+SETTINGS: Final = (ZONE, ADDRESS, BACKUP)
 SECRETS: Final = "secrets.yaml"
 _SUFFIXES: Final = (".yaml", ".yml")
 

@@ -11,6 +11,7 @@ import anyio
 
 from kvhouse import processes
 from kvhouse.lineup import ADDRESS, BROKER, NODE, SHARED, Watched
+from kvhouse.nightly import Backups
 from kvhouse.processes import GUESTS, SUPERVISED, Process
 from kvhouse.services import Services
 from kvnode.client import Client, Del, KvError, Put
@@ -21,6 +22,7 @@ from kvnode.data.errors import ErrorBook
 from kvnode.data.system.versions import version_on_disk
 
 LOOK_S: Final = 1.0
+_BACKUP: Final = Path(("backup",))
 _SUBJECTS: Final = {
     NODE: "the node",
     BROKER: "the MQTT broker",
@@ -60,11 +62,18 @@ class HealthReporter:
         self._watched: Final = watched
         self._services: Final = Services(watched.systemctl, watched.units) if watched.units else None
         self._book: Final = ErrorBook(Path(("host", watched.host)))
+        self._backups: Final = Backups(watched.host, socket, watched.nightly) if watched.nightly else None
         self._written: HostHealth | None = None
         self._due = 0.0
 
     async def run(self) -> None:
-        """Report until cancelled."""
+        """Report, and make the nightly backups, until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            if self._backups is not None:
+                tasks.start_soon(self._backups.run)
+            await self._keep_reporting()
+
+    async def _keep_reporting(self) -> None:
         while True:
             try:
                 await self._adopt_errors()
@@ -86,10 +95,15 @@ class HealthReporter:
         running = processes.load(self._socket, SUPERVISED) if self._services is None else await self._services.look()
         now = time.monotonic()
         programs, problems = judge(self._watched, running, processes.load(self._socket, GUESTS), now)
-        if self._written is not None and self._written.programs == programs and now < self._due:
+        backup = None if self._backups is None else self._backups.health
+        old = self._written
+        if old is not None and (old.programs, old.backup) == (programs, backup) and now < self._due:
             return
-        report = HostHealth(SYSTEM.now().timestamp(), version_on_disk(), programs)
-        self._keep_errors({Path(name.split("/")): message for name, message in problems.items()})
+        report = HostHealth(SYSTEM.now().timestamp(), version_on_disk(), programs, backup)
+        errors = {Path(name.split("/")): message for name, message in problems.items()}
+        if backup is not None and backup.problem:
+            errors[_BACKUP] = backup.problem
+        self._keep_errors(errors)
         changed = {self._book.place(path): value for path, value in self._book.take_changed().items()}
         writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
         writes.append(Put(HEALTH / (self._watched.host,), report.value()))
@@ -103,4 +117,4 @@ class HealthReporter:
             self._book.works(path, now)
         for path, message in problems.items():
             if path not in still_open or self._book[path].message != message:
-                self._book.fail(path, PROGRAM_FAILED, message, now)
+                self._book.fail(path, "backup_failed" if path == _BACKUP else PROGRAM_FAILED, message, now)

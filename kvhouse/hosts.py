@@ -78,6 +78,11 @@ class Layout:
         """The file with the host's last usable :class:`Settings`."""
         return self.places.configs / f"{self.name}{SETTINGS_SUFFIX}"
 
+    @property
+    def backups(self) -> FilePath:
+        """The usual folder of the nightly backups."""
+        return self.places.agents.with_name("kvbackups")
+
     def socket_of(self, user: str) -> FilePath:
         """Return the socket through which a program acts as `user`. Each has a folder, which a service can mount."""
         if self.places.user:
@@ -105,6 +110,7 @@ class Settings(msgspec.Struct, frozen=True):
     founder: str = ""
     """The one of several hosts that starts without an invitation."""
     is_invited: bool = False
+    backup: str | bool = True
 
     @classmethod
     def of(cls, house: House, host: Host, folder: FilePath) -> Settings:
@@ -119,7 +125,7 @@ class Settings(msgspec.Struct, frozen=True):
         founders = [one.name for one in house.hosts.values() if not one.has_peer]
         founder = founders[0] if founders and len(house.hosts) > 1 else ""
         address = house.address if host.may_lead else ""
-        return cls(str(folder), host.name, servers, agents, address=address, founder=founder)
+        return cls(str(folder), host.name, servers, agents, address=address, founder=founder, backup=house.backup)
 
     @classmethod
     def read(cls, file: FilePath) -> Settings | None:

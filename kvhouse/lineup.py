@@ -49,12 +49,21 @@ class Description(msgspec.Struct, frozen=True):
         return 0 if self.kind == NODE else 2 if self.name else 1
 
 
+class Nightly(msgspec.Struct, frozen=True):
+    """The folder of a host's nightly backups. `key` is the node's, which is as old as the host and on its disk."""
+
+    folder: str
+    is_default: bool
+    key: str
+
+
 class Watched(msgspec.Struct, frozen=True):
     """What the watcher of a host reports on: the process of each program, and with systemd the unit of each process."""
 
     host: str
     processes: dict[str, str]
     shared: list[str]
+    nightly: Nightly | None = None
     units: dict[str, str] = {}
     systemctl: list[str] = []
 

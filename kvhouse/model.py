@@ -44,6 +44,8 @@ class House:
     hosts: dict[str, Host] = field(default_factory=dict)
     address: str = ""
     zone: str = ""
+    backup: str | bool = True
+    """The folder of the nightly backups, True for the usual one, or False for none."""
     reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
     """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
 

@@ -38,7 +38,7 @@ from kvhouse.hosts import (
     root_of,
 )
 from kvhouse.joining import with_invited_peers
-from kvhouse.lineup import BROKER, WATCHER, Description, Lineup, Request, Watched
+from kvhouse.lineup import BROKER, WATCHER, Description, Lineup, Nightly, Request, Watched
 from kvhouse.options import check_here, check_options
 from kvhouse.tree import Tree, read_tree
 from kvhouse.watcher import fingerprint
@@ -53,6 +53,7 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.applied import RECORD
 from kvnode.data.system.private_files import write_private
+from kvnode.security.identity import KEY
 from kvnode.security.statements import USER
 from kvnode.service.install import Places
 from kvnode.store.sqlite import FILE_NAME
@@ -243,11 +244,17 @@ class Steward:
 
     def _watched(self, programs: Lineup) -> Watched:
         processes = {name: programs.process_of(name) for name in programs.programs}
-        watched = Watched(self.layout.name, processes, list(programs.shared()))
+        watched = Watched(self.layout.name, processes, list(programs.shared()), self._nightly())
         if not self._request.install:
             return watched
         services = {programs.process_of(name): units.unit_of(programs, name) for name in programs.programs}
         return msgspec.structs.replace(watched, units=services, systemctl=self.layout.places.systemctl())
+
+    def _nightly(self) -> Nightly | None:
+        place = self._settings.backup
+        if place is False or self._request.simulate:
+            return None
+        return Nightly(str(self.layout.backups) if place is True else place, place is True, str(self.layout.data / KEY))
 
     async def _compare(self, link: CommandSession, house: House) -> None:
         """Apply the house to a new cluster. Later starts never do, so that an old checkout cannot roll it back."""

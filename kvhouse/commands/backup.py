@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import shutil
+import sys
 import tempfile
 from pathlib import Path as FilePath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
@@ -21,20 +23,31 @@ if TYPE_CHECKING:
     from kvhouse.hosts import Layout
 
 
-@command("backup", examples=("sudo kv backup attic.tar", "kv backup attic.tar --force"))
-@click.argument("file", type=click.Path(dir_okay=False, path_type=FilePath))
+_FILE: Final = click.Path(dir_okay=False, allow_dash=True, path_type=FilePath)
+_PIPE: Final = FilePath("-")
+_LARGE_SCRATCH: Final = "/var/tmp"  # noqa: S108  # only the parent of a private folder; /tmp may be in memory
+
+
+@command(
+    "backup",
+    examples=("sudo kv backup attic.tar", "kv backup attic.tar --force", "sudo kv backup - > /mnt/usb/attic.tar"),
+)
+@click.argument("file", type=_FILE)
 @click.option("--data", type=FOLDER, metavar="DIR", help="The node's data folder, if it is not in the usual place.")
 @click.option("--force", is_flag=True, help="Replace FILE, once the new backup is complete.")
 async def backup(console: Console, file: FilePath, data: FilePath | None, force: bool) -> None:
-    """Write a backup of this whole host to FILE, while it runs.
+    """Write a backup of this whole host to FILE, or with - to standard output, while it runs.
 
     It holds the store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can read it;
     keep it as safe as the keys themselves. The files of the house are not in it.
     """
     from kvhouse import archive
 
+    if file == _PIPE:
+        await _back_up_to_pipe(console, data)
+        return
     _check_target(file, force=force)
-    with tempfile.TemporaryDirectory(prefix=".kv-backup-", dir=file.parent) as scratch:
+    with tempfile.TemporaryDirectory(prefix=f".kv-backup-{file.name[:100]}-", dir=file.parent) as scratch:
         store = FilePath(scratch, archive.STORE)
         layout = _layout_of(await fetch_backup(console, str(store), force=False), data)
         with Progress() as progress:
@@ -42,6 +55,23 @@ async def backup(console: Console, file: FilePath, data: FilePath | None, force:
     size = _size(file)
     text = printable(f"{file}: backup of {layout.name}, {size_text(size)}")
     console.output().one({"backup": str(file), "of": layout.name, "bytes": size}, lambda: text)
+
+
+async def _back_up_to_pipe(console: Console, data: FilePath | None) -> None:
+    from kvhouse import archive
+
+    if sys.stdout.isatty():
+        raise usage("a backup is not for a terminal; pipe it into a program, or name a file")
+    with _scratch() as scratch:
+        store = FilePath(scratch, archive.STORE)
+        layout = _layout_of(await fetch_backup(console, str(store), force=False), data)
+        with Progress() as progress:
+            archive.stream_backup(sys.stdout.buffer, layout, archive.folders_of(layout, data), store, progress.show)
+
+
+def _scratch() -> tempfile.TemporaryDirectory[str]:
+    is_usable = "TMPDIR" not in os.environ and os.access(_LARGE_SCRATCH, os.W_OK)
+    return tempfile.TemporaryDirectory(prefix="kv-backup-", dir=_LARGE_SCRATCH if is_usable else None)
 
 
 def _size(file: FilePath) -> int:
@@ -70,19 +100,27 @@ def _layout_of(name: str, data: FilePath | None) -> Layout:
 
 
 @command("restore", local=True, examples=("sudo kv restore attic.tar", "kv restore attic.tar --user"))
-@click.argument("file", type=click.Path(dir_okay=False, path_type=FilePath))
+@click.argument("file", type=_FILE)
 @click.option(
     "--user/--system", "user", default=None, help="Restore for you, or for system services (default: as it was)."
 )
 async def restore(console: Console, file: FilePath, user: bool | None) -> None:
-    """Restore a host from FILE, a backup of kv backup. Then start the host with kv up.
+    """Restore a host from FILE, a backup of kv backup, or with - from standard input. Then start the host with kv up.
 
     The host must not have a store. The whole file is checked first, and no existing file is overwritten.
     """
-    layout = _restore(file, user)
+    layout = _restore_from_pipe(user) if file == _PIPE else _restore(file, user)
     next_step = "kv up DIR" if layout.places.user else "kv up DIR --install"
     text = printable(f"{layout.name} is restored to {layout.data}; next: {next_step}")
     console.output().one({"restored": layout.name, "data": str(layout.data)}, lambda: text)
+
+
+def _restore_from_pipe(user: bool | None) -> Layout:
+    with _scratch() as scratch:
+        file = FilePath(scratch, "standard input")
+        with file.open("wb") as copy:
+            shutil.copyfileobj(sys.stdin.buffer, copy)
+        return _restore(file, user)
 
 
 def _restore(file: FilePath, user: bool | None) -> Layout:

@@ -51,7 +51,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     Each finding names the problem, the place, and the remedy.
 
     If the node is not running, give its configuration with --config or KVNODE_CONFIG to check its folder, port and
-    peers. The exit code is 1 if a problem is found.
+    peers. The exit code is 1 if a problem is found. Advice, as on the backups of a house, does not count.
 
     --bundle writes a support bundle: findings, versions, settings, status, metrics and the end of the log, without
     secrets or values. Only you can read the file. Review it before you send it.
@@ -67,7 +67,11 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
 
         write_bundle(bundle, answer | {"findings": found})
     _show(out, found, bundle)
-    return Exit.NOT_FOUND if found else Exit.OK
+    return Exit.NOT_FOUND if _has_problems(found) else Exit.OK
+
+
+def _has_problems(found: list[dict[str, Any]]) -> bool:
+    return any(finding["severity"] != "advice" for finding in found)
 
 
 def _check_free(bundle: FilePath) -> None:
@@ -152,10 +156,10 @@ def _show(out: Output, found: list[dict[str, Any]], bundle: FilePath | None) -> 
     if not out.human:
         out.many(found)
         return
-    for finding in sorted(found, key=lambda finding: str(finding["severity"])):
+    for finding in sorted(found, key=lambda finding: (finding["severity"] == "advice", finding["severity"])):
         out.line(printable(f"{finding['severity']:<7}  {finding['area']}: {finding['what']}"))
         out.line(printable(f"         {finding['way_out']}"))
-    if not found:
+    if not _has_problems(found):
         out.line("no problems found")
     if bundle is not None:
         out.line(f"wrote {bundle}; review it before you send it")

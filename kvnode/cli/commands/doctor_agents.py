@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.entry_checks import KEYS, system_mistakes
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data._health import PROGRAM_FAILED
+from kvnode.data._health import HEALTH, PROGRAM_FAILED, HostHealth
 from kvnode.data.applied import RECORD
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
 from kvnode.data.holds import Decision, far_rules
@@ -18,10 +18,13 @@ from kvnode.data.sources import STATUS, is_device_status, state_of
 from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.data.text.plural import counted
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.data.text.times import age
 
 if TYPE_CHECKING:
     from kvnode.client import Client
 
+ADVICE: Final = "advice"
+"""The severity of a finding that is not a problem."""
 _CONFIGURATION: Final = Path(("agent",))
 _RULES: Final = Path(("@", "rules"))
 _CLAIMS: Final = Path(("@", "claims"))
@@ -33,19 +36,43 @@ Finding = tuple[str, str, str, str]
 
 async def agent_findings(client: Client) -> list[Finding]:
     """Find missing hosts, open errors, configuration that nothing reads, and outputs that a cut leaves as they are."""
-    checks = (_missing_hosts, _open_errors, _unread, _ignored, _far_rules)
+    checks = (_missing_hosts, _open_errors, _unread, _ignored, _far_rules, _backups)
     return [found for check in checks async for found in check(client)]
 
 
 async def _missing_hosts(client: Client) -> AsyncIterator[Finding]:
     """The node itself misses only members that it has met."""
-    record = await visible(client, RECORD)
-    hosts = record.value.get("hosts", {}) if record is not None and isinstance(record.value, dict) else {}
+    hosts = await _hosts(client)
     nodes = {child.path[-1] for top in ("@.nodes", "@.partial") for child in await client.children(top)}
     if not nodes.isdisjoint(hosts):  # otherwise kv up does not run this house, or the user may not see the nodes
         for host in sorted(set(hosts) - nodes):
             way = f"run kv up there, with the file from kv apply --invite {host}; or remove it from the house's files"
             yield "warning", "peers", f"the house's host {host} has not joined, so it cannot take over", way
+
+
+async def _backups(client: Client) -> AsyncIterator[Finding]:
+    async with client.tree(HEALTH) as rows:
+        reports = {str(row.path[-1]): HostHealth.from_value(row.value) async for row in rows}
+    hosts = await _hosts(client)
+    for host, report in reports.items():
+        backup = None if report is None or host not in hosts else report.backup
+        if backup is None:
+            continue
+        if backup.last:
+            when = age(datetime.fromtimestamp(backup.last, UTC), datetime.now(UTC))
+            what, way = f"the last good backup of {host} was {when}, in {backup.folder}", "kv restore reads it"
+        else:
+            what, way = f"{host} has no backup yet", f"it writes one to {backup.folder} each night"
+        if backup.is_beside_data:
+            what += "; its backups are all on the same disk as its data"
+            way = "to keep them elsewhere, name a folder in the house's file, as in backup: /mnt/usb"
+        yield ADVICE, "backups", what, way
+
+
+async def _hosts(client: Client) -> Collection[str]:
+    """Return the hosts of the last apply."""
+    record = await visible(client, RECORD)
+    return list(record.value.get("hosts", {})) if record is not None and isinstance(record.value, dict) else ()
 
 
 async def _open_errors(client: Client) -> AsyncIterator[Finding]:
