@@ -21,6 +21,7 @@ exporting   write the tree's edits back into the files
 importing   make a house from the folder of a Home Assistant
 replay      run changed rules on the recorded past
 hosts       a host's settings and folders
+agreeing    keep its options, secrets and files like those of the last apply
 lineup      the descriptions of its programs
 launching   start a program from its description
 founding    give a host its keys and secrets

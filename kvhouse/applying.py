@@ -13,7 +13,7 @@ import anyio
 
 from kvagents.framework.running import registry
 from kvagents.framework.running.survey import by_agent, survey
-from kvhouse import grants, roster
+from kvhouse import agreeing, grants, roster
 from kvhouse.changes import ADD, CHANGE, DELETE, DRIFT, FOREIGN, Change, compare
 from kvhouse.checks import Checked, check
 from kvhouse.compiling import House, compile_house
@@ -68,6 +68,13 @@ class ApplyPlan:
     rights: dict[str, grants.Rules] | None
     kept: Collection[Path] = ()
     """The entries that were edited in the tree and not in the files. An apply leaves them as they are."""
+    fingerprints: Mapping[str, Any] | None = None
+    """Those of the secrets and files in the house's folder. With None, the record keeps the ones that it has."""
+
+    @property
+    def recorded(self) -> Mapping[str, Any]:
+        """The value of the last apply's record."""
+        return {} if self.tree.record is None else self.tree.record.value
 
     @property
     def counted(self) -> list[Change]:
@@ -87,6 +94,10 @@ class ApplyPlan:
             found += [f"the rights of {user}" for user in self.regranted]
             if self.tree.placement not in (None, roster.placement(self.checked.house)):
                 found.append("the agents of each host")
+        applied = self.recorded.get("options", {})
+        for host, options in agreeing.options_by_host(self.checked.house).items():
+            if applied.get(host, options) != options:
+                found.append(f"the options of {host}")
         return found
 
     @property
@@ -209,6 +220,9 @@ def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:
     record, old_record = record_of(entries) | {"hosts": roster.placement(plan.checked.house)}, plan.tree.record
     if plan.checked.house.zone:
         record["zone"] = plan.checked.house.zone
+    record["options"] = agreeing.options_by_host(plan.checked.house)
+    if fingerprints := plan.recorded.get("fingerprints") if plan.fingerprints is None else plan.fingerprints:
+        record["fingerprints"] = fingerprints
     if again or old_record is None or old_record.conflict or old_record.value != record:
         writes.append(Put(RECORD, record, old_record or ABSENT))
     return writes

@@ -173,6 +173,14 @@ def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
             file.unlink()
 
 
+def secrets_of(layout: Layout, root: Path) -> Any:
+    """Return the secrets that an agent has on this host, or None."""
+    try:
+        return next(iter(_parse_quietly(layout.folder_of(str(root[1]), str(root[2])) / SECRETS)), None)
+    except Invalid:
+        return None
+
+
 def secrets_time(layout: Layout, program: Description) -> int:
     """Return when an agent's secrets were last changed, or 0 if it has none."""
     file = layout.folder_of(program.kind, program.name) / SECRETS

@@ -11,13 +11,13 @@ from typing import Any, Final
 import msgspec
 
 from kvhouse.compiling import Host, House
-from kvhouse.folder import Item
 from kvhouse.launching import FILES, normalised
 from kvhouse.lineup import ADDRESS, NODE, Description, Lineup
 from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
 from kvnode.client import Address, parse_address
-from kvnode.core.path import Path
+from kvnode.core.path import ROOT, Path
+from kvnode.data.applied import digest
 from kvnode.data.text.host_port import join_host
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.node.config.model import EACH_AGENT
@@ -32,6 +32,7 @@ MOUNTED: Final = FilePath("/run/kvnode-socket")
 SOCKET: Final = "node.sock"
 SOCKETS: Final = "sockets"
 SETTINGS_SUFFIX: Final = ".host.json"
+PROGRAMS: Final = "programs"
 BROKER_LISTENERS: Final = ("listen", "tls-listen", "websocket", "tls-websocket")
 
 
@@ -94,10 +95,42 @@ class Layout:
         return self.places.agents / (f"{kind}-{name}" if name else kind)
 
 
-class Settings(msgspec.Struct, frozen=True):
-    """All that a host takes from its own files and never from the tree: the options of its programs, by their names.
+class Options(msgspec.Struct, frozen=True):
+    """What the files say about one host: the options of its programs, by their names. They travel with an apply."""
 
-    An agent that opens devices or runs programs starts only if it is among `agents`.
+    servers: dict[str, dict[str, Any]]
+    agents: dict[str, dict[str, Any]]
+    address: str = ""
+    backup: str | bool = True
+
+    @classmethod
+    def of(cls, house: House, host: Host) -> Options:
+        """Take a host's options from the files, and fill in the addresses."""
+        servers = {name: normalised(item.value if (item := host.servers.get(name)) else None) for name in PORTS}
+        for name, port in PORTS.items():
+            is_shared = name == NODE and len(house.hosts) > 1
+            where = "[::]" if is_shared else WILDCARDS[0] if house.address and name != NODE else LOOPBACK
+            servers[name].setdefault("listen", f"{where}:{port}")
+        agents = {name_of(root): normalised(item and item.value) for root, item in host.agents.items()}
+        return cls(servers, agents, house.address if host.may_lead else "", house.backup)
+
+    def value(self) -> dict[str, Any]:
+        """Return them as plain data, with those of the agents that have any."""
+        with_options = {name: own for name, own in self.agents.items() if own}
+        value: dict[str, Any] = msgspec.json.decode(
+            msgspec.json.encode(msgspec.structs.replace(self, agents=with_options))
+        )
+        return value
+
+    def digest(self) -> str:
+        """Return a hash by which a change shows."""
+        return digest(ROOT, self.value())
+
+
+class Settings(msgspec.Struct, frozen=True):
+    """The options that a host's own files give its programs, and those that have come with an apply since.
+
+    An agent that opens devices or runs programs starts only if it is among `agents`, which never come from the tree.
     """
 
     folder: str
@@ -111,21 +144,51 @@ class Settings(msgspec.Struct, frozen=True):
     """The one of several hosts that starts without an invitation."""
     is_invited: bool = False
     backup: str | bool = True
+    applied: Options | None = None
+    """Options from the files of another host, which are newer than this host's own."""
+    own_digest: str = ""
+    applied_digest: str = ""
+    """The digests of the options in its own files, and in the last apply that it has seen."""
 
     @classmethod
     def of(cls, house: House, host: Host, folder: FilePath) -> Settings:
-        """Take a host's settings from the files, and fill in the addresses."""
-        folder = folder.absolute()
-        servers = {name: _options(host.servers.get(name), folder) for name in PORTS}
-        for name, port in PORTS.items():
-            is_shared = name == NODE and len(house.hosts) > 1
-            where = "[::]" if is_shared else WILDCARDS[0] if house.address and name != NODE else LOOPBACK
-            servers[name].setdefault("listen", f"{where}:{port}")
-        agents = {name_of(root): _options(item, folder) for root, item in host.agents.items()}
+        """Take a host's settings from the files."""
+        own, folder = Options.of(house, host), folder.absolute()
         founders = [one.name for one in house.hosts.values() if not one.has_peer]
-        founder = founders[0] if founders and len(house.hosts) > 1 else ""
-        address = house.address if host.may_lead else ""
-        return cls(str(folder), host.name, servers, agents, address=address, founder=founder, backup=house.backup)
+        return cls(
+            str(folder),
+            host.name,
+            _located(own.servers, folder),
+            _located(own.agents, folder),
+            address=own.address,
+            founder=founders[0] if founders and len(house.hosts) > 1 else "",
+            backup=own.backup,
+            own_digest=own.digest(),
+        )
+
+    def after(self, saved: Settings | None) -> Settings:
+        """Return these settings from the files, joined with the `saved` ones. Of two options, the newer counts."""
+        if saved is None:
+            return self
+        applied = saved.applied if saved.own_digest == self.own_digest else None
+        agents = saved.agents | self.agents
+        return msgspec.structs.replace(self, agents=agents, applied=applied, applied_digest=saved.applied_digest)
+
+    def in_force(self) -> Settings:
+        """Return the settings with the `applied` options. The folder of an agent's programs stays the host's own."""
+        if self.applied is None:
+            return self
+        servers, agents = (_located(own, FilePath(self.folder)) for own in (self.applied.servers, self.applied.agents))
+        if self.is_invited and self.peers:
+            servers[NODE].setdefault("peer", self.peers)
+        for name in agents.keys() | self.agents.keys():
+            agents.setdefault(name, {}).pop(PROGRAMS, None)
+            if PROGRAMS in self.agents.get(name, {}):
+                agents[name][PROGRAMS] = self.agents[name][PROGRAMS]
+        address, backup = self.applied.address, self.applied.backup
+        return msgspec.structs.replace(
+            self, servers=servers, agents=agents, address=address, backup=backup, applied=None
+        )
 
     @classmethod
     def read(cls, file: FilePath) -> Settings | None:
@@ -161,9 +224,12 @@ class Settings(msgspec.Struct, frozen=True):
         return parse_address(str(listen[0] if isinstance(listen, list) and listen else listen), PORTS[server])
 
 
-def _options(item: Item | None, folder: FilePath) -> dict[str, Any]:
-    given = normalised(item and item.value)
-    return given | {key: str(folder / str(given[key])) for key in FILES if given.get(key)}
+def _located(options: Mapping[str, Mapping[str, Any]], folder: FilePath) -> dict[str, dict[str, Any]]:
+    """Return the options of some programs, with the full path of each file."""
+    return {
+        name: {key: str(folder / str(value)) if key in FILES and value else value for key, value in own.items()}
+        for name, own in options.items()
+    }
 
 
 def name_of(root: Path) -> str:

@@ -91,6 +91,22 @@ def check_here(host: Host, programs: Lineup, layout: Layout, listening: Mapping[
         yield refusal
 
 
+def check_applied(programs: Lineup, listening: Mapping[str, str]) -> Iterator[str]:
+    """Yield the reasons for which options from another host's files would not work on this machine."""
+    for program in programs.programs.values():
+        files = (program.options[key] for key in FILES if program.options.get(key))
+        yield from (f"{file} does not exist" for file in files if not os.path.exists(file))
+    for address in programs.listeners.values():
+        try:
+            family, kind, _, _, place = socket.getaddrinfo(local(address)[0], 0, type=socket.SOCK_STREAM)[0]
+            with socket.socket(family, kind) as trial:
+                trial.bind(place)
+        except OSError as error:
+            yield f"it cannot listen on {address}: {error.strerror}"
+    if refusal := taken_port(programs, listening):
+        yield refusal
+
+
 def taken_port(programs: Lineup, listening: Mapping[str, str]) -> str | None:
     """Describe a server's port that another program has, unless the host itself is `listening` there."""
     own = {local(address)[1] for address in listening.values()}

@@ -23,9 +23,10 @@ from kvnode.cli.errors import complain
 from kvnode.client import Change, Client, Del, KvError, Put, Reading, connect
 from kvnode.client.points import visible
 from kvnode.core.path import Path
+from kvnode.data._health import STALE_FILES
 from kvnode.data.applied import RECORD
 from kvnode.data.clock import SYSTEM
-from kvnode.data.errors import ERRORS, ErrorBook
+from kvnode.data.errors import ERRORS, ErrorBook, ErrorRecord
 from kvnode.data.sources import SOURCES, STATUS, Source
 
 PATIENCE_S: Final = 10.0
@@ -35,6 +36,9 @@ POLL_S: Final = 0.05
 HOSTS: Final = RECORD / "hosts"
 FILES: Final = Path(("files",))
 """The path of the error for a mistake in a host's files."""
+OPTIONS: Final = Path(("options",))
+OTHERS_S: Final = 20.0
+"""The time that ``kv apply`` waits for the other hosts."""
 
 
 async def wait_for_points(socket: str, points: Mapping[str, Collection[Path]], pids: Mapping[str, int | None]) -> None:
@@ -118,12 +122,40 @@ async def wait_for_host(client: Client, before: Mapping[str, Any]) -> None:
     complain(f"the files are applied, but {host} has not followed yet; see the messages of kv up")
 
 
+async def report_hosts(client: Client, hosts: Collection[str]) -> None:
+    """Wait for the other hosts that can be reached to follow an apply, and say what keeps any host from agreeing."""
+    running = [host for host in hosts if await acknowledgement(client, host) is not None]
+    peers = (await client.status()).get("peers", ())
+    reachable = {client.node, *(peer["name"] for peer in peers if peer.get("reachable"))}
+    with anyio.move_on_after(OTHERS_S):
+        for host in reachable.intersection(running) - {client.node}:
+            while not await is_followed(client, host):  # noqa: ASYNC110  # briefly, in a command
+                await anyio.sleep(POLL_S)
+    for host in running:
+        if not await is_followed(client, host):
+            if host != client.node:
+                complain(f"{host} has not followed yet; kv doctor says if its secrets or files differ once it has")
+            continue
+        async with client.tree(ERRORS / ("house", host)) as rows:
+            async for row in rows:
+                if (error := ErrorRecord.from_value(row.value)) is not None and error.is_open:
+                    complain(f"warning: {error.message if host in error.message else f'{host}: {error.message}'}")
+        if (await acknowledgement(client, host) or {}).get(STALE_FILES):
+            complain(f"{host} runs what was applied, but its own copy of the files differs; copy the folder there")
+
+
 async def acknowledge(
-    programs: Lineup, record: Reading | None, mistakes: Mapping[Path, str], *, has_read: bool
+    programs: Lineup,
+    record: Reading | None,
+    mistakes: Mapping[Path, str],
+    are_files_stale: bool | None = None,
+    *,
+    has_read: bool,
 ) -> None:
     """Say which record a host has acted on, and keep an open error for each mistake.
 
-    Unless the host `has_read` its files in this round, their error stays as it is.
+    Unless the host `has_read` its files in this round, their error stays as it is. `are_files_stale` is None if that
+    is not known.
     """
     book, now = ErrorBook(Path(("house", programs.host))), SYSTEM.now()
     async with connect(f"unix:{programs.socket}", author="kv up", patient=True) as client:
@@ -138,8 +170,11 @@ async def acknowledge(
         changed = {book.place(path): value for path, value in book.take_changed().items()}
         writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
         agents = sorted(name for name, one in programs.programs.items() if one.name)
-        followed = {"record": record and str(record.dot), "agents": agents}
-        if followed != await acknowledgement(client, programs.host):
+        before = await acknowledgement(client, programs.host)
+        followed: dict[str, Any] = {"record": record and str(record.dot), "agents": agents}
+        if (before or {}).get(STALE_FILES) if are_files_stale is None else are_files_stale:
+            followed[STALE_FILES] = True
+        if followed != before:
             writes.append(Put(HOSTS / (programs.host,), followed))
         if writes:
             await client.batch(writes, idempotent=True)

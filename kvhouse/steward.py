@@ -14,13 +14,13 @@ import sys
 from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 import anyio
 import msgspec
 
 from kvagents.framework.running.survey import Survey, survey
-from kvhouse import applying, founding, readiness, roster, standin, units
+from kvhouse import agreeing, applying, founding, readiness, roster, standin, units
 from kvhouse.checks import check
 from kvhouse.compiling import Host, House, compile_house
 from kvhouse.errors import Invalid
@@ -39,7 +39,7 @@ from kvhouse.hosts import (
 )
 from kvhouse.joining import with_invited_peers
 from kvhouse.lineup import BROKER, WATCHER, Description, Lineup, Nightly, Request, Watched
-from kvhouse.options import check_here, check_options
+from kvhouse.options import check_applied, check_here, check_options
 from kvhouse.tree import Tree, read_tree
 from kvhouse.watcher import fingerprint
 from kvnode.cli.address import is_served
@@ -108,8 +108,7 @@ class Steward:
         try:
             house = applying.load(self._request.folder)
             host = self._host_in(house, self._request.host if saved is None else saved.name)
-            own = Settings.of(house, host, self._request.folder)
-            self._use(msgspec.structs.replace(own, agents=(saved.agents if saved else {}) | own.agents))
+            self._use(Settings.of(house, host, self._request.folder).after(saved))
             self._use(with_invited_peers(self._settings, self.layout, self._request.invitation))
             self._check(house, host)
         except CliError as error:
@@ -158,7 +157,7 @@ class Steward:
 
     def lineup(self, agents: Collection[str], light: Collection[str] = ()) -> Lineup:
         """Describe the host with these agents. The `light` ones may share a process."""
-        settings = self._settings
+        settings = self._settings.in_force()
         if self._free is not None:
             settings = settings.at(self._free if self._before is None else self._before.listeners)
         shared = [] if self._request.install else [BROKER, *(name for name in light if name.startswith("mqtt/"))]
@@ -199,7 +198,12 @@ class Steward:
                 points.setdefault(source.agent, []).append(path)
         asyncio.run(readiness.wait_for_points(wanted.socket, points, pids))
         asyncio.run(readiness.forget_removed(wanted, found.kinds))
-        asyncio.run(readiness.acknowledge(wanted, tree.record, self._mistakes, has_read=self._has_read))
+        are_files_stale = None
+        if self._house is not None and tree.record is not None and not self._request.simulate:
+            are_files_stale = not agreeing.is_as_applied(self._house, tree.record.value)
+        asyncio.run(
+            readiness.acknowledge(wanted, tree.record, self._mistakes, are_files_stale, has_read=self._has_read)
+        )
         return wanted
 
     def _session(self) -> AbstractAsyncContextManager[CommandSession]:
@@ -216,6 +220,10 @@ class Steward:
                 self._has_read = True
                 self._take_files(self._settings)
                 self.provide()
+            if record is not None and not self._request.simulate:
+                self._take_applied(
+                    record.value, is_new=await readiness.acknowledgement(link.client, self.layout.name) is None
+                )
             if self._house is not None:
                 await self._compare(link, self._house)
             may_sign = not self._request.simulate and is_admin() and "view" not in self._settings.servers["node"]
@@ -231,6 +239,8 @@ class Steward:
                 tree.record = record
             agents = self._agents(tree, found, placed, applied)
             is_waiting = tree.held is not None and await self._lack_rights(link, agents)
+        if tree.record is not None and not self._request.simulate:
+            self._mistakes.update(agreeing.differences(tree.record.value, self._request.folder, self.layout, agents))
         self._forget_others(placed[self.layout.name])
         wanted = self.lineup(agents, [name for name in agents if roster.is_light(found, root_of(name))])
         watching = {"socket": wanted.socket, "seen": fingerprint(tree.watched), "supervisor": os.getppid()}
@@ -242,6 +252,19 @@ class Steward:
         )
         return tree, found, wanted
 
+    def _take_applied(self, record: Mapping[str, Any], *, is_new: bool) -> None:
+        """Use the options of the last apply if they have changed. A host that `is_new` has just got its files."""
+        before, options = self._settings, agreeing.options_in(record, self.layout.name)
+        if options is None or options.digest() == before.applied_digest:
+            return
+        applied = None if is_new or options.digest() == before.own_digest else options
+        listening = self.lineup(()).listeners
+        self._settings = msgspec.structs.replace(before, applied=applied, applied_digest=options.digest())
+        if applied is not None and (problems := list(check_applied(self.lineup(options.agents), listening))):
+            self._settings = before
+            self._mistakes[readiness.OPTIONS] = f"{self.layout.name} keeps its former options: {problems[0]}"
+        write_private(self.layout.settings, msgspec.json.encode(self._settings))
+
     def _watched(self, programs: Lineup) -> Watched:
         processes = {name: programs.process_of(name) for name in programs.programs}
         watched = Watched(self.layout.name, processes, list(programs.shared()), self._nightly())
@@ -251,7 +274,7 @@ class Steward:
         return msgspec.structs.replace(watched, units=services, systemctl=self.layout.places.systemctl())
 
     def _nightly(self) -> Nightly | None:
-        place = self._settings.backup
+        place = self._settings.in_force().backup
         if place is False or self._request.simulate:
             return None
         return Nightly(str(self.layout.backups) if place is True else place, place is True, str(self.layout.data / KEY))
@@ -266,6 +289,8 @@ class Steward:
             plan = applying.make_plan(house, tree)
             if tree.record is None:
                 applying.refuse_drift(plan)
+                if not self._request.simulate:
+                    plan.fingerprints = agreeing.fingerprints(folder, house, {})
                 await applying.apply(link, plan)
                 if self._request.simulate and (inputs := standin.first_inputs(house, plan.checked.survey)):
                     await link.client.batch([Put(path, value) for path, value in inputs.items()])

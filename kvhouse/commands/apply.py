@@ -60,7 +60,7 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invi
     Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
     the files, as on the page, are kept. If an entry was changed in both places, nothing is applied.
     """
-    from kvhouse import applying, readiness
+    from kvhouse import agreeing, applying, readiness
     from kvnode.cli.admin import administering
     from kvnode.cli.admission import invite_host
 
@@ -76,9 +76,12 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invi
             ask_first("apply these changes?", yes=yes)
         with link.limit():
             before = await readiness.acknowledgement(link.client, link.client.node)
+        found.fingerprints = agreeing.fingerprints(folder, found.checked.house, found.recorded)
         await applying.apply(link, found, again=before is not None)
         if before is not None:
             await readiness.wait_for_host(link.client, before)
+        with link.limit(readiness.OTHERS_S):
+            await readiness.report_hosts(link.client, found.checked.house.hosts)
     if invite is not None:
         file = FilePath(f"{invite}.invitation")
         async with administering(console) as (link, admin):

@@ -15,6 +15,8 @@ from kvnode.core.path import Path
 HEALTH: Final = Path(("@", "house", "health"))
 PROGRAM_FAILED: Final = "program_failed"
 """The code of the errors about programs, which are below ``@.errors.host.HOST``."""
+STALE_FILES: Final = "stale_files"
+"""The key at ``@.house.hosts.HOST`` that says that the host's own files differ from those of the last apply."""
 REPORT_EVERY_S: Final = 60.0
 OVERDUE_S: Final = 2.5 * REPORT_EVERY_S
 

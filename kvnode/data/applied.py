@@ -6,6 +6,7 @@ The hashes are grouped by parent path, which keeps the record of a large house w
 
 ``hosts`` lists the agents of each host, such as ``rules/house``. Release 0.3 neither writes nor reads it. ``zone`` is
 the time zone, if the files have one.
+For ``options`` and ``fingerprints``, see ``kvhouse.agreeing``.
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.entry_checks import KEYS, system_mistakes
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data._health import HEALTH, PROGRAM_FAILED, HostHealth
+from kvnode.data._health import HEALTH, PROGRAM_FAILED, STALE_FILES, HostHealth
 from kvnode.data.applied import RECORD
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
 from kvnode.data.holds import Decision, far_rules
@@ -36,7 +36,7 @@ Finding = tuple[str, str, str, str]
 
 async def agent_findings(client: Client) -> list[Finding]:
     """Find missing hosts, open errors, configuration that nothing reads, and outputs that a cut leaves as they are."""
-    checks = (_missing_hosts, _open_errors, _unread, _ignored, _far_rules, _backups)
+    checks = (_missing_hosts, _open_errors, _unread, _ignored, _far_rules, _stale_files, _backups)
     return [found for check in checks async for found in check(client)]
 
 
@@ -48,6 +48,14 @@ async def _missing_hosts(client: Client) -> AsyncIterator[Finding]:
         for host in sorted(set(hosts) - nodes):
             way = f"run kv up there, with the file from kv apply --invite {host}; or remove it from the house's files"
             yield "warning", "peers", f"the house's host {host} has not joined, so it cannot take over", way
+
+
+async def _stale_files(client: Client) -> AsyncIterator[Finding]:
+    for host in await _hosts(client):
+        followed = await visible(client, RECORD / ("hosts", host))
+        if followed is not None and isinstance(followed.value, dict) and followed.value.get(STALE_FILES):
+            what = f"the house's files on {host} differed from the applied ones when it last read them"
+            yield ADVICE, "configuration", what, f"bring the folder on {host} up to date, and run kv apply"
 
 
 async def _backups(client: Client) -> AsyncIterator[Finding]:
