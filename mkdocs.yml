@@ -65,6 +65,7 @@ nav:
           - Check values: how-to/types.md
       - Maintain:
           - Check a cluster: how-to/check-a-cluster.md
+          - Reach it from outside: how-to/from-outside.md
           - Back up and restore: how-to/back-up.md
           - Recover a damaged store: how-to/recover-a-store.md
           - Upgrade and downgrade: how-to/upgrade.md

@@ -64,7 +64,10 @@ class Guard:
         """Raise Problem for a cross-site request, an unknown host name, or an API body that is not JSON."""
         host = request.headers.get("Host", "")
         if not self._knows(host):
-            raise Problem("bad_host", f"unknown host name {host or '(none)'}; allow it with --host NAME")
+            name = name_of(host) or "NAME"
+            in_house = f"write web: {{host: {name}}} under this host in the house's file, and run kv apply"
+            how = f"to allow it, {in_house}; without a house, start kv web with --host {name}"
+            raise Problem("bad_host", f"unknown host name {host or '(none)'}; {how}")
         origin = request.headers.get("Origin")
         if origin is not None and not self._is_own(origin, host):
             raise Problem("foreign", f"requests from {origin} are not allowed")
@@ -118,6 +121,8 @@ def guarding(guard: Guard) -> Middleware:
                 raise Problem("overloaded", "the server was not responding, so this was not carried out; try again")
             return await handler(request)
         except Problem as problem:
+            if problem.code == "bad_host" and not request.path.startswith(API):  # a person reads this
+                return web.Response(status=problem.status, text=f"{problem.detail}\n")
             return response_of(problem)
         except KvError as error:
             return response_of(problem_of(error))

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import platform
 import re
-import socket
 import ssl
 import sys
 from collections.abc import Sequence
@@ -18,7 +17,7 @@ from typing import Final
 import anyio
 import anyio.to_thread
 from aiohttp import web
-from anyio.abc import TaskStatus
+from anyio.abc import TaskGroup, TaskStatus
 
 from kvagents.framework import STATUS_EVERY_S, CannotServe, report_health, say_goodbye
 from kvagents.framework.running.server import Launch, first_node, load_reporter
@@ -28,6 +27,7 @@ from kvagents.web.assets import Assets, installed_pages
 from kvagents.web.certificate import CertificateError, context_of
 from kvagents.web.guard import Guard, name_of
 from kvagents.web.remembered import Remembered
+from kvagents.web.tls_site import listening_socket, serve_tls
 from kvagents.web.visitors import AUTHOR, Visitors
 from kvnode.client import Address, Client, connect
 from kvnode.client.identity import Identity, identity_in
@@ -91,7 +91,7 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
             monitoring.add_routes(app, kv, visitors)
             runner = web.AppRunner(app, access_log=None, shutdown_timeout=CLOSING_S, handler_cancellation=True)
             try:
-                url = await _listen(runner, options.listen, context)
+                url = await _listen(runner, options.listen, context, tasks, stack)
                 task_status.started(url)
                 tasks.start_soon(visitors.run)
                 tasks.start_soon(report_health, kv)
@@ -103,20 +103,21 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
                 tasks.cancel_scope.cancel()
 
 
-def _site(runner: web.AppRunner, address: Address, context: ssl.SSLContext | None) -> web.BaseSite:
-    if address.host == "::" and socket.has_dualstack_ipv6():  # asyncio would accept IPv6 only
-        both = socket.create_server(("::", address.port), family=socket.AF_INET6, dualstack_ipv6=True)
-        return web.SockSite(runner, both, ssl_context=context)
-    return web.TCPSite(runner, address.host, address.port, ssl_context=context)
-
-
-async def _listen(runner: web.AppRunner, address: Address, context: ssl.SSLContext | None) -> str:
+async def _listen(
+    runner: web.AppRunner, address: Address, context: ssl.SSLContext | None, tasks: TaskGroup, stack: AsyncExitStack
+) -> str:
     await runner.setup()
+    assert runner.server is not None
     try:
-        await _site(runner, address, context).start()
+        if context is None:
+            await web.TCPSite(runner, address.host, address.port).start()
+            port = runner.addresses[0][1]
+        else:
+            listener = stack.enter_context(listening_socket(address.host, address.port))
+            tasks.start_soon(serve_tls, listener, runner.server, context)
+            port = listener.getsockname()[1]
     except OSError as error:
         raise CannotServe(f"{address}: {error.strerror or error}") from None
-    port = runner.addresses[0][1]
     return f"{'https' if context else 'http'}://{join_host(address.host, port)}/"
 
 
