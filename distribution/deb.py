@@ -21,6 +21,8 @@ PYTHON_MINOR: Final = {"12": 11, "13": 13}
 MACHINES: Final = {"amd64": ("x86_64", 62), "arm64": ("aarch64", 183)}
 """By Debian architecture: its name in wheel tags, and its number in ELF headers."""
 TEMPLATES: Final = Path(__file__).with_name("debian")
+LOCK: Final = Path(__file__).with_name("requirements.lock")
+"""The version of every library in the package. It also has pip, for ``kv plugins add``."""
 LAUNCHER: Final = "#!/opt/kvnode/bin/python\nfrom kvnode.__main__ import run\n\nrun()\n"
 
 
@@ -65,7 +67,7 @@ def _environment(home: Path, wheel: Path, target: Target) -> None:
     machine, _ = MACHINES[target.arch]
     platform = ("--python-version", target.python, "--python-platform", f"{machine}-manylinux_2_36")
     uv = (sys.executable, "-m", "uv", "pip", "install", "--link-mode=copy", "--no-installer-metadata")
-    run(*uv, "--target", site, *platform, f"{wheel}[all]", "pip")  # pip is for kv plugins add
+    run(*uv, "--target", site, *platform, "--requirements", LOCK, f"{wheel}[all]")
     _drop_scripts(site)
     check_architecture(site, target.arch)
     _write(site / PLUGIN_LINK, f"import site; site.addsitedir('{PLUGIN_HOME / packages}')\n")

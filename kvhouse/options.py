@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 import socket
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from importlib import metadata
 from pathlib import Path as FilePath
 from typing import Final
 
@@ -13,10 +15,12 @@ import msgspec
 
 from kvagents.framework.running import registry
 from kvhouse.compiling import Host, House
+from kvhouse.errors import Invalid
 from kvhouse.folder import Item
 from kvhouse.hosts import PORTS, Layout, Settings, lineup, local, name_of, user_of_program
 from kvhouse.launching import FILES, MANAGED, BadOption, launch_of, node_settings, normalised
 from kvhouse.lineup import NODE, Description, Lineup
+from kvnode.cli.errors import complain
 from kvnode.client import AddressError
 from kvnode.service.install import Places
 
@@ -89,6 +93,29 @@ def check_here(host: Host, programs: Lineup, layout: Layout, listening: Mapping[
             break
     if listening is not None and (refusal := taken_port(programs, listening)):
         yield refusal
+
+
+def check_installed(programs: Lineup) -> None:
+    """Name the libraries that the programs lack on this machine. Raises Invalid if the page cannot start."""
+    extras = {"mqtt", "web", *(one.kind for one in programs.programs.values() if one.name)}
+    missing = {extra: names for extra in sorted(extras) if (names := _missing_libraries(extra))}
+    names = sorted({name for own in missing.values() for name in own})
+    message = f"this house needs {', '.join(names)}; install them with pip install 'kvnode[{','.join(missing)}]'"
+    if "aiohttp" in names:
+        raise Invalid([message])
+    if names:
+        complain(f"warning: {message}")
+
+
+def _missing_libraries(extra: str) -> list[str]:
+    """Return the requirements of an extra that are not installed, without those for particular platforms."""
+    try:
+        requirements = metadata.requires("kvnode") or ()
+    except metadata.PackageNotFoundError:
+        return []
+    of_extra = re.compile(rf"([\w.-]+)[^;]*; extra == .{re.escape(extra)}.")
+    names = (found[1] for line in requirements if (found := of_extra.fullmatch(line)))
+    return [name for name in names if not any(metadata.distributions(name=name))]
 
 
 def check_applied(programs: Lineup, listening: Mapping[str, str]) -> Iterator[str]:

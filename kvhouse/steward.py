@@ -39,7 +39,7 @@ from kvhouse.hosts import (
 )
 from kvhouse.joining import with_invited_peers
 from kvhouse.lineup import BROKER, WATCHER, Description, Lineup, Nightly, Request, Watched
-from kvhouse.options import check_applied, check_here, check_options
+from kvhouse.options import check_applied, check_here, check_installed, check_options
 from kvhouse.tree import Tree, read_tree
 from kvhouse.watcher import fingerprint
 from kvnode.cli.address import is_served
@@ -140,6 +140,7 @@ class Steward:
 
     def _check(self, house: House, host: Host) -> None:
         if self._before is None and not (self.layout.data / FILE_NAME).exists():
+            check_installed(self.lineup(self._settings.agents))
             check(house, is_complete=not self._settings.has_peer)
         elif problems := check_options(house):
             raise Invalid(problems)

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import shutil
 import sys
+import tomllib
 from functools import partial
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 from distribution.commands import ROOT, BuildError, build_python, run
-from distribution.deb import check_architecture
+from distribution.deb import LOCK, check_architecture
 from kvnode.testing.processes import NodeProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
@@ -38,6 +41,31 @@ def test_two_installed_nodes_replicate(source: str, tmp_path: Path) -> None:
         assert kv("get", "home.temp", "--node", b.address) == "21.5"
     kv("agent", "new", "boiler")
     assert (tmp_path / "kvnode-agent-boiler/kvagent_boiler/agent.py").exists()
+
+
+@pytest.mark.proof
+def test_without_extras_a_house_names_them_before_it_makes_a_key(tmp_path: Path) -> None:
+    places = dict.fromkeys(("XDG_STATE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"), str(tmp_path))
+    kv = partial(install(tmp_path, build_python(ROOT, tmp_path)[1]), **places)
+    kv("init", "house")
+    with pytest.raises(BuildError, match=r"needs aiohttp.*pip install 'kvnode\[mqtt,rules,series,web\]'"):
+        kv("up", "house", "--free-ports")
+    assert not list(tmp_path.glob("kvnode/**/key.pem"))
+
+
+def test_the_lock_file_has_every_library_of_the_package() -> None:
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    lines = [line for line in LOCK.read_text().splitlines() if not line.startswith("#")]
+    pins = [Requirement(line) for line in lines]
+    wanted = [*project["dependencies"], "kvnode[all]"]
+    while wanted:
+        library = Requirement(wanted.pop())
+        if library.name == "kvnode":
+            wanted += [line for extra in library.extras for line in project["optional-dependencies"][extra]]
+            continue
+        versions = [next(iter(pin.specifier)).version for pin in pins if pin.name == canonicalize_name(library.name)]
+        assert versions, f"{library} is not in {LOCK.name}; its header says how to renew it"
+        assert all(version in library.specifier for version in versions), library
 
 
 @pytest.mark.proof
