@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import shutil
 import sys
+import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -14,6 +16,7 @@ import pytest
 
 from distribution.commands import BuildError
 from tests.package.podman import BASE, PROOF, Podman, eventually
+from tests.package.test_deb import copy_packages
 
 pytestmark = PROOF
 
@@ -187,6 +190,94 @@ def test_one_host_is_changed_rebooted_and_restored(new_host: Callable[[str], Hos
     assert spare("systemctl list-units --all --no-legend 'kvagent-series*'; find /etc/systemd -name '*series*'") == ""
     check_rule(spare, spare)
     assert spare.units() == wanted - {"kvagent-series-house"}
+
+
+FREEZE = "kill -STOP $(systemctl show --property=MainPID --value {})"
+HEALTH = f"""{PYTHON} -c 'import urllib.request as u; u.urlopen("http://127.0.0.1:27580/healthz")'"""
+
+
+@pytest.mark.parametrize("options", ["", "--compact"])
+def test_systemd_restarts_what_hangs(new_host: Callable[[str], Host], tmp_path: Path, options: str) -> None:
+    (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
+    attic = new_host("attic")
+    attic(f"kv up /mnt/house --install {options}")
+    eventually(attic, "kv doctor | grep 'attic has no backup yet'")
+    attic(f"kv doctor; {HEALTH}")
+    units = {"kvnode-attic": "house"} if options else {"kvagent-rules-house": "rules.house", "kvagent-mqtt": "broker"}
+    for unit, error in units.items():
+        attic(FREEZE.format(unit))
+        began = time.monotonic()
+        is_back = f"systemctl show --property=NRestarts,SubState {unit} | grep -cE '=1|=running' | grep 2"
+        attic(f'timeout 60 sh -c "until {is_back}; do sleep 0.2; done"')
+        sys.stdout.write(f"{unit} ran again after {time.monotonic() - began:.1f} s\n")
+        eventually(attic, f"kv errors | grep 'host.attic.{error} .*made no progress'", timeout_s=20)
+        attic(f"if kv doctor || {HEALTH}; then false; fi")
+        check_rule(attic, attic)
+    eventually(attic, f"kv doctor && {HEALTH}")
+
+    attic("systemctl stop kvagent-gpio-house")
+    eventually(attic, "kv doctor | grep 'the agent gpio/house on attic was stopped'", timeout_s=30)
+
+
+MQTT_LOGIN = r"""
+import socket, sys
+fields = b"".join(len(text).to_bytes(2, "big") + text.encode() for text in ("test", "homeassistant", sys.argv[1]))
+body = b"\0\4MQTT\4\xc2\0\x3c" + fields
+with socket.create_connection((sys.argv[2], 1883), 10) as broker:
+    broker.sendall(bytes([0x10, len(body)]) + body)
+    assert broker.recv(4) == b"\x20\2\0\0"
+    broker.sendall(b"\x82\x14\0\1\0\x0fhomeassistant/#\0")
+    while b"/config" not in (received := broker.recv(65536)):
+        assert received
+"""
+
+
+def test_the_years_of_a_house(new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
+    """Home Assistant's login, a reboot, the journal, a backup, an upgrade, and removal."""
+    copy_packages(dist, tmp_path)
+    (tmp_path / "login.py").write_text(MQTT_LOGIN)
+    hosts = tmp_path / "house/hosts.yaml"
+    hosts.write_text("hosts: {attic: {}}\n")
+    attic = new_host("attic")
+    attic("kv up /mnt/house --install")
+    said = attic("kv hass setup 2>&1")
+    hosts.write_text(re.search(r"write (hosts: .*) and run kv apply", said)[1])
+    attic("kv apply /mnt/house --yes")
+    password = re.search(r"Password +(\S+)", said)[1]
+    log_in = f"{PYTHON} /mnt/login.py {password} {ADDRESSES['attic']}"
+    eventually(attic, log_in)
+    attic.power_off()
+    attic.boot()
+    eventually(attic, log_in)
+    units = attic.units()
+    assert "kvagent-hass-house" in units
+
+    attic("systemctl stop chip")
+    warning = "journalctl --no-pager --priority=warning --identifier=kvagent-gpio-house --output=cat | grep ^gpio/house"
+    eventually(attic, warning)
+    attic("systemctl start chip; if journalctl --output=cat --unit='kv*' | grep '^{'; then false; fi")
+    attic("kv backup - | tar --list | grep checksums.json")
+
+    pids = attic.pids()
+    assert "the house restarts" in attic("dpkg -i /mnt/later.deb")
+    eventually(attic, "kv status | grep -x 'version 99.0.0'")
+    eventually(attic, "kv get @.house.health.attic --format json | grep -o 99.0.0 | wc -l | grep -x 6")
+    eventually(attic, "kv doctor")
+    assert attic.pids().isdisjoint(pids)
+    assert attic.units() == units
+
+    running = "systemctl list-units --no-legend --state=active,activating,failed 'kv*'"
+    attic("kv set home.note kept; kv up --stop")
+    assert attic(running) == ""
+    attic("kv up /mnt/house --install; dpkg --remove kvnode")
+    assert attic(running) == ""
+    attic("dpkg -i /mnt/later.deb")
+    attic.until("home.note", "kept")
+    eventually(attic, log_in)
+    attic("kv up --uninstall")
+    assert attic(f"{running}; find /etc/systemd -name 'kv*'") == ""
+    attic("kv up /mnt/house --install")
+    attic.until("home.note", "kept")
 
 
 def test_two_hosts_share_a_rule_and_reboot(new_host: Callable[[str], Host], tmp_path: Path) -> None:
