@@ -42,7 +42,8 @@ def options_in(record: Mapping[str, Any], host: str) -> Options | None:
 def is_as_applied(house: House, record: Mapping[str, Any]) -> bool:
     """Return True if these files mean the same as those of the last apply. Pure."""
     options = options_by_host(house)
-    return record.get("entries") == record_of(house.entries)["entries"] and record.get("options", options) == options
+    wanted = record_of(house.entries)["entries"], options
+    return bool((record.get("entries"), record.get("options", options)) == wanted)
 
 
 def fingerprints(folder: FilePath, house: House, record: Mapping[str, Any]) -> dict[str, Any]:

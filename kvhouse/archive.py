@@ -105,7 +105,7 @@ def write_backup(
 
 def _reads_back(source: BinaryIO) -> bool:
     """Compare each member with its checksum, without writing anything."""
-    found = {}
+    found: dict[str, str] = {}
     with suppress(tarfile.TarError, EOFError, ValueError), tarfile.open(fileobj=source, mode="r:") as tar:
         for member in tar:
             data = tar.extractfile(member)

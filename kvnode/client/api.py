@@ -134,7 +134,9 @@ class Client:
         ``OMITTED``. `after` resumes a listing after that path.
         """
         after_key = None if after is None else key_of(after)
-        return TreeStream(self._session, scope_of(path, pattern, depth), keys=keys, after=after_key)
+        scope = scope_of(path, pattern, depth)
+        self._session.listed.append(scope.path)
+        return TreeStream(self._session, scope, keys=keys, after=after_key)
 
     async def children(self, path: Path | str = ROOT, *, limit: int = 1_000) -> list[Child]:
         """List up to `limit` direct children of `path`, in path order, without reading their subtrees."""
@@ -212,6 +214,7 @@ class Client:
 
     async def conflicts(self, path: Path | str = ROOT) -> list[Reading]:
         """List the entries at and below `path` that have concurrent versions."""
+        self._session.listed.append(path_of(path))
         async with TreeStream(self._session, scope_of(path, None, None), conflicts=True) as rows:
             return [reading async for reading in rows]
 

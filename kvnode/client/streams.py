@@ -164,7 +164,6 @@ class TreeStream(Stream[Reading]):
     ) -> None:
         super().__init__(session, window)
         self._scope: Final = scope
-        session.listed.append(scope.path)
         self._conflicts: Final = conflicts
         self._keys: Final = keys
         self._after = after

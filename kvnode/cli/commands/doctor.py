@@ -51,7 +51,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     Each finding names the problem, the place, and the remedy.
 
     If the node is not running, give its configuration with --config or KVNODE_CONFIG to check its folder, port and
-    peers. The exit code is 1 if a problem is found. Advice, as on the backups of a house, does not count.
+    peers. The exit code is 1 if a problem is found. Findings of the severity info, such as the last backup, do not count.
 
     --bundle writes a support bundle: findings, versions, settings, status, metrics and the end of the log, without
     secrets or values. Only you can read the file. Review it before you send it.
@@ -71,7 +71,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
 
 
 def _has_problems(found: list[dict[str, Any]]) -> bool:
-    return any(finding["severity"] != "advice" for finding in found)
+    return any(finding["severity"] != "info" for finding in found)
 
 
 def _check_free(bundle: FilePath) -> None:
@@ -156,7 +156,7 @@ def _show(out: Output, found: list[dict[str, Any]], bundle: FilePath | None) -> 
     if not out.human:
         out.many(found)
         return
-    for finding in sorted(found, key=lambda finding: (finding["severity"] == "advice", finding["severity"])):
+    for finding in sorted(found, key=lambda finding: (finding["severity"] == "info", finding["severity"])):
         out.line(printable(f"{finding['severity']:<7}  {finding['area']}: {finding['what']}"))
         out.line(printable(f"         {finding['way_out']}"))
     if not _has_problems(found):

@@ -23,7 +23,7 @@ from kvnode.data.text.times import age
 if TYPE_CHECKING:
     from kvnode.client import Client
 
-ADVICE: Final = "advice"
+ADVICE: Final = "info"
 """The severity of a finding that is not a problem."""
 _CONFIGURATION: Final = Path(("agent",))
 _RULES: Final = Path(("@", "rules"))

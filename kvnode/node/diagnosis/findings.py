@@ -15,7 +15,7 @@ from kvnode.data._health import HostHealth
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.text.plural import counted
 
-Severity = Literal["error", "warning"]
+Severity = Literal["error", "warning", "info"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,7 +207,7 @@ def of_clock(clock: ClockFacts, max_skew_ms: int) -> Iterator[Finding]:
         yield Finding("error", "clock", f"the clock of this machine says {year}: it was never set", way)
     elif clock.synchronised is False:
         way = "turn on NTP, for example with timedatectl set-ntp true"
-        yield Finding("warning", "clock", "the system clock is not synchronised", way)
+        yield Finding("info", "clock", "the system clock is not synchronised", way)
     for name, skew in sorted(clock.skew_ms.items()):
         if abs(skew) > SKEW_WARNING_MS:
             severity: Severity = "error" if abs(skew) > max_skew_ms else "warning"

@@ -72,8 +72,9 @@ class HouseView:
                 is_lost = isinstance(status.value, dict) and name_of(status.winner.inc) in absent.get(path.key, ())
                 points.take(path, status.value | {"state": "lost"} if is_lost else status.value)
         for number, place in enumerate(self._paths(SOURCES)):
-            path = points.take(place, self._value(place))
-            if path is not None and path in points.sources:
+            points.take(place, self._value(place))
+            path = Path(place[len(SOURCES) :])
+            if path in points.sources:
                 now = _time(self._driver.now().wall)
                 counts[points.judge(path, self._written(path, now), now).quality] += 1
             if number % ENTRIES_AT_ONCE == 0:

@@ -143,7 +143,7 @@ def metrics_of_house(
     outdated = {name: name in health.outdated() for name in health.programs}
     role = status["hosts"].get(status["node"], {"role": "lead"})["role"]
     values = {str(quality): qualities.get(quality, 0) for quality in Quality}
-    backup = {} if health.backup is None else {(): health.backup.last}
+    backup: dict[Labels, float] = {} if health.backup is None else {(): health.backup.last}
     return [
         gauge("kvnode_version_info", "Always 1; the label is the node's release.", _by("version", {_own(status): 1})),
         gauge("kvnode_open_errors", "Errors that are neither resolved nor acknowledged.", _by("severity", severities)),

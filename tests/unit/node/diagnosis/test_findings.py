@@ -146,7 +146,7 @@ def test_the_clock() -> None:
     never_set = only(findings.of_clock(ClockFacts(5_000, False, {}), 60_000))
     assert (never_set.severity, "1970" in never_set.what) == ("error", True)
     loose = only(findings.of_clock(ClockFacts(GOOD_TIME, False, {}), 60_000))
-    assert (loose.severity, "not synchronised" in loose.what) == ("warning", True)
+    assert (loose.severity, "not synchronised" in loose.what) == ("info", True)
     ahead = only(findings.of_clock(ClockFacts(GOOD_TIME, True, {"b": 5_000}), 60_000))
     assert (ahead.severity, ahead.what) == ("warning", "the clock of b is 5 s ahead of this one")
     behind = only(findings.of_clock(ClockFacts(GOOD_TIME, True, {"b": -90_000}), 60_000))
