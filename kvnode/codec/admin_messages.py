@@ -197,4 +197,4 @@ class Metrics(Message, frozen=True, array_like=True, tag=115):
     id: int
 
 
-InspectRequest = History | Prints | Held | Lacks | Verify | Aside | Restore | Discard | Diagnose | Metrics
+InspectRequest = History | Prints | Held | Lacks | Verify | Aside | Restore | Discard | Diagnose

@@ -35,7 +35,7 @@ class TooOld(WireError):
 
 encode_part: Final = msgspec.msgpack.Encoder().encode
 """Encode part of a message, for embedding as :class:`msgspec.Raw`."""
-AnyRequest = Request | ip.InspectRequest | fm.FollowRequest | tm.TrustRequest
+AnyRequest = Request | ip.InspectRequest | fm.FollowRequest | tm.TrustRequest | ip.Metrics
 _requests: Final[msgspec.msgpack.Decoder[AnyRequest]] = msgspec.msgpack.Decoder(AnyRequest)
 LAST_REQUEST: Final = max(kind.__struct_config__.tag for kind in get_args(AnyRequest))
 """The highest tag of a request, for the node's hello."""

@@ -51,7 +51,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     Each finding names the problem, the place, and the remedy.
 
     If the node is not running, give its configuration with --config or KVNODE_CONFIG to check its folder, port and
-    peers. The exit code is 1 if a problem is found. Findings of the severity info, such as the last backup, do not count.
+    peers. The exit code is 1 if a problem is found. An info, such as the last backup, does not count.
 
     --bundle writes a support bundle: findings, versions, settings, status, metrics and the end of the log, without
     secrets or values. Only you can read the file. Review it before you send it.
