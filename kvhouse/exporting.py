@@ -8,8 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from kvhouse.agreeing import options_in
 from kvhouse.compiling import DEFAULT_NAME, LABELS, House
 from kvhouse.folder import Item
+from kvhouse.hosts import Options
+from kvhouse.model import Host
 from kvhouse.placing import HOUSE_RULES
 from kvhouse.renaming import Edit, edited, items_in
 from kvnode.client import ABSENT
@@ -39,6 +42,20 @@ def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: Hou
     for name, items in sections.items():
         lines += [f"{name}:", *(f"  {_flow(key)}: {_flow(item)}" for key, item in items.items())] if items else []
     return "".join(f"{line}\n" for line in lines)
+
+
+def sole_host(name: str, record: Mapping[str, Any]) -> str:
+    """Return the sections for the only host of a house, with those of its applied options that are not the default."""
+    applied = options_in(record, name) or Options({}, {})
+    usual = Options.of(House(address=applied.address), Host(name))
+    host = {}
+    for server, options in applied.servers.items():
+        if own := {key: value for key, value in options.items() if usual.servers[server].get(key) != value}:
+            host[server] = own
+    host |= {agent.replace("/", "."): options for agent, options in applied.agents.items()}
+    lines = [f"address: {applied.address}"] if applied.address else []
+    lines += [] if applied.backup is True else [f"backup: {_flow(applied.backup)}"]
+    return "".join(f"{line}\n" for line in (*lines, "hosts:", f"  {_flow(name)}: {_flow(host)}"))
 
 
 def _is_label(path: Path, value: Any) -> bool:

@@ -29,7 +29,6 @@ async def export(console: Console, folder: FilePath) -> None:
     from kvnode.core.path import Path
     from kvnode.data.about import ABOUT
     from kvnode.data.applied import without_state
-    from kvnode.data.text.yamlout import to_flow
 
     texts = read_texts(folder) if files_in(folder) else {}
     house = compile_house(merge(texts)) if texts else House()
@@ -48,7 +47,7 @@ async def export(console: Console, folder: FilePath) -> None:
         needed = [use.target for use, _ in unprovided if use.entry in lacking or use.entry in edits]
         text = exporting.new_file(lacking, {path: {} for path in needed if isinstance(path, Path)}, house)
         if not texts and len(nodes := list(await rows_below(link, Path(("@", "nodes"))))) == 1:
-            text = f"hosts:\n  {to_flow(nodes[0][-1])}: {{}}\n{text}"
+            text = exporting.sole_host(str(nodes[0][-1]), tree.record.value if tree.record else {}) + text
         try:
             after = compile_house(merge({**texts, **changed, "the new file": text}))
         except Invalid as error:

@@ -53,6 +53,7 @@ class FakeClient:
     """Stands for kvnode.client.Client in the commands."""
 
     is_connected = True
+    user = None
     entries: dict[Path, Reading] = field(default_factory=dict)
     items: Sequence[Change | Uptodate | Gap] = ()
     event_items: Sequence[EventItem] = ()

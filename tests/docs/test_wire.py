@@ -98,7 +98,10 @@ def test_fields_are_those_of_the_code(kind: type[msgspec.Struct]) -> None:
     ("rules", "kinds"),
     [
         (["peer-message"], PEER_MESSAGES),
-        (["client-hello", "request", "inspect-request", "follow-request", "trust-request"], CLIENT_MESSAGES),
+        (
+            ["client-hello", "request", "inspect-request", "follow-request", "trust-request", "monitor-request"],
+            CLIENT_MESSAGES,
+        ),
         (["node-message"], NODE_MESSAGES),
     ],
 )

@@ -104,7 +104,7 @@ def _peers(out: Output, peers: list[dict[str, Any]], unheard: set[str]) -> None:
             "silent" if state == "linked" and peer.get("name") in unheard else state,
             "partial" if peer.get("partial") else "?" if lag is None else str(lag),
             str(peer.get("address") or "-"),
-            str(peer.get("software") or "-"),
+            str(peer.get("software") or ""),
             str(peer.get("error") or ""),
         )
     table.end()
