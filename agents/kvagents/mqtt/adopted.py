@@ -15,10 +15,12 @@ from anyio import to_thread
 from kvagents.framework import Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.planning.habits import TRAVEL_S
-from kvagents.mqtt.adoption.gateways import BIRTH, ZIGBEE_STATE
+from kvagents.mqtt.adoption.gateways import BIRTH, ZIGBEE_STATE, ZWAVE, gateway_of
+from kvagents.mqtt.cached import LAST_SEEN, SILENT_S, CachedStates
 from kvagents.mqtt.catch_up import Announced, CatchUp, send_questions
 from kvagents.mqtt.config import Adopted, TopicValue
-from kvagents.mqtt.fields import NOTHING, message_of
+from kvagents.mqtt.fields import NOTHING, is_available, message_of
+from kvagents.mqtt.outages import Outages
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
@@ -49,6 +51,7 @@ class Shared:
         self.renderer: Final = Renderer()
         self.catch_up: Final = CatchUp()
         self.announced: Final = Announced()
+        self.outages: Final = Outages()
         self._limiter: anyio.CapacityLimiter | None = None
 
     async def run(self, call: Callable[[Context], T], memory: dict[str, Any]) -> T:
@@ -136,6 +139,11 @@ class _Point:
         self._memory: Final[dict[str, Any]] = {}
         self._feed: Final = None if spec.input is None else Feed(link, spec.input)
         self._availability: Final = Availability(spec.availability_mode)
+        self._gateways: Final = [gateway_of(reader.filter) for reader in spec.availability]
+        """For each availability topic, the name of the gateway, or None if it is the device's own."""
+        self._cached: Final = CachedStates("time" if ZWAVE in self._gateways else LAST_SEEN)
+        self._overruled: Final[set[str]] = set()
+        """The topics that say "online" although their templates do not, as for a disabled Zigbee device."""
         self._inbox: Final[deque[_Heard]] = deque(maxlen=MOST_WAITING)
         self._wake = anyio.Event()
         self._is_retained = False
@@ -151,6 +159,11 @@ class _Point:
         if spec.announcement.is_withdrawn:
             self._link.reporter.doubt(self._link.path, Quality.MISSING, WITHDRAWN)
             return
+        if spec.input is not None and not spec.part.is_event:
+            self._link.reporter.may_stay_empty(spec.input.dest)
+        elif spec.output is not None and spec.output.state is not None:
+            self._link.reporter.may_stay_empty(spec.output.state)
+        stack.enter_context(self._shared.outages.following([one.filter for one in spec.availability], spec.label))
         for reader in (*spec.availability, *spec.part.notes, *spec.part.readers):
             stack.callback(self._subscribe(reader))
         stack.callback(self._link.on_connection(self._note_connection))
@@ -203,6 +216,13 @@ class _Point:
         is_value = heard.reader in self._spec.part.readers
         if is_value and (self._feed is None or self._is_outdated(heard)):
             return
+        age_s = (
+            self._cached.age_s(heard.payload, self._link.wall().timestamp())
+            if is_value and not self._spec.part.is_event
+            else None
+        )
+        if age_s is not None and self._is_dead(age_s):
+            return
         try:
             value = await self._shared.run(partial(heard.reader.read, heard.payload), self._memory)
         except Failed as error:
@@ -214,7 +234,7 @@ class _Point:
         if value is NOTHING:
             return
         if is_value:
-            self._show(value)
+            self._show(value, is_cached=age_s is not None)
         else:
             self._note_availability(heard, bool(value))
 
@@ -226,27 +246,48 @@ class _Point:
         most_s = 0.0 if self._spec.part.is_event else self._spec.input.stale_after_s
         return not heard.is_live and most_s is not None and (not most_s or SYSTEM.wall() - heard.time > most_s)
 
-    def _show(self, value: Any) -> None:
+    def _is_dead(self, age_s: float) -> bool:
+        """Return True if a repeated state is too old to count. Report a device that no topic would call offline."""
+        assert self._spec.input is not None
+        if self._spec.input.stale_after_s is not None:
+            return age_s > self._spec.input.stale_after_s
+        if age_s <= SILENT_S or not self._gateways or None in self._gateways:
+            return False
+        if not self._availability.offline:
+            message = f"{self._spec.label} has been silent for more than {SILENT_S / 3600:g} hours"
+            self._link.reporter.offline(self._link.path, "silent", message, self._spec.label)
+            self._shared.catch_up.ask(self._spec.refresh)
+        return True
+
+    def _show(self, value: Any, *, is_cached: bool = False) -> None:
+        """Pass on a value. While its device is offline, it can only come from the gateway's memory."""
         assert self._feed is not None
+        is_offline = self._availability.offline is not None
         self._last, delay_s = value, self._spec.off_delay_s
         self._off_at = SYSTEM.steady() + delay_s if value is True and delay_s else math.inf
-        if value is None:
+        if value is not None:
+            self._feed.tell(value, is_cached=is_cached or is_offline)
+        elif not is_offline:
             self._feed.unavailable()
-        else:
-            self._feed.tell(value)
         if self._is_in_doubt:
             self._trust()
-        self._report_offline()
 
     def _note_availability(self, heard: _Heard, is_online: bool) -> None:
         was_offline = self._availability.offline
-        self._availability.note(heard.reader.filter, is_online, heard.time)
+        topic = heard.reader.filter
+        self._availability.note(topic, is_online, heard.time)
+        if topic.endswith(ZIGBEE_STATE) and is_available(heard.payload):
+            self._overruled.add(topic)
+        else:
+            self._overruled.discard(topic)
+        if is_online and heard.is_live and gateway_of(topic):
+            self._cached.expect_replay(self._link.wall().timestamp())
         if self._availability.offline:
             self._doubt()
             self._shared.catch_up.forget(self._link.path)
         elif was_offline and self._is_in_doubt:
             self._catch_up()
-        elif not was_offline and heard.is_live and heard.reader.filter.endswith(ZIGBEE_STATE):
+        elif not was_offline and heard.is_live and topic.endswith(ZIGBEE_STATE):
             self._shared.catch_up.reconnected()
         if is_online and heard.is_live and "refresh" in self._spec.entity:
             self._shared.catch_up.ask(self._spec.refresh)
@@ -257,8 +298,10 @@ class _Point:
         self._report_offline()
 
     def _report_offline(self) -> None:
-        if topic := self._availability.offline:
-            self._link.offline("offline", f"the device is offline, according to {topic}", cause=topic)
+        if self._availability.offline:
+            topics = [topic for topic in self._availability.offline_topics if topic not in self._overruled]
+            outage = self._shared.outages.describe(topics, self._spec.label)
+            self._link.offline("offline", outage.message, cause=outage.cause)
 
     def _note_connection(self, is_connected: bool) -> None:
         if is_connected:
@@ -274,6 +317,8 @@ class _Point:
     def _catch_up(self) -> None:
         """Ask for the state after a gap. Tasmota and Shelly have questions of their own."""
         self._doubt()
+        if any(self._gateways):
+            self._cached.expect_replay(self._link.wall().timestamp())
         if self._is_in_doubt and not self._availability.offline:
             birth = () if "refresh" in self._spec.entity else (BIRTH,)
             self._shared.catch_up.awaits(self._link.path, (*birth, *self._spec.refresh))

@@ -33,6 +33,8 @@ from kvagents.framework import (
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.planning.habits import TRAVEL_S
 from kvagents.mqtt.adopted import MOST_WAITING, Shared, publish, serve_adopted
+from kvagents.mqtt.adoption.gateways import ZIGBEE_STATE, gateway_of
+from kvagents.mqtt.cached import CachedStates
 from kvagents.mqtt.config import (
     Adopted,
     Bridge,
@@ -44,8 +46,9 @@ from kvagents.mqtt.config import (
     with_discovery,
 )
 from kvagents.mqtt.fields import NOTHING, command_payload, is_available, message_of, value_in
+from kvagents.mqtt.outages import Outages
 from kvagents.mqtt.own_events import OwnEvents
-from kvagents.mqtt.tree.paths import EXACT
+from kvagents.mqtt.tree.paths import EXACT, topic_of
 from kvagents.mqtt.tree.payloads import payload_of
 from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
@@ -117,7 +120,8 @@ class Mqtt(AgentKind[Spec]):
 
 async def _serve(path: Path, spec: TopicValue, link: Link, shared: Shared) -> None:
     link.up()
-    listener, ends = _Listener(path, spec, link), []
+    listener = _Listener(path, spec, link, shared.outages)
+    ends = []
     if spec.input is not None and spec.path is not None:
         ends.append(shared.events.subscribe(link, spec.path, listener.hear))
     if spec.available is not None:
@@ -146,15 +150,18 @@ async def _serve(path: Path, spec: TopicValue, link: Link, shared: Shared) -> No
 class _Listener:
     """Reads one value and its device's availability from their messages."""
 
-    def __init__(self, path: Path, spec: TopicValue, link: Link) -> None:
+    def __init__(self, path: Path, spec: TopicValue, link: Link, outages: Outages) -> None:
         self._path: Final = path
+        self._outages: Final = outages
+        self._cached: Final = CachedStates()
+        self._availability_topic: Final = (spec.available and topic_of(spec.available)) or ""
         self._spec: Final = spec
         self._link: Final = link
         self._feed: Final = None if spec.input is None else Feed(link, spec.input)
         self._is_event: Final = spec.input is not None and spec.input.is_event
         self._is_live = False
         self._is_offline = False
-        self._unrendered: Final[deque[Any]] = deque(maxlen=MOST_WAITING)
+        self._unrendered: Final[deque[tuple[Any, bool]]] = deque(maxlen=MOST_WAITING)
         self._wake = anyio.Event()
         link.reporter.routed(path, spec.bridge)
 
@@ -167,10 +174,14 @@ class _Listener:
         if isinstance(item, (Change, EventItem)):  # the topic may also be published here
             is_bridged = item.author.startswith("bridge/")
             self._link.reporter.routed(self._path, self._spec.bridge if is_bridged else None)
+        age_s = None if self._is_event else self._cached.age_s(payload, self._link.wall().timestamp())
+        most_s = self._spec.input and self._spec.input.stale_after_s
+        if age_s is not None and most_s is not None and age_s > most_s:
+            return
         if self._spec.template is None:
-            self._take(payload)
+            self._take(payload, is_cached=age_s is not None)
         else:
-            self._unrendered.append(payload)
+            self._unrendered.append((payload, age_s is not None))
             self._wake.set()
 
     def _is_outdated(self, item: WatchItem) -> bool:
@@ -185,16 +196,17 @@ class _Listener:
             await self._wake.wait()
             self._wake = anyio.Event()
             while self._unrendered:
-                payload = payload_of(self._unrendered.popleft()).decode(errors="replace")
+                message, is_cached = self._unrendered.popleft()
+                payload = payload_of(message).decode(errors="replace")
                 try:
                     text = await shared.render(self._spec.template or "", {}, payload)
                 except Failed as error:
                     self._link.failed(self._path, error.code, error.message)
                     continue
                 if text:
-                    self._take(text)
+                    self._take(text, is_cached=is_cached)
 
-    def _take(self, payload: Any) -> None:
+    def _take(self, payload: Any, *, is_cached: bool) -> None:
         assert self._feed is not None
         try:
             raw = value_in(payload, self._spec.field, self._spec.type)
@@ -203,9 +215,9 @@ class _Listener:
             return
         if raw is NOTHING or (self._is_event and raw in (None, "")):  # some gateways clear an action after each press
             return
-        self._feed.tell(raw)
-        if self._is_offline and not self._is_live:
-            self._report_offline()
+        # A device's own message shows that it is back. Zigbee2MQTT says that itself, and also speaks for dead devices.
+        is_judged = self._availability_topic.endswith(("/availability", ZIGBEE_STATE))
+        self._feed.tell(raw, is_cached=is_cached or (self._is_offline and (is_judged or not self._is_live)))
 
     def hear_available(self, item: WatchItem) -> None:
         """Handle a message about the device's availability."""
@@ -213,13 +225,20 @@ class _Listener:
             return
         self._is_offline = not is_available(payload)
         if self._is_offline:
-            self._report_offline()
-        else:
-            self._link.online()
+            outage = self._outages.describe([self._availability_topic], _label(self._spec))
+            self._link.offline("offline", outage.message, cause=outage.cause)
+            return
+        self._link.online()
+        if self._is_live and gateway_of(self._availability_topic):
+            self._cached.expect_replay(self._link.wall().timestamp())
 
-    def _report_offline(self) -> None:
-        topic = self._spec.available
-        self._link.offline("offline", f"the device is offline, according to {topic}", cause=topic)
+
+def _label(spec: TopicValue) -> str:
+    """Name the device of a value by the value's path."""
+    if spec.input is not None:
+        return f"the device of {spec.input.dest}"
+    assert spec.output is not None
+    return f"the device of {spec.output.state or spec.output.src}"
 
 
 def _payload(item: WatchItem) -> Any:

@@ -100,6 +100,8 @@ class Adopted:
     reads: tuple[Pattern, ...]
     writes: tuple[Pattern, ...]
     """With `reads`, the topics that it uses."""
+    label: str
+    """The name and the path of its device, for messages."""
     bridge: Path | None = None
 
 
@@ -243,7 +245,14 @@ def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
         off_delay_s=off_delay_s,
         reads=tuple(_pattern(topic) for topic in heard),
         writes=tuple(_pattern(topic) for topic in sent),
+        label=_label(own),
     )
+
+
+def _label(own: Mapping[str, Any]) -> str:
+    device = own.get("device", {})
+    place = device.get("path") or own.get("dest")
+    return f"{device['name']} ({place})" if device.get("name") else str(place)
 
 
 def _announcement(own: Mapping[str, Any]) -> Announcement:

@@ -82,6 +82,7 @@ class Engine:
         self._steps.undo(running, now)
         acts = self._steps.take(now)
         del self._rules[path]
+        self.facts.explained.difference_update(write.path for write in running.rule.writes)
         for source in _followed_inputs(running.rule):
             self._dependents[source].pop(path, None)
         self._dirty.pop(path, None)
@@ -201,7 +202,11 @@ class Engine:
         was_foreseen = is_new and path in self.facts.own_writes  # perhaps with another value
         if was_foreseen:
             self.facts.own_writes.heard(path, fact.author)
-        if was_foreseen or (before.value, before.trouble) != (fact.value, fact.trouble):
+        if was_foreseen or (before.value, before.trouble, before.is_explained) != (
+            fact.value,
+            fact.trouble,
+            fact.is_explained,
+        ):
             chain = self._outputs.chain_to(path, now, fact.value)
             sources: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
             for dependent in (rule for source in sources for rule in self._dependents.get(source, ())):
@@ -273,6 +278,7 @@ class Engine:
         paths, self._dirty = self._dirty, {}
         if self._next_timer is not None and self._next_timer <= now:
             paths |= {path: None for path, time in self._timers.items() if time <= now}
+        explained = set(self.facts.explained)
         for path in sorted(paths, key=lambda path: path.key):
             running = self._rules[path]
             running.is_dirty = False
@@ -282,6 +288,8 @@ class Engine:
                 self._dirty[path] = None
             else:
                 self._set_timer(path, running.due(now))
+        for computed in explained ^ self.facts.explained:  # the rules that lack it may have been evaluated first
+            self._dirty |= self._dependents.get(computed, {})
         self._outputs.release(now, self._steps.commands)
         contested, self._contested = self._contested, {}
         for command in contested:

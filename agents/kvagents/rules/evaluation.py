@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvagents.rules.facts import NOT_SET, Facts, Undecided, Unknown
+from kvagents.rules.facts import INPUT_CODES, NOT_SET, Explained, Facts, Undecided, Unknown
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import Send, Write
 from kvagents.rules.running import Running, Trigger, Trouble
@@ -85,7 +85,7 @@ class Evaluator:
             self._do_without_inputs(running, error, now)
             return
         state.lost = None
-        if running.trouble is None or running.trouble.code in ("input", "undecided"):
+        if running.trouble is None or running.trouble.code in INPUT_CODES:
             running.trouble = self._dead_inputs(running)
         if rule.waits_for_change and state.since is None:
             state.active, state.since = wanted, now
@@ -107,7 +107,7 @@ class Evaluator:
         rule, state = running.rule, running.state
         running.is_in_doubt = True
         running.reason = str(error)
-        running.trouble = Trouble("undecided" if isinstance(error, Undecided) else "input", str(error))
+        running.trouble = Trouble(error.code, str(error))
         if isinstance(error, Undecided):
             state.lost = None  # an agent that is starting has not lost its devices
         if isinstance(error, Undecided) or not state.active or rule.keeps_when_stale:
@@ -128,7 +128,7 @@ class Evaluator:
         if condition is None or running.cause.startswith("during"):
             return None
         doubt = self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used)))
-        return None if doubt is None or isinstance(doubt, Undecided) else Trouble("input", str(doubt))
+        return None if doubt is None or isinstance(doubt, Undecided) else Trouble(doubt.code, str(doubt))
 
     def _return(self, running: Running, wanted: bool, now: datetime) -> None:
         """Go on after the inputs were lost. If the condition still holds, only what the lapse undid is done again."""
@@ -204,12 +204,16 @@ class Evaluator:
                 continue
             except Unknown as error:
                 value = ABSENT
-                running.trouble = Trouble("input", str(error))
+                running.trouble = Trouble(error.code, str(error))
                 running.reason = str(error)
             except Misfit as error:
                 value = ABSENT
                 running.trouble = Trouble(MISFIT, f"{write.path}: {error}")
                 running.reason = str(error)
+            if value is ABSENT and running.trouble is not None and running.trouble.code == Explained.code:
+                self._facts.explained.add(write.path)
+            elif value is ABSENT:
+                self._facts.explained.discard(write.path)
             present = self._facts[write.path]
             if value != running.computed.get(write.path, ABSENT if present.value is None else present.value):
                 self._steps.commands(running)[write.path] = running.computed[write.path] = value
@@ -286,7 +290,7 @@ class Evaluator:
     def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool | None:
         """Return whether a triggered rule runs, or None if that is unknown. Record for the trace why it does not."""
         expression = running.rule.only_if
-        running.resolve("input")
+        running.resolve(*INPUT_CODES)
         holds: bool | None = True
         running.reason = "it ran"
         if (running.steps or running.state.repeat) and not running.rule.restarts:
@@ -299,7 +303,7 @@ class Evaluator:
             except Unknown as error:
                 holds = None
                 running.reason = str(error)
-                running.trouble = Trouble("input", str(error))
+                running.trouble = Trouble(error.code, str(error))
         if not holds:
             running.skipped = running.record("skipped", running.reason, self._facts, now, given)
         return holds
@@ -339,7 +343,7 @@ class Evaluator:
         try:
             is_over = self._facts.holds(rule, rule.until, now, repeat.given)
         except Unknown as error:
-            running.trouble = Trouble("input", str(error))
+            running.trouble = Trouble(error.code, str(error))
             running.is_in_doubt = True
             state.lost = state.lost or now
             return True

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
 from kvagents.framework.planning.moments import DAYS
@@ -34,6 +34,8 @@ class Fact:
     """The ID of the write."""
     is_remote: bool = False
     """True if the rules roam, and it was written on another host."""
+    is_explained: bool = False
+    """True if its trouble needs no error from the rules, because its agent has one or its device is new."""
 
     @property
     def complaint(self) -> str:
@@ -48,9 +50,23 @@ MISSING: Final = Fact(trouble="missing")
 class Unknown(Exception):
     """An expression has no result, because an input cannot be trusted or the evaluation failed."""
 
+    code: ClassVar[str] = "input"
+    """The code of the rule's trouble."""
+
 
 class Undecided(Unknown):
     """The quality of the inputs is not known yet, which is not an error."""
+
+    code = "undecided"
+
+
+class Explained(Unknown):
+    """The inputs are lacking for a cause that has its own error, or that needs none."""
+
+    code = "explained"
+
+
+INPUT_CODES: Final = (Unknown.code, Undecided.code, Explained.code)
 
 
 class Facts:
@@ -60,6 +76,8 @@ class Facts:
         self._held: dict[Path, Fact] = {}
         self._members: dict[Aggregate, dict[Path, None]] = {}
         self.own_writes: Final = OwnWrites()
+        self.explained: Final[set[Path]] = set()
+        """The computed values that have no result for an :class:`Explained` cause."""
         self.first_date = datetime.fromtimestamp(SET_SINCE_S, UTC)
         """A clock that shows an earlier time was never set, so the time of day is unknown."""
 
@@ -83,8 +101,11 @@ class Facts:
     def __getitem__(self, what: Path | Aggregate) -> Fact:
         if isinstance(what, Path):
             return self._held.get(what, MISSING)
-        present = (path for path in self._members.get(what, ()) if self._held[path].trouble != MISSING.trouble)
-        return _combine(what, {path: _fitted(self._held[path], what.domain) for path in present})
+        members = {path: self._held[path] for path in self._members.get(what, ())}
+        present = {path: fact for path, fact in members.items() if fact.trouble != MISSING.trouble}
+        combined = _combine(what, {path: _fitted(fact, what.domain) for path, fact in present.items()})
+        bad = [fact for fact in (present or members).values() if fact.trouble]
+        return replace(combined, is_explained=bool(bad) and all(fact.is_explained for fact in bad))
 
     def of_names(self, rule: Rule, names: Iterable[str]) -> dict[str, Fact]:
         """The inputs of a rule that have these names."""
@@ -148,8 +169,12 @@ class Facts:
         if not bad:
             return None
         message = "; ".join(f"{rule.inputs[name]} is {fact.complaint}" for name, fact in bad.items())
-        is_undecided = all(fact.trouble == Quality.UNKNOWN for fact in bad.values())
-        return Undecided(message) if is_undecided else Unknown(message)
+        decided = {name: fact for name, fact in bad.items() if fact.trouble != Quality.UNKNOWN}
+        if not decided:
+            return Undecided(message)
+        if all(fact.is_explained or rule.inputs[name] in self.explained for name, fact in decided.items()):
+            return Explained(message)
+        return Unknown(message)
 
 
 def _fields(event: Any, names: Iterable[str]) -> Iterator[tuple[str, Any]]:

@@ -7,7 +7,7 @@ import math
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping
 from contextlib import AsyncExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -18,7 +18,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework import Failed, Inputs, Known, Link, Question, WatchItem, as_path, values_below
 from kvagents.rules.engine import Engine
-from kvagents.rules.facts import MISSING, Fact
+from kvagents.rules.facts import MISSING, Explained, Fact, Undecided, Unknown
 from kvagents.rules.outbox import Outbox, Pending
 from kvagents.rules.rule import AUTHOR, MAX_MEMBERS, Aggregate, Rule
 from kvagents.rules.running import Trouble
@@ -281,8 +281,13 @@ class House:
         for name, one in known.items():
             if one.change is not None:
                 self._hear(inputs, one.change, one, link)
-            elif self._heard.pop(as_path(name), None) is not None:
-                self._engine.hear(as_path(name), MISSING, self._now(link))
+                continue
+            path, fact = (
+                as_path(name),
+                replace(MISSING, is_explained=one.is_explained or one.freshness is Quality.UNKNOWN),
+            )
+            if self._heard.pop(path, None) is not None or self._engine.facts[path].is_explained != fact.is_explained:
+                self._engine.hear(path, fact, self._now(link))
 
     def _hear(self, inputs: Inputs, change: Change, known: Known, link: Link) -> None:
         is_new = self._heard.get(change.path) != change.dot
@@ -292,7 +297,16 @@ class House:
         is_sign_of_life = is_event and not self._starting and known.freshness is not Quality.STALE
         trouble = "" if known.is_fresh or is_sign_of_life else str(known.freshness)
         is_remote = link.roams and change.node != link.node
-        fact = Fact(known.value, change.time, change.author, trouble, known.reason, str(change.dot), is_remote)
+        fact = Fact(
+            known.value,
+            change.time,
+            change.author,
+            trouble,
+            known.reason,
+            str(change.dot),
+            is_remote,
+            known.is_explained,
+        )
         is_quiet = point.is_release(known.value)
         if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
             self._early[change.dot.tick] = _Occurrence(change.path, known.value, change.author, change.dot.tick)
@@ -458,11 +472,11 @@ def _report(member: _Member, trouble: Trouble | None) -> None:
     if trouble == member.reported:
         return
     member.reported = trouble
-    if trouble is None:
+    if trouble is None or trouble.code == Explained.code:
         member.link.works(member.rule.path)
-    elif trouble.code == "input":
+    elif trouble.code == Unknown.code:
         member.link.lacks(member.rule.path, trouble.code, trouble.message)
-    elif trouble.code != "undecided":
+    elif trouble.code != Undecided.code:
         member.link.failed(member.rule.path, trouble.code, trouble.message)
 
 
@@ -474,4 +488,4 @@ def _was_missed(change: Change, link: Link) -> bool:
 def _is_same(known: Known, before: Known | None) -> bool:
     if before is None or known.change is not before.change or known.source is not before.source:
         return False
-    return (known.freshness, known.reason) == (before.freshness, before.reason)
+    return (known.freshness, known.reason, known.is_explained) == (before.freshness, before.reason, before.is_explained)

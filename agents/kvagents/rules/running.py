@@ -94,9 +94,9 @@ class Running:
         self.is_dirty = True
         self.chain = max(self.chain, chain, key=len)
 
-    def resolve(self, code: str) -> None:
-        """End the rule's trouble, if it has this code."""
-        if self.trouble is not None and self.trouble.code == code:
+    def resolve(self, *codes: str) -> None:
+        """End the rule's trouble, if it has one of these codes."""
+        if self.trouble is not None and self.trouble.code in codes:
             self.trouble = None
 
     def suspended_until(self, now: datetime) -> datetime | None:

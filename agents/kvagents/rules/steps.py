@@ -119,7 +119,7 @@ class Steps:
                 try:
                     self._carry_out(running, act, now)
                 except Unknown as error:
-                    running.trouble = Trouble("input", f"{act.path} is not set: {error}")
+                    running.trouble = Trouble(error.code, f"{act.path} is not set: {error}")
                 except Misfit as error:
                     running.trouble = Trouble(MISFIT, f"{act.path} is not set: {error}")
             if running.steps and running in self._acts:
@@ -136,7 +136,7 @@ class Steps:
         try:
             wait_s = self._facts.evaluate(running.rule, step.length, now, running.given)
         except Unknown as error:
-            running.trouble = Trouble("input", f"the run is cancelled, because a delay is unknown: {error}")
+            running.trouble = Trouble(error.code, f"the run is cancelled, because a delay is unknown: {error}")
             self.interrupt(running, now)
         else:
             running.step_at = since + timedelta(seconds=min(max(wait_s, 0), step.wait_s))

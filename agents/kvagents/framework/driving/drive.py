@@ -320,6 +320,7 @@ class Driver:
     def _show(self, value: Any) -> None:
         self._read_back = value
         if self._output.state is not None and value is not NOTHING:
+            self._link.reporter.filled(self._output.state)
             self._link.tell(self._output.state, value, config=self._output.path)
 
 

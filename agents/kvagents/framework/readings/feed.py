@@ -56,16 +56,34 @@ class Feed:
         else:
             self._heard()
 
-    def tell(self, raw: Any) -> None:
-        """Write a reading that the device will not repeat. The newest one is kept until a node is reachable."""
+    def tell(self, raw: Any, *, is_cached: bool = False) -> None:
+        """Write a reading that the device will not repeat. The newest one is kept until a node is reachable.
+
+        One that `is_cached` comes from a gateway's memory. It does not renew a value, or end an outage.
+        """
         try:
             value = self._input.converter.to_tree(raw)
         except Failed as error:
             self._link.failed(self._input.path, error.code, error.message, error.severity)
             return
         self._is_news_for_output(value)
-        self._queue(value)
-        self._heard()
+        if is_cached:
+            self._queue_cached(value)
+        else:
+            self._queue(value)
+            self._heard()
+
+    def _queue_cached(self, value: Any) -> None:
+        """Write a value only if it is news. With an age limit, that takes a comparison with the tree."""
+        input = self._input
+        if input.stale_after_s is None or input.is_event or self._is_push_button:
+            self._queue(value)
+        elif self._written is None or replace(self._filter, heartbeat_s=math.inf).wants(value, 0, self._written):
+            self._written = None
+            self._link.reporter.filled(input.dest)
+            self._link.tell(input.dest, value, config=input.path, if_changed=True)
+        if input.path not in self._link.outputs.absent:
+            self._link.works(input.path)
 
     def _queue(self, value: Any) -> None:
         if self._is_wanted(value) or self._link.is_refused(self._input.path):
@@ -74,6 +92,7 @@ class Feed:
             is_down = self._is_push_button and value is not False
             good_s = DEFAULT_COMMAND_AGE_S if is_down or input.is_event else math.inf  # a late write would look new
             is_held = is_down and is_first  # so an earlier run may have reported this press
+            self._link.reporter.filled(input.dest)
             self._link.tell(input.dest, value, config=input.path, good_s=good_s, lazy=self._is_lazy, if_changed=is_held)
 
     def _is_news_for_output(self, value: Any) -> bool:

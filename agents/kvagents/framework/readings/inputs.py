@@ -16,7 +16,7 @@ from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.points import Point
-from kvnode.data.quality import CARRIED_OVER, LONGEST_VERDICT, Verdict
+from kvnode.data.quality import CARRIED_OVER, LONGEST_VERDICT, Verdict, covering
 from kvnode.data.sources import Quality, Source
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.units import conversion
@@ -34,6 +34,8 @@ class Known:
     source: Source | None = field(default=None, compare=False)
     reason: str = field(default="", compare=False)
     """Why it is not fresh."""
+    is_explained: bool = field(default=False, compare=False)
+    """True if its lack needs no error from those who use it: its agent has one, or its device is new."""
 
     @property
     def is_fresh(self) -> bool:
@@ -161,9 +163,21 @@ class Inputs:
     def _known(self, path: Path, now: datetime, stepped: float) -> Known:
         verdict, written, *_ = self._judge(path, now, stepped)
         held, source = self._held.get(path), self._followed.points.sources.get(path)
+        is_explained = not verdict.is_fresh and source is not None and self._is_explained(source, verdict, now)
         if held is None or written is None or verdict.quality is Quality.MISSING:
-            return Known(None, None, verdict.quality, None, source, verdict.reason)
-        return Known(held.value, (now - written).total_seconds(), verdict.quality, held, source, verdict.reason)
+            return Known(None, None, verdict.quality, None, source, verdict.reason, is_explained)
+        age_s = (now - written).total_seconds()
+        return Known(held.value, age_s, verdict.quality, held, source, verdict.reason, is_explained)
+
+    def _is_explained(self, source: Source, verdict: Verdict, now: datetime) -> bool:
+        """Return True if a running agent reports the device as lost or withdrawn, or waits for its first reading."""
+        status = self._followed.points.status(source.agent)
+        if status is None or status.absence(source.agent, now) is not None:
+            return False
+        cause = covering(status.down or {}, source.config)
+        if cause is not None and cause.quality in (Quality.LOST, Quality.MISSING):
+            return True
+        return verdict.quality is Quality.MISSING and (source.device is not None or source.event)
 
     def _judge(self, path: Path, now: datetime, stepped: float) -> _Judged:
         """Judge a value, unless the last verdict still holds."""

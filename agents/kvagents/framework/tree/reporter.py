@@ -19,6 +19,7 @@ from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.declarations import Declarations, is_below_any
+from kvagents.framework.tree.down_list import EmptyPoints, shortened
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
@@ -64,6 +65,7 @@ class Reporter(Watcher):
         self._kv = kv
         self.agent: Final = Path((kind, name) if instance is None else (kind, name, instance))
         self._status_path = STATUS / self.agent
+        self._root: Final = root
         self._wall = wall
         self._wake = anyio.Event()
         self._since = wall()
@@ -76,6 +78,9 @@ class Reporter(Watcher):
         self._offline: Final[dict[Path, tuple[str, str, object]]] = {}
         """The entries whose error is that of another one, with its code, message and cause."""
         self._error_of: Final[dict[object, Path]] = {}
+        self._cause_of: Final[dict[Path, object]] = {}
+        """For each cause, the entry that has its error; and the reverse."""
+        self._empty: Final = EmptyPoints()
         self._doubts: Final[dict[Path, Verdict]] = {}
         self._carries_over = False
         self._routes: Final[dict[Path, Path]] = {}
@@ -131,14 +136,17 @@ class Reporter(Watcher):
     def offline(self, path: Path, code: str, message: str, cause: object) -> None:
         """Like :meth:`failed`, unless another entry has an error for the same cause. The readings are lost anyway."""
         first = self._error_of.get(cause, path)
-        if first == path or first not in self.book or not self.book[first].is_open or self.book[first].code != code:
+        is_reported = first in self.book and self.book[first].is_open and self.book[first].code == code
+        if first == path or not is_reported or self._cause_of.get(first) != cause:
+            if path in self._offline or self._cause_of.get(path, cause) != cause:
+                self.works(path)  # an acknowledgement of the former cause must not cover this one
             self._error_of[cause] = path
-            self._offline.pop(path, None)
+            self._cause_of[path] = cause
             self.failed(path, code, message)
-        elif path not in self._offline:
+        elif self._offline.get(path) != (code, message, cause):
             self.works(path)
             self._offline[path] = code, message, cause
-            self._unavailable[path] = Verdict(Quality.LOST, message, self._wall())
+            self._unavailable[path] = down_of([self.book[first]])[first]
             self._wake.set()
 
     def doubt(self, entry: Path, quality: Quality, reason: str) -> None:
@@ -167,6 +175,20 @@ class Reporter(Watcher):
         else:
             self._routes[entry] = through
 
+    def may_stay_empty(self, point: Path) -> None:
+        """Rate a point as ``missing`` until its first value, even if its device says that it has none.
+
+        This is for devices that announce many settings and never read them. Call :meth:`filled` for each value.
+        """
+        self._empty.track(point)
+        self._wake.set()
+
+    def filled(self, point: Path) -> None:
+        """Note that a value is being written to a point."""
+        if point in self._empty:
+            self._wake.set()
+        self._empty.filled(point)
+
     def expects(self, point: Path) -> None:
         """Report the silence of a point's device unless :meth:`heard` is called before the value goes stale."""
         self._heard_at[point] = loop_time()
@@ -185,6 +207,7 @@ class Reporter(Watcher):
         """
         self.points.settle(path)
         self._offline.pop(path, None)
+        self._cause_of.pop(path, None)
         if self._unavailable.pop(path, None) is not None or self.points.has_changed:
             self._wake.set()
         if self._held_back is not None:
@@ -208,6 +231,7 @@ class Reporter(Watcher):
         """Write again the sources that the node refused."""
         self.grantee = grantee
         self.points.retry_refused()
+        self._empty.retry_refused()
         self._wake.set()
 
     def connection_changed(self, is_up: bool) -> None:
@@ -250,7 +274,7 @@ class Reporter(Watcher):
             mended = path in config and self.book[path].resolved is not None
             if path not in self._problems and not mended and path not in connections and not is_below_any(path, tops):
                 self.dropped(path)
-        for waiting in (self._unavailable, self._offline, self._routes, self._held_back or {}):
+        for waiting in (self._unavailable, self._offline, self._cause_of, self._routes, self._held_back or {}):
             for path in [path for path in waiting if not is_below_any(path, tops)]:
                 del waiting[path]
 
@@ -312,6 +336,9 @@ class Reporter(Watcher):
                 continue
             if self.points.has_changed:
                 continue
+            with suppress(KvError):
+                if await self._empty.look_up(self._kv):
+                    continue
             # After a step of the clock, the last status looks old, and the agent's points look lost.
             await SYSTEM.wait(self._wake, STATUS_EVERY_S, prompt=bool(self.points.sources))
 
@@ -323,7 +350,8 @@ class Reporter(Watcher):
 
     def _report_silence(self) -> None:
         """Open an error for each point whose readings are overdue for no known reason."""
-        now, down = loop_time(), self._down()
+        now = loop_time()
+        down = {path: cause for path, cause in self._causes().items() if cause.quality is not Quality.UNKNOWN}
         for point, heard_at in list(self._heard_at.items()):
             source = self.points.sources.get(point)
             if source is None or source.stale_after_s is None:
@@ -401,12 +429,14 @@ class Reporter(Watcher):
 
     def _down(self) -> dict[Path, Verdict]:
         """The topmost entries that points depend on and that do not work."""
-        down = self._causes()
-        return {
+        down, sources = self._causes(), self.points.sources
+        topmost = {
             path: verdict
             for path, verdict in down.items()
             if self.points.depends_on(path) and covering(down, path.parent) is None
         }
+        entries = (source.config for source in sources.values())
+        return shortened(topmost, self._root, entries, self._empty.entries(sources))
 
     def _status(self, state: str) -> dict[str, Any]:
         return {

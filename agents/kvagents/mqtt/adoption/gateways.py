@@ -15,11 +15,21 @@ Question = tuple[str, str]
 DISCOVERY: Final = "homeassistant"
 BIRTH: Final[Question] = (f"{DISCOVERY}/status", "online")
 """Home Assistant's message after each start. Devices answer with their announcements or states."""
+ZWAVE: Final = "Z-Wave JS UI"
 ZIGBEE_STATE: Final = "/bridge/state"
 ZIGBEE_DEVICES: Final = "/bridge/devices"
 PATTERNS: Final = ("mqtt.+.bridge.devices", "mqtt.+.+.bridge.devices")
 """The paths of Zigbee2MQTT's list of devices."""
+_ZWAVE_CLIENT: Final = r"/_CLIENTS/[^/]+/status$"
+_ZWAVE_STATE: Final = re.compile(f"{_ZWAVE_CLIENT}|/driver/status$")
 _ADDRESS: Final = re.compile(r"(?i)[0-9a-f]{12}$|^nodeid_\d+$")
+
+
+def gateway_of(topic: str) -> str | None:
+    """Return the name of the gateway whose own state this availability topic has, if it is a known one."""
+    if topic.endswith(ZIGBEE_STATE):
+        return "Zigbee2MQTT"
+    return ZWAVE if _ZWAVE_STATE.search(topic) else None
 
 
 def is_address(name: str) -> bool:
@@ -33,7 +43,7 @@ def questions(entity: Mapping[str, Any], device: str, availability: list[str]) -
     for topic in availability:
         if topic.endswith(ZIGBEE_STATE) and entity["platform"] in ("light", "switch") and command.endswith("/set"):
             yield command.removesuffix("set") + "get", '{"state":""}'
-        elif node and re.search(r"/_CLIENTS/[^/]+/status$", topic):
+        elif node and re.search(_ZWAVE_CLIENT, topic):
             yield topic.removesuffix("status") + "api/refreshValues/set", compact({"args": [int(node[1])]})
 
 

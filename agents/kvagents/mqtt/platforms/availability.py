@@ -37,10 +37,17 @@ class Availability:
         self._words[topic] = (time, is_online)
 
     @property
+    def offline_topics(self) -> list[str]:
+        """The topics whose last word is "offline", oldest first."""
+        return [
+            topic for topic in sorted(self._words, key=lambda topic: self._words[topic][0]) if not self._words[topic][1]
+        ]
+
+    @property
     def offline(self) -> str | None:
         """The topic according to which the device is offline, or None if it is not."""
         topics = sorted(self._words, key=lambda topic: self._words[topic][0])
-        offline = [topic for topic in topics if not self._words[topic][1]]
+        offline = self.offline_topics
         if not offline or (self._mode == "any" and len(offline) < len(topics)):
             return None
         return offline[-1] if self._mode == "all" or offline[-1] == topics[-1] else None
