@@ -54,6 +54,5 @@ async def test_the_suggested_commands_mend_a_running_agent(tmp_path, monkeypatch
         await anyio.to_thread.run_sync(secured.kv, *shlex.split(write)[1:])
         await agent.error("missing-grants", None)
         await agent.until("@.sources.home.power", bool)
-        await agent.kv.set("mqtt.plug.power", 8)
-        await agent.until("home.power", 8)
+        await agent.until("home.power", 7)  # the reading that was refused
         await agent.error("plug", None)

@@ -340,22 +340,30 @@ class Link:
         Only the newest value for a path is written. One with `good_s`, such as a press, is not replaced by a later one,
         but is dropped after that many seconds. Pass `lazy` for a reading, which need not be on disk at once, or
         `if_changed` to skip a value that the tree has. A refusal by the node is reported as an error of `config`, which
-        stays open until the node accepts a value for that path. Once the binding is gone, a refusal is only logged.
+        stays open until the node accepts a value for that path. Unless it is a press, it is tried again when the
+        agent's rights change. Once the binding is gone, a refusal is only logged.
         """
-        entry = config or self.path
+        entry, retries = config or self.path, self._services.grants.refused
+
+        def again() -> None:
+            if self.is_needed and good_s == math.inf:
+                self.tell(path, value, config=config, lazy=lazy, if_changed=if_changed)
 
         def stored() -> None:
+            retries.settled(path, again, is_refused=False)
             if path in self._refused.get(entry, ()):
                 self._refused[entry].discard(path)
                 self.works(entry)
 
         def refused(error: KvError) -> None:
+            retries.settled(path, again, is_refused=True)
             if not (self._run.is_wanted() and self.reporter.points.is_planned(self.path)):  # no write would resolve it
                 log.info("the node refuses a last value of a former entry: %s", error, extra={"path": str(path)})
                 return
             self._refused.setdefault(entry, set()).add(path)
             self.failed(entry, error.code, f"the node refuses to write {path}: {error}")
 
+        retries.queued(path, again)
         self._services.writer.tell(path, value, refused, stored, good_s=good_s, lazy=lazy, if_changed=if_changed)
 
     def leave(self, path: Path, value: Any) -> None:

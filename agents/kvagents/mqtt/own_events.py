@@ -47,7 +47,7 @@ class OwnEvents:
         """Send an event to the node and to the agent's other bindings. Raises KvError."""
         await link.kv.send(path, value, author=author)
         for tap in self._taps:
-            tap(EventItem(path, value, author or "", "", 0))
+            tap(EventItem(path, value, author or link.reporter.book.subsystem, "", 0, principal=link.kv.user))
         subscribers: Mapping[Any, list[tuple[Link, Hear, bool]]] = self._subscribers  # a slice equals its path
         for size in range(1, len(path) + 1):
             for other, hear, below in subscribers.get(path[:size], ()):

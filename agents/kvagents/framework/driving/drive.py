@@ -198,7 +198,6 @@ class Driver:
             self.tell(DeviceMachine.connect, link.kv.is_connected)
             stack.callback(link.on_connection(lambda is_up: self.tell(DeviceMachine.connect, is_up)))
             stack.callback(link.on_lag(lambda lags: self.tell(DeviceMachine.lag, lags)))
-            stack.callback(link.on_rights(self._on_rights))
             stack.callback(link.on_void(self._on_void))
             if self._turns is not None:
                 stack.callback(self._turns.on_end(partial(self.tell, DeviceMachine.turn, None)))
@@ -249,11 +248,6 @@ class Driver:
         if not self._is_listening:
             self._is_listening = True
             stack.callback(self._link.subscribe(self._output.src, self._hear, config=self._output.path))
-
-    def _on_rights(self) -> None:
-        """Retry a refused read-back, because the next command may be days away."""
-        if self._link.is_refused(self._output.path):
-            self._show(self._read_back)
 
     def _follow_holds(self, hear: Callable[[WatchItem], None]) -> None:
         """A deposed lead's change of a hold counts if it stands: the remaining one writes only where it disagrees."""

@@ -27,6 +27,42 @@ MAX_PATTERNS: Final = 3
 """More patterns than this are replaced by their common parent."""
 
 
+class RefusedValues:
+    """Queues the values that the node has refused again when the agent's rights change.
+
+    A new device reports at once, while the right to its points is still being signed. It may not speak again for days.
+    """
+
+    def __init__(self) -> None:
+        self._newest: Final[dict[Path, tuple[Callable[[], None], int]]] = {}
+        """For each value that is not stored yet, the function that queues it, and the revision of the rights then."""
+        self._refused: Final[set[Path]] = set()
+        self._revision = 0
+
+    def queued(self, path: Path, again: Callable[[], None]) -> None:
+        """Note the newest value of a path."""
+        self._newest[path] = again, self._revision
+        self._refused.discard(path)
+
+    def settled(self, path: Path, again: Callable[[], None], *, is_refused: bool) -> None:
+        """Note the node's answer. A refusal may be that of rights which have changed since."""
+        newest, revision = self._newest.get(path, (None, 0))
+        if newest is not again:
+            return
+        if not is_refused:
+            del self._newest[path]
+        elif revision != self._revision:
+            self._newest.pop(path)[0]()
+        else:
+            self._refused.add(path)
+
+    def rights_changed(self) -> None:
+        """Queue all refused values again."""
+        self._revision += 1
+        while self._refused:
+            self._newest.pop(self._refused.pop())[0]()
+
+
 class Grants:
     """Keeps one error record that lists the missing grants. Does nothing without a login."""
 
@@ -38,7 +74,8 @@ class Grants:
         self._rights: Rights | None = None
         self._hash = b""
         self._checked: object = None
-        self._callbacks: Final[set[Callable[[], None]]] = set()
+        self.refused: Final = RefusedValues()
+        self._callbacks: Final[set[Callable[[], None]]] = {self.refused.rights_changed}
 
     def on_change(self, tell: Callable[[], None]) -> Callable[[], None]:
         """Call `tell` when the rights may have changed. Return a function to unsubscribe."""

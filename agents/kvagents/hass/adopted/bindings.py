@@ -50,6 +50,8 @@ class AdoptedPoint:
 
     async def run(self) -> None:
         """Run until cancelled."""
+        if self._spec.input is not None and self._spec.input.details.category is not None:
+            self._link.reporter.may_stay_empty(self._spec.input.dest)
         with self._states.watching(self._watch):
             if self._spec.output is None:
                 await anyio.sleep_forever()

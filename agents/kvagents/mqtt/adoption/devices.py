@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -42,17 +42,24 @@ def places(prefix: str) -> list[Path]:
 
 
 def devices_in(
-    messages: Mapping[str, str], prefix: str, times: Mapping[str, float] | None = None
+    messages: Mapping[str, str],
+    prefix: str,
+    times: Mapping[str, float] | None = None,
+    check: Callable[[Entity], None] = lambda entity: None,
 ) -> tuple[list[AnnouncedDevice], dict[str, str]]:
     """Return the devices that these messages announce, and the reason for each topic that was not understood.
 
     If two topics announce one entity, as after a rename in Z-Wave JS UI, the later of their `times` counts.
+    `check` raises NotUnderstood for an entity whose message is to be ignored.
     """
     found: dict[str, Entity] = {}
     problems = {}
     for topic in sorted(messages, key=lambda topic: ((times or {}).get(topic, math.inf), topic)):
         try:
-            found |= {entity.id: entity for entity in _entities(topic, messages, prefix)}
+            announced = list(_entities(topic, messages, prefix))
+            for entity in announced:
+                check(entity)
+            found |= {entity.id: entity for entity in announced}
         except NotUnderstood as error:
             problems[topic] = str(error)
     devices: list[AnnouncedDevice] = []

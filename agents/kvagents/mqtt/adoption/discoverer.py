@@ -27,6 +27,7 @@ from . import gateways, shelly
 from .devices import AnnouncedDevice, devices_in, places
 from .entries import EDITED, RENEWED, Adoption, area_of
 from .lifecycle import Lifecycle, adopted_devices
+from .senders import Senders, Signature
 
 log: Final = logging.getLogger(__name__)
 
@@ -62,6 +63,8 @@ class _Discoverer:
         self._times: Final[dict[str, float]] = {}
         self._retained: Final[dict[str, float]] = {}
         """The time of each message, and of each one that is retained."""
+        self._signatures: Final[dict[str, Signature]] = {}
+        """The sender of each message and list."""
         self._lists: Final[dict[str, Any]] = {}
         """The gateways' lists of devices that have not been read yet."""
         self._triggers: Final[dict[str, dict[str, str]]] = {}
@@ -73,6 +76,8 @@ class _Discoverer:
         """The topics that have changed since the last review began."""
         self._known: Final[dict[Path, Any]] = {}
         self._listed: Final[dict[Path, Any]] = {}
+        self._areas: Final[dict[Path, Any]] = {}
+        """The annotations of new devices that have not been written yet."""
         self._logged: Final[set[Path]] = set()
         self._errors: dict[Path, _Error] = {}
         self._interviews: Final = shelly.Interviews()
@@ -86,6 +91,7 @@ class _Discoverer:
         tops = [self._spec.root, self._listed_at, *self._places]
         patterns = [*(f"{Pattern.exact(top).text}.#" for top in tops), *shelly.PATTERNS, *gateways.PATTERNS]
         kv = self._link.kv
+        unsubscribe = self._link.on_rights(lambda: self._has_changed.set())
         try:
             with self._shared.events.tapped(self.hear):
                 async with kv.follow(patterns) as stream, anyio.create_task_group() as tasks:
@@ -97,6 +103,7 @@ class _Discoverer:
         except* KvError as errors:
             raise Failed("discovery", f"devices cannot be discovered: {errors.exceptions[0]}") from None
         finally:
+            unsubscribe()
             self._shared.announced.update({})
 
     def hear(self, item: object) -> None:
@@ -114,6 +121,7 @@ class _Discoverer:
                 self._hear_announcement(topic, payload if payload and isinstance(payload, str) else ABSENT, item)
             elif topic.endswith(gateways.ZIGBEE_DEVICES):
                 self._lists[topic] = payload
+                self._signatures[topic] = Signature(item.author, item.principal)
                 self._has_changed.set()
             elif isinstance(payload, str) and (reactions := self._interviews.hear(topic, payload)):
                 self._reactions.extend(reactions)
@@ -121,8 +129,10 @@ class _Discoverer:
 
     def _hear_announcement(self, topic: str, payload: Any, item: Change | EventItem) -> None:
         before = self._messages.get(topic, ABSENT)
-        if payload == before:
+        signature = ABSENT if payload is ABSENT else Signature(item.author, item.principal)
+        if payload == before and signature == self._signatures.get(topic, ABSENT):
             return
+        _put(self._signatures, topic, signature)
         _put(self._messages, topic, payload)
         time = (item.time if isinstance(item, Change) else self._link.wall()).timestamp()
         _put(self._times, topic, ABSENT if payload is ABSENT else time)
@@ -163,9 +173,12 @@ class _Discoverer:
         if not self._messages and adopted_devices(self._known):
             await value_at(self._link.kv, self._places[0])  # fails without the right, or all would seem withdrawn
         await self._read_lists()
+        trust = await self._link.kv.trust.get()
         self._changed.clear()
-        messages, times = self._announcements(), dict(self._times)
-        devices, problems = await anyio.to_thread.run_sync(devices_in, messages, self._spec.prefix, times)
+        messages, signatures = self._announcements()
+        check = Senders(trust, signatures, self._known).check
+        times = dict(self._times)
+        devices, problems = await anyio.to_thread.run_sync(devices_in, messages, self._spec.prefix, times, check)
         self._topics.update({entity.id: entity.topic for device in devices for entity in device.entities})
         for topic, why in problems.items():
             self._note_error(topic, "announcement", f"the announcement at {topic} is ignored: {why}", Severity.WARNING)
@@ -181,6 +194,7 @@ class _Discoverer:
             await self._write(name, writes)
         refused = await self._adopt_all(devices)
         self._release(refused)
+        await self._annotate()
         self._report_errors(reported)
 
     async def _read_lists(self) -> None:
@@ -191,11 +205,16 @@ class _Discoverer:
                 payload = joined(payload, {path[-1]: piece for path, piece in parts.items()})
             self._triggers[topic] = await anyio.to_thread.run_sync(gateways.triggers, topic, payload, self._spec.prefix)
 
-    def _announcements(self) -> dict[str, str]:
-        """Return the messages, with the triggers of each device that has any."""
+    def _announcements(self) -> tuple[dict[str, str], dict[str, Signature]]:
+        """Return the messages, with the triggers of each device that has any, and the sender of each."""
         nodes = {topic.split("/")[-3] for topic in self._messages if topic.endswith("/config") and topic.count("/") > 2}
-        triggers = (item for found in self._triggers.values() for item in found.items())
-        return {topic: payload for topic, payload in triggers if topic.split("/")[-3] in nodes} | self._messages
+        messages, signatures = dict(self._messages), dict(self._signatures)
+        for listed_at, triggers in self._triggers.items():
+            for topic, payload in triggers.items():
+                if topic not in messages and topic.split("/")[-3] in nodes:
+                    messages[topic] = payload
+                    signatures[topic] = self._signatures[listed_at]
+        return messages, signatures
 
     async def _adopt_all(self, devices: Sequence[AnnouncedDevice]) -> set[Path]:
         """Adopt, renew and list. Return the entries that could not be written."""
@@ -212,7 +231,7 @@ class _Discoverer:
                 if entries and not await self._write(device.name, entries):
                     refused.update(entries)
                 elif entries and device.id not in adoption.adopted:
-                    await self._annotate(device, Path.parse(next(iter(entries.values()))["device"]["path"]))
+                    self._areas.update(area_of(device, Path.parse(next(iter(entries.values()))["device"]["path"])))
             elif self._spec.lists and len(listed) < MOST_LISTED:
                 home = adoption.home(device)
                 request = {"adopt_device": device.id, "dest": str(adoption.dest(device, USUAL_DEST))}
@@ -258,12 +277,16 @@ class _Discoverer:
                 _put(self._known, path, value)
         return True
 
-    async def _annotate(self, device: AnnouncedDevice, dest: Path) -> None:
-        for path, value in area_of(device, dest).items():
+    async def _annotate(self) -> None:
+        """Write the areas of new devices. The right for that may be signed only after the adoption."""
+        for path, value in list(self._areas.items()):
             try:
                 await self._link.kv.set(path, value, expect=ABSENT)
             except KvError as error:
                 self._log(path, f"the area was not set: {error}")
+                if error.code == "denied":
+                    continue
+            del self._areas[path]
 
     def _release(self, refused: set[Path]) -> None:
         """Let the entries read that agree with their announcements, and note the devices that are withdrawn."""

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path as FilePath
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import anyio
 import asyncclick as click
@@ -19,6 +19,7 @@ from kvnode.data.about import ABOUT
 
 if TYPE_CHECKING:
     from kvagents.mqtt.adoption.entries import ProposedEntry
+    from kvagents.mqtt.discovery import Entity
     from kvnode.client import Client
 
 DISCOVERY: Final = "homeassistant"
@@ -32,17 +33,33 @@ _PREFIX: Final = click.Option(
 )
 
 
-async def _announced(kv: Client, prefix: str, *, dry_run: bool) -> tuple[list[tuple[Path, Any]], list[str]]:
-    """Return the discovery messages, and the prefixes of Shelly devices that do not answer."""
+class _Announced(NamedTuple):
+    """The discovery messages, a check of their senders, and the prefixes of Shelly devices that do not answer."""
+
+    messages: list[tuple[Path, Any]]
+    check: Callable[[Entity], None]
+    silent: list[str]
+
+
+async def _announced(kv: Client, prefix: str, known: Mapping[Path, Any], *, dry_run: bool) -> _Announced:
     from kvagents.mqtt.adoption.devices import places
+    from kvagents.mqtt.adoption.senders import Senders, Signature
 
     with usage_errors("--prefix"):
-        found = {path: value for place in places(prefix) for path, value in (await values_below(kv, place)).items()}
+        tops = places(prefix)
+    found, signatures = {}, {}
+    for top in tops:
+        async with kv.tree(top) as rows:
+            async for row in rows:
+                found[row.path] = row.value
+                signatures[_topic(row.path)] = Signature(row.author, row.principal)
     described, silent = await _interview(kv, found)
     if not dry_run:
         for path, value in described.items():
             await kv.set(path, value, if_changed=True)
-    return list((found | described).items()), silent
+    signatures |= {_topic(path): Signature("", None) for path in described}
+    senders = Senders(await kv.trust.get(), signatures, known)
+    return _Announced(list((found | described).items()), senders.check, silent)
 
 
 async def _interview(kv: Client, known: Mapping[Path, Any]) -> tuple[dict[Path, str], list[str]]:
@@ -71,7 +88,11 @@ async def _interview(kv: Client, known: Mapping[Path, Any]) -> tuple[dict[Path, 
 
 
 def _messages(announced: list[tuple[Path, Any]]) -> dict[str, str]:
-    return {"/".join(map(str, path[1:])): str(payload) for path, payload in announced}
+    return {_topic(path): str(payload) for path, payload in announced}
+
+
+def _topic(path: Path) -> str:
+    return "/".join(map(str, path[1:]))
 
 
 def _planned(
@@ -82,6 +103,7 @@ def _planned(
     prefix: str,
     known: Mapping[Path, Any] | None = None,
     names: tuple[str, ...] = (),
+    check: Callable[[Entity], None] = lambda entity: None,
 ) -> list[ProposedEntry]:
     """Return the entries to write, and what was not understood. `names` restricts this to some devices."""
     from kvagents.mqtt.adoption.devices import devices_in
@@ -89,7 +111,7 @@ def _planned(
     from kvagents.mqtt.discovery import is_meant
     from kvagents.mqtt.tree.paths import EXACT
 
-    devices, problems = devices_in(_messages(announced), prefix)
+    devices, problems = devices_in(_messages(announced), prefix, check=check)
     for name in names:
         if not any(name in (device.id, device.name) for device in devices):
             raise click.UsageError(f"no device is called {name}; see kv mqtt discovered")
@@ -146,10 +168,9 @@ async def adopt(
         kv = session.client
         with session.limit():
             known, annotated = await values_below(kv, root), await values_below(kv, ABOUT / dest)
-        announced, silent = await _announced(kv, prefix, dry_run=dry_run)
-        rows = [
-            row for row in _planned(announced, root, dest, levels, prefix, known, device) if row.path not in annotated
-        ]
+        announced, check, silent = await _announced(kv, prefix, known, dry_run=dry_run)
+        planned = _planned(announced, root, dest, levels, prefix, known, device, check)
+        rows = [row for row in planned if row.path not in annotated]
         why = "it does not answer: enable RPC over MQTT. Shellies of the first generation need entries of your own"
         rows += [
             ProposedEntry(Path(("mqtt", *one.split("/"))), None, why) for one in silent if fits(levels, f"{one}/online")
@@ -231,9 +252,10 @@ async def discovered(console: Console, prefix: str, all: bool) -> Rows:
 
     async with console.session() as session:
         with session.limit():
-            adopted = Adoption(_AGENTS, await values_below(session.client, _AGENTS)).adopted
-        announced, _ = await _announced(session.client, prefix, dry_run=True)
-    devices, _ = devices_in(_messages(announced), prefix)
+            known = await values_below(session.client, _AGENTS)
+        announced, check, _ = await _announced(session.client, prefix, known, dry_run=True)
+    adopted = Adoption(_AGENTS, known).adopted
+    devices, _ = devices_in(_messages(announced), prefix, check=check)
     return [{**one.row(), "adopted": one.id in adopted} for one in devices if all or one.id not in adopted]
 
 
@@ -255,8 +277,9 @@ async def replace(console: Console, path: Path, device: str, prefix: str) -> tup
         old = next((one for one in adopted_devices(known).values() if one.path == path), None)
         if old is None:
             return None
-        announced, _ = await _announced(session.client, prefix, dry_run=False)
-        ids = [one.id for one in devices_in(_messages(announced), prefix)[0] if device in (one.id, one.name)]
+        announced, check, _ = await _announced(session.client, prefix, known, dry_run=False)
+        devices, _ = devices_in(_messages(announced), prefix, check=check)
+        ids = [one.id for one in devices if device in (one.id, one.name)]
         if len(ids := [id for id in ids if id != old.id]) != 1:
             raise click.UsageError(f"expected the name or id of one other device, not {device}; see kv mqtt discovered")
         requests = {entry.get("adopt_device"): at for at, entry in known.items() if isinstance(entry, dict)}
