@@ -43,7 +43,8 @@ class Esphome(AgentKind[Board | Search]):
     async def run(self, path: Path, spec: Board | Search, link: Link) -> None:
         """Serve one board, or the search."""
         if isinstance(spec, Board):
-            return await BoardConnection(spec, link).run()
+            while True:
+                await BoardConnection(spec, link).run()
         for description in spec.unused:
             link.tell(description, ABSENT)
         await (search(spec, link, self._found) if spec.is_enabled else anyio.sleep_forever())

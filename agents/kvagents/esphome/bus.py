@@ -10,19 +10,30 @@ from typing import Any, Final
 import aioesphomeapi as api
 import anyio
 
+from kvagents.esphome.actions import ACTION, event_of
 from kvagents.esphome.config import Board
 from kvagents.esphome.entities import Listed, describe, period_of
+from kvagents.esphome.identity import Identity
 from kvagents.esphome.parts import UNCHANGED
 from kvagents.esphome.search import mdns
 from kvagents.framework import Failed, Feed, Link
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.toolbox.tcp import discard_late_data
+from kvnode.client import KvError
+from kvnode.data.clock import SYSTEM
+from kvnode.data.system.wakeup import Wakeup
+
+log: Final = logging.getLogger(__name__)
 
 CONNECT_S: Final = 8.0
 """The time that a board gets at the start, before it counts as away."""
 KEEPALIVE_S: Final = 10.0
 """The library gives up a connection that does not answer a ping for 4.5 times this long."""
 GOODBYE_S: Final = 2.0
+CLOCK_S: Final = 5.0
+"""The interval at which a clock that has not been set is checked."""
+MOST_EVENTS: Final = 100
+"""The events of a board that may wait for the node."""
 _KEY_ERRORS: Final[dict[type[Exception], str]] = {
     api.RequiresEncryptionAPIError: "needs its encryption key",
     api.InvalidEncryptionKeyAPIError: "does not accept the key",
@@ -40,6 +51,7 @@ class BoardConnection:
         self._label: Final = board.attributes.get("adopt_device") or board.attributes["host"]
         self._sleeps: Final = bool(board.announced.get("sleeps"))
         secrets = link.machine.secret(self._label)
+        self._gives_time: Final = SYSTEM.is_set()
         self._client: Final = api.APIClient(
             board.attributes["host"],
             board.attributes["port"],
@@ -50,6 +62,7 @@ class BoardConnection:
             keepalive=KEEPALIVE_S,
             zeroconf_instance=mdns() if board.attributes.get("discovery", True) else None,
             timezone=board.attributes.get("zone"),
+            provide_time=self._gives_time,
         )
         self._feeds: Final = [(one.name, one.input, Feed(link, one.input)) for one in board.channels if one.input]
         self._outputs: Final = [(one, one.output) for one in board.channels if one.output]
@@ -60,10 +73,14 @@ class BoardConnection:
         self._was_tried: Final = anyio.Event()
         self._seen_at = anyio.current_time()
         self._goodbyes: Final[deque[float]] = deque(maxlen=3)
+        self._events: Final[deque[tuple[str, dict[str, str]]]] = deque()
+        self._has_events: Final = Wakeup()
+        self._is_stranger = False
+        """True if the last board that answered was another one."""
         self._is_over = False
 
     async def run(self) -> None:
-        """Run until cancelled."""
+        """Run until cancelled, or until the clock has been set. A board asks for the time at each new connection."""
         logging.getLogger("aioesphomeapi.reconnect_logic").setLevel(logging.CRITICAL)  # its failures become errors
         reconnecting = api.ReconnectLogic(
             client=self._client,
@@ -83,10 +100,15 @@ class BoardConnection:
             async with anyio.create_task_group() as tasks:
                 for channel, output in self._outputs:
                     apply, answer_s = partial(self._apply, channel.name), ANSWER_S if channel.input else 0.0
-                    tasks.start_soon(partial(drive, self._link, output, apply, answer_s=answer_s, tells_absence=True))
+                    driving = partial(drive, answer_s=answer_s, tells_absence=True, sends_once=channel.sends_once)
+                    tasks.start_soon(driving, self._link, output, apply)
                 if self._sleeps and self._board.attributes["stale_after"]:
-                    await self._watch_sleep(self._board.attributes["stale_after"])
-                await anyio.sleep_forever()
+                    tasks.start_soon(self._watch_sleep, self._board.attributes["stale_after"])
+                tasks.start_soon(self._send_events)
+                if not self._gives_time:
+                    while not SYSTEM.is_set():  # noqa: ASYNC110  # no event tells of it
+                        await anyio.sleep(CLOCK_S)
+                    tasks.cancel_scope.cancel()
         finally:
             self._is_over = True
             with anyio.CancelScope(shield=True):
@@ -97,13 +119,18 @@ class BoardConnection:
 
     async def _connected(self) -> None:
         try:
-            device, infos, _ = await self._client.device_info_and_list_entities()
+            device, infos, services = await self._client.device_info_and_list_entities()
+            identity = Identity(device.name, device.mac_address)
+            if not self._accept(identity):
+                return await self._client.disconnect()
             self._client.subscribe_states(self._hear)
+            self._client.subscribe_service_calls(self._hear_event)
         except api.APIConnectionError:
             return self._client.force_disconnect()
         if (connection := self._client._connection) is not None:
             discard_late_data(connection._socket)
-        announced, self._parts = describe(device, infos, self._board.announced)
+        announced, self._parts = describe(device, infos, self._board.announced, services)
+        announced["identity"] = identity.value(self._board.entries)
         if announced != self._board.announced:  # the new plan starts this binding again
             return self._link.tell(self._board.memory, {"announced": announced})
         self._link.up()
@@ -115,9 +142,20 @@ class BoardConnection:
             else:
                 self._link.failed(input.path, "no_entity", f"{self._label} has no {name}")
         if left_out := ", ".join(announced["left_out"]):
-            logging.getLogger(__name__).warning("%s has entities that are not supported: %s", self._label, left_out)
+            log.warning("%s has entities that are not supported: %s", self._label, left_out)
+
+    def _accept(self, found: Identity) -> bool:
+        """Return True for the board that was bound. Report any other."""
+        bound, was_stranger = self._board.identity, self._is_stranger
+        self._is_stranger = bound is not None and not bound.accepts(found, self._board.namesakes)
+        if bound is not None and self._is_stranger and not was_stranger:
+            other = f"its namesake {found.mac}" if found.name == bound.name else found.name
+            self._away("wrong_board", f"is not at {self._client.address}, where {other} answers", bound.name)
+        return not self._is_stranger
 
     async def _disconnected(self, is_expected: bool) -> None:
+        if self._is_stranger:
+            return
         if self._sleeps and self._absence is None and not self._is_over:
             self._renew()
             self._goodbyes.append(self._seen_at)
@@ -129,6 +167,7 @@ class BoardConnection:
         self._away("offline", f"has {'closed' if is_expected else 'lost'} the connection")
 
     async def _refused(self, error: Exception) -> None:
+        self._is_stranger = False
         if trouble := next((text for sort, text in _KEY_ERRORS.items() if isinstance(error, sort)), None):
             self._away("key", f"{trouble}; see secrets.yaml")
         elif isinstance(error, api.BadNameAPIError):
@@ -136,13 +175,14 @@ class BoardConnection:
         else:
             self._away("offline", f"does not answer: {error}")
 
-    def _away(self, code: str, trouble: str) -> None:
+    def _away(self, code: str, trouble: str, name: str | None = None) -> None:
         if self._is_over:
             return
+        name = name or self._label
         is_asleep = self._sleeps and code == "offline"
-        self._note_absence(f"{self._label} {'is asleep' if is_asleep else trouble}")
+        self._note_absence(f"{name} {'is asleep' if is_asleep else trouble}")
         if not is_asleep:
-            self._link.offline(code, f"{self._label} {trouble}")
+            self._link.offline(code, f"{name} {trouble}")
 
     def _note_absence(self, reason: str | None) -> None:
         self._absence = reason
@@ -176,6 +216,31 @@ class BoardConnection:
             elif value is not None and value is not UNCHANGED:
                 feed.tell(value)
 
+    def _hear_event(self, call: api.HomeassistantServiceCall) -> None:
+        if self._board.events is None:
+            log.warning("%s sends %s, which needs a dest for the whole board", self._label, call.service)
+        elif len(self._events) >= MOST_EVENTS:
+            self._link.failed(
+                self._link.path / "events", "too_many", f"{call.service} is dropped: the node is too slow"
+            )
+        else:
+            self._events.append(event_of(call))
+            self._has_events.set()
+
+    async def _send_events(self) -> None:
+        """Pass the board's events on, until cancelled."""
+        while True:
+            self._has_events.clear()
+            while self._events and self._board.events is not None:
+                name, data = self._events.popleft()
+                try:
+                    await self._link.kv.send(self._board.events / name, data)
+                except (KvError, ValueError) as error:
+                    self._link.failed(self._link.path / "events", "not_sent", f"the event {name} is dropped: {error}")
+                else:
+                    self._link.works(self._link.path / "events")
+            await self._has_events.wait()
+
     async def _apply(self, name: str, value: Any) -> Any:
         """Send a command. The board does not answer one that changes nothing, so its last state confirms that."""
         listed = self._parts.get(name)
@@ -183,9 +248,13 @@ class BoardConnection:
             raise Failed("offline", self._absence)
         if listed is None or listed.part.write is None:
             raise Failed("bad_value", f"{self._label} has no {name} that takes commands")
-        send = getattr(self._client, f"{listed.platform}_command")
+        if listed.part.kind == "button" and value is False:  # the release of a press
+            return None
         try:
-            if listed.part.kind != "button" or value is not False:  # the release of a press
+            if listed.platform == ACTION:
+                await self._client.execute_service(**listed.part.write(value))
+            else:
+                send = getattr(self._client, f"{listed.platform}_command")
                 send(listed.info.key, device_id=listed.info.device_id, **listed.part.write(value))
         except api.APIConnectionError as error:
             raise Failed("offline", f"{self._label} does not answer: {error}") from None

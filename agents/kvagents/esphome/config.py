@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+from kvagents.esphome.identity import Identity
 from kvagents.framework import (
     AttributeProblem,
     Config,
@@ -27,6 +28,8 @@ SCHEMA: Final = "agent-esphome"
 PORT: Final = 6053
 DISCOVERED: Final = Path(("@", "esphome", "discovered"))
 KNOWN: Final = "known boards"
+_ALWAYS_REPORT: Final = ("light", "fan", "climate")
+"""The platforms whose silence means that a command was lost. Any other may be a template that only runs an action."""
 
 
 class Channel(NamedTuple):
@@ -35,15 +38,24 @@ class Channel(NamedTuple):
     name: str
     input: Input | None
     output: Output | None
+    sends_once: bool = False
 
 
 class Board(NamedTuple):
-    """A board, with its effective `attributes`. Its description, `announced`, is stored at `memory`."""
+    """A board, with its effective `attributes`. Its description, `announced`, is stored at `memory`.
+
+    `entries` are those with its address. `namesakes` are the other bound boards with the name of its `identity`.
+    """
 
     attributes: Mapping[str, Any]
     memory: Path
     announced: Mapping[str, Any]
     channels: tuple[Channel, ...]
+    events: Path | None
+    """The path below which its events are sent."""
+    entries: tuple[str, ...] = ()
+    identity: Identity | None = None
+    namesakes: frozenset[Identity] = frozenset()
 
 
 class Search(NamedTuple):
@@ -63,7 +75,23 @@ def read_plan(config: Config) -> Plan[Board | Search]:
     unused = tuple(path for path in config if KNOWN in path and path not in used and not plan.problems)
     is_enabled = bool(entries) and all(config.own(config.root).get(key, True) for key in ("discovery", "enabled"))
     search = {config.root / "discovering devices": Search(config.root, entries, unused, is_enabled)}
-    return Plan({**plan.bindings, **(search if unused or is_enabled else {})}, plan.problems)
+    return Plan({**_identified(plan.bindings), **(search if unused or is_enabled else {})}, plan.problems)
+
+
+def _identified(boards: Mapping[Path, Board]) -> dict[Path, Board]:
+    """Add to each board the identity that has to answer at its address."""
+    users: dict[Path, list[str]] = {}
+    for path, board in boards.items():
+        users.setdefault(board.memory, []).append(str(path))
+    stored = {path: Identity.stored_in(board.announced, users[board.memory]) for path, board in boards.items()}
+    identified = {}
+    for path, board in boards.items():
+        own = stored[path]
+        if own is not None and board.attributes.get("adopt_device", own.name) != own.name:
+            own = None  # the owner has named another board
+        namesakes = frozenset(one for one in stored.values() if one and own and one.name == own.name and one != own)
+        identified[path] = board._replace(entries=tuple(users[board.memory]), identity=own, namesakes=namesakes)
+    return identified
 
 
 def _board_of(config: Config, path: Path) -> Path | None:
@@ -83,27 +111,32 @@ def _read(config: Config, path: Path) -> Board | None:
     announced = config.own(memory).get("announced", {})
     if announced.get("sleeps"):  # each wake-up must renew the values
         shared = {"stale_after": expiry_of_sleeper(announced.get("period")), "heartbeat": 0} | shared
-    return Board(shared, memory, announced, tuple(_channels(config, path, announced, shared)))
+    dest = attribute_path("dest", own["dest"]) if "dest" in own and "entity" not in own else None
+    channels = tuple(_channels(config, path, dest, announced, shared))
+    return Board(shared, memory, announced, channels, None if dest is None else dest / "events")
 
 
-def _channels(config: Config, board: Path, announced: Mapping[str, Any], shared: dict[str, Any]) -> Iterator[Channel]:
+def _channels(
+    config: Config, board: Path, dest: Path | None, announced: Mapping[str, Any], shared: dict[str, Any]
+) -> Iterator[Channel]:
     """Yield the points that have entries. If the board has a dest, yield its other points too."""
     own, points, by_hand = config.own(board), announced.get("points", {}), set()
-    dest = attribute_path("dest", own["dest"]) if "dest" in own and "entity" not in own else None
     device = None if dest is None else PartOf(dest, id=own.get("adopt_device"), **announced.get("device", {}))
     for path in (board, *config.below(board)):
         given = config.own(path)
         if {"entity", "dest"} <= given.keys() and _board_of(config, path) == board:
             by_hand.add(name := ".".join(map(element_of, given["entity"].split("."))))
             if given.get("enabled", True):
-                yield _channel(path, name, points.get(name, {}) | shared | {"src": False, **given}, device)
+                yield _channel(path, name, points.get(name, {}), shared | {"src": False, **given}, device)
     for name in points:
         if dest is not None and name not in by_hand:
-            attributes = points[name] | shared | {"dest": dest / name.split(".")}
-            yield _channel(board / ("points", name.replace(".", "-")), name, attributes, device)
+            attributes = shared | {"dest": dest / name.split(".")}
+            yield _channel(board / ("points", name.replace(".", "-")), name, points[name], attributes, device)
 
 
-def _channel(path: Path, name: str, attributes: dict[str, Any], board: PartOf | None) -> Channel:
+def _channel(path: Path, name: str, described: dict[str, Any], given: dict[str, Any], board: PartOf | None) -> Channel:
+    """Join the board's description of a point with the user's attributes. A described `action` has no state to read."""
+    attributes = described | ({"action": True} if described.get("pulse") else {}) | given
     platform = attributes.get("platform")
     if attributes.get("options"):
         attributes.setdefault("table", {option: option for option in attributes["options"]})
@@ -113,6 +146,8 @@ def _channel(path: Path, name: str, attributes: dict[str, Any], board: PartOf | 
     device = board and device_of(board, platform, input.dest, name.partition(".")[2])
     device_class = "lock" if platform == "lock" else attributes.get("device_class")
     details = Details(attributes.get("min"), attributes.get("max"), device, attributes.get("category"), device_class)
-    if attributes.get("action"):
+    if described.get("action"):
         return Channel(name, None, output and replace(output, state=input.dest, details=details))
-    return Channel(name, replace(input, is_event=platform == "event", details=details), output)
+    return Channel(
+        name, replace(input, is_event=platform == "event", details=details), output, platform not in _ALWAYS_REPORT
+    )

@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 
 import aioesphomeapi as api
 
+from kvagents.esphome.actions import ACTION, part_of
 from kvagents.esphome.parts import PLATFORMS, Part
 from kvagents.framework import read_meaning
 from kvagents.framework.toolbox.adoption import element_of, expiry_of_sleeper, free_path, without_device
@@ -29,7 +30,7 @@ class Listed(NamedTuple):
     @property
     def key(self) -> tuple[type | None, int, int]:
         """Identifies its states. An entity's key alone is only a hash of its name, and may change with the firmware."""
-        return PLATFORMS[self.platform][0], self.info.device_id, self.info.key
+        return None if self.platform == ACTION else PLATFORMS[self.platform][0], self.info.device_id, self.info.key
 
     def read(self, state: Any) -> Any:
         """Return the part's value, None if the board has none, or ``UNCHANGED``."""
@@ -43,12 +44,19 @@ class Listed(NamedTuple):
         found["device_class"] = getattr(info, "device_class", "") if self.platform in _WITH_CLASS else None
         if info.entity_category or info.disabled_by_default:
             found["category"] = "setting" if part.write else "diagnostic"
+        if self.platform == "switch" and info.icon.startswith(
+            "mdi:restart"
+        ):  # the stock switches that reboot the board
+            found["pulse"] = True
         flows = {"src": part.write is not None, "action": part.read is None, "options": list(part.options)}
         return {key: value for key, value in found.items() if value not in (None, "")} | flows
 
 
 def describe(
-    device: api.DeviceInfo, infos: Sequence[api.EntityInfo], before: Mapping[str, Any]
+    device: api.DeviceInfo,
+    infos: Sequence[api.EntityInfo],
+    before: Mapping[str, Any],
+    services: Sequence[api.UserService] = (),
 ) -> tuple[dict[str, Any], dict[str, Listed]]:
     """Return a board's description, and its parts by names such as ``lamp.colour``.
 
@@ -61,16 +69,28 @@ def describe(
         if platform not in PLATFORMS:
             left_out.append(f"{platform} {info.name}")
             continue
-        identity = f"{platform}/{sub_device}/{info.name}"
-        if identity not in names:
-            wanted = element_of(f"{sub_device} {without_device(info.name, sub_device or title) or platform}")
-            names[identity] = free_path(ROOT, wanted, {(name,) for name in names.values()})[-1]
+        wanted = f"{sub_device} {without_device(info.name, sub_device or title) or platform}"
+        name = _name(names, f"{platform}/{sub_device}/{info.name}", wanted)
         for part in PLATFORMS[platform][1](info):
-            parts[f"{names[identity]}.{part.name}".rstrip(".")] = Listed(platform, info, part)
+            parts[f"{name}.{part.name}".rstrip(".")] = Listed(platform, info, part)
+    for service in services:
+        if (action := part_of(service)) is None:
+            left_out.append(f"{ACTION} {service.name}")
+            continue
+        category = api.EntityCategory.CONFIG if service.args else api.EntityCategory.NONE  # no card can ask for them
+        info = api.EntityInfo(name=service.name, key=service.key, entity_category=category)
+        parts[_name(names, f"{ACTION}//{service.name}", service.name)] = Listed(ACTION, info, action)
     about = {"name": title, "maker": device.manufacturer, "model": device.project_name or device.model}
     points = {name: listed.announced() for name, listed in parts.items()}
     found = {"device": about, "sleeps": device.has_deep_sleep, "names": names, "points": points, "left_out": left_out}
     return {**before, **found}, parts
+
+
+def _name(names: dict[str, str], identity: str, wanted: str) -> str:
+    """Return the name of an entity, after giving a new one a free name."""
+    if identity not in names:
+        names[identity] = str(free_path(ROOT, element_of(wanted), {(name,) for name in names.values()})[-1])
+    return names[identity]
 
 
 def period_of(goodbyes: Sequence[float], known_s: int | None) -> int | None:

@@ -15,7 +15,7 @@ from anyio import to_thread
 from kvagents.framework import Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.planning.habits import TRAVEL_S
-from kvagents.mqtt.adoption.gateways import BIRTH, ZIGBEE_STATE, ZWAVE, gateway_of
+from kvagents.mqtt.adoption.gateways import BIRTH, ZIGBEE_STATE, ZWAVE, gateway_of, is_slow
 from kvagents.mqtt.cached import LAST_SEEN, SILENT_S, CachedStates
 from kvagents.mqtt.catch_up import Announced, CatchUp, send_questions
 from kvagents.mqtt.config import Adopted, TopicValue
@@ -24,7 +24,7 @@ from kvagents.mqtt.outages import Outages
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.platforms import Context
 from kvagents.mqtt.platforms.availability import Availability
-from kvagents.mqtt.platforms.parts import TopicReader, Write
+from kvagents.mqtt.platforms.parts import EntitySettings, TopicReader, Write
 from kvagents.mqtt.session.topics import before_wildcard, fits
 from kvagents.mqtt.templates.renderer import NeedsWorker, Renderer, TemplateFailed, render_at_once
 from kvagents.mqtt.tree.large import is_head
@@ -99,6 +99,7 @@ async def serve_adopted(spec: Adopted, link: Link, shared: Shared) -> None:
                     ask=point.ask,
                     join=spec.part.join and partial(point.command, spec.part.join),
                     tells_absence=bool(spec.availability),
+                    sends_once=EntitySettings(spec.entity).flag("optimistic"),
                 )
 
 
@@ -329,8 +330,9 @@ class _Point:
         self._shared.catch_up.forget(self._link.path)
 
     async def ask(self) -> None:
-        """Ask the device for its state at once."""
-        await send_questions(self._link, self._shared.events, self._spec.refresh)
+        """Ask the device for its state at once, unless that would read all its values."""
+        questions = [question for question in self._spec.refresh if not is_slow(question)]
+        await send_questions(self._link, self._shared.events, questions)
 
     async def command(self, write: Write, value: Any) -> None:
         if self._spec.announcement.is_withdrawn:

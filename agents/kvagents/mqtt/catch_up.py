@@ -10,16 +10,19 @@ from typing import Final
 import anyio
 
 from kvagents.framework import Link
-from kvagents.mqtt.adoption.gateways import BIRTH, Question
+from kvagents.mqtt.adoption.gateways import BIRTH, Question, is_slow
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.tree.paths import path_of
 from kvnode.client import KvError
 from kvnode.core.path import Path
+from kvnode.data.system.wakeup import Wakeup
 
 GATHER_S: Final = 1.0
 """The delay before devices are asked, so that one question serves many points."""
 AGAIN_S: Final = (40.0, 120.0, 600.0)
 """The pauses before unanswered questions are repeated. Zigbee2MQTT answers a birth message after 30 seconds."""
+SLOW_S: Final = 10.0
+"""The pause after a question that occupies a radio, so that commands get through."""
 ECHO_S: Final = 60.0
 """For this long after a birth message, a gateway's "online" is part of its answer."""
 
@@ -38,6 +41,9 @@ class CatchUp:
         self._unanswered: Final[dict[Path, tuple[Question, ...]]] = {}
         self._new: set[Path] = set()
         self._once: dict[Question, None] = {}
+        self._slow: Final[dict[Question, None]] = {}
+        """The slow questions that wait for their turn."""
+        self._has_slow: Final = Wakeup()
         self._born_at = -math.inf
         self._wake = anyio.Event()
 
@@ -63,6 +69,22 @@ class CatchUp:
 
     async def run(self, link: Link, events: OwnEvents) -> None:
         """Publish the questions, until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._ask_in_turn, link, events)
+            await self._ask_when_due(link, events)
+
+    async def _ask_in_turn(self, link: Link, events: OwnEvents) -> None:
+        while True:
+            self._has_slow.clear()
+            while self._slow:
+                question = next(iter(self._slow))
+                if any(question in questions for questions in self._unanswered.values()):
+                    await send_questions(link, events, [question])
+                    await anyio.sleep(SLOW_S)
+                del self._slow[question]
+            await self._has_slow.wait()
+
+    async def _ask_when_due(self, link: Link, events: OwnEvents) -> None:
         pauses: Iterator[float] = iter(())
         again_at = math.inf
         while True:
@@ -81,7 +103,9 @@ class CatchUp:
             due |= {question: None for entry in entries for question in self._unanswered[entry]}
             if BIRTH in due:
                 self._born_at = anyio.current_time()
-            await send_questions(link, events, due)
+            self._slow.update(dict.fromkeys(filter(is_slow, due)))
+            self._has_slow.set()
+            await send_questions(link, events, [question for question in due if not is_slow(question)])
 
 
 class Announced:

@@ -6,7 +6,9 @@ import base64
 import socket
 import struct
 import threading
+from collections.abc import Sequence
 from contextlib import suppress
+from typing import Any
 
 from aioesphomeapi import api_pb2 as pb
 from aioesphomeapi.core import MESSAGE_TYPE_TO_PROTO
@@ -83,10 +85,16 @@ class Encrypted(Plain):
 
 
 class FakeBoard:
-    """It has one number, ``Level``. Like the real thing, it does not report a value again."""
+    """It has one number, ``Level``. Like the real thing, it does not report a value again.
 
-    def __init__(self, name: str = "porch", key: str | None = None) -> None:
+    It also lists its `more` entities. It does not react to their commands, but keeps them in `requests`.
+    """
+
+    def __init__(self, name: str = "porch", key: str | None = None, *, mac: str = "", more: Sequence[Any] = ()) -> None:
         self.name, self.key, self.port, self.level = name, key, free_port(), 1
+        self.mac = mac
+        self.more = more
+        self.requests: list[Any] = []
         self._lock = threading.RLock()
         self._subscribers: list[Plain] = []
         self._sockets: list[socket.socket] = []
@@ -111,6 +119,15 @@ class FakeBoard:
                     subscriber.send(pb.NumberStateResponse(key=7, state=level))
         return level
 
+    def send(self, message) -> None:
+        with self._lock:
+            for subscriber in self._subscribers:
+                with suppress(OSError):
+                    subscriber.send(message)
+
+    def got(self, sort: type) -> list[Any]:
+        return [request for request in self.requests if isinstance(request, sort)]
+
     def _spawn(self, work, connection: socket.socket) -> None:
         self._sockets.append(connection)
         self._threads.append(thread := threading.Thread(target=work, args=(connection,), daemon=True))
@@ -129,6 +146,7 @@ class FakeBoard:
             while True:
                 request = client.receive()
                 with self._lock:
+                    self.requests.append(request)
                     for reply in self._answer(client, request):
                         client.send(reply)
 
@@ -137,13 +155,15 @@ class FakeBoard:
             case pb.HelloRequest():
                 yield pb.HelloResponse(api_version_major=1, api_version_minor=14, name=self.name)
             case pb.DeviceInfoRequest():
-                yield pb.DeviceInfoResponse(name=self.name, model="fake")
+                yield pb.DeviceInfoResponse(name=self.name, model="fake", mac_address=self.mac)
             case pb.ListEntitiesRequest():
                 yield pb.ListEntitiesNumberResponse(key=7, name="Level", max_value=1e6, step=1)
+                yield from self.more
                 yield pb.ListEntitiesDoneResponse()
             case pb.SubscribeStatesRequest():
                 self._subscribers.append(client)
                 yield pb.NumberStateResponse(key=7, state=self.level)
+                yield pb.GetTimeRequest()
             case pb.NumberCommandRequest():
                 self.set(request.state)
             case pb.PingRequest():

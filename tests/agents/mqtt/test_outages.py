@@ -176,3 +176,38 @@ async def test_a_value_bound_by_hand_stays_lost_until_zigbee2mqtt_calls_its_devi
         assert tree.errors() == ["the device of home.t is offline, according to z/bath/availability"]
         await say(tree, "z/bath/availability", "online")
         assert (await quality(tree, "home.t"), tree.errors()) == ("fresh", [])
+
+
+def switch(name: str, **more: Any) -> dict[str, str]:
+    settings = {"name": None, "state_topic": f"w/{name}", "command_topic": f"w/{name}/set", **more}
+    device = {"identifiers": [f"zwavejs2mqtt_0x1_{name}"], "name": name}
+    return {f"homeassistant/switch/{name}/config": json.dumps(settings | {"device": device})}
+
+
+async def test_z_wave_nodes_are_read_in_turn_and_never_to_confirm_a_command() -> None:
+    nodes = [switch(f"node{number}", availability_topic="w/_CLIENTS/ui/status") for number in (2, 3, 4)]
+    tree = house(nodes[0] | nodes[1] | nodes[2])
+
+    def asked() -> list[int]:
+        return [json.loads(payload)["args"][0] for path, payload in tree.sent if "refreshValues" in path]
+
+    async with running(Mqtt(), tree, wait_s=5):
+        (first,) = asked()
+        spoken, last = {2, 3, 4} - {first}
+        for number in (first, spoken):
+            await tree.send(f"mqtt.w.node{number}", "OFF")
+        await anyio.sleep(20)
+        assert asked() == [first, last]
+        await tree.send(f"mqtt.w.node{last}", "OFF")
+        tree.put("home.node2.switch.set", True)
+        await anyio.sleep(60)
+        assert asked() == [first, last]
+
+
+@pytest.mark.parametrize(("announced", "given"), [({"optimistic": True}, {}), ({}, {"action": True})])
+async def test_an_output_without_feedback_gets_one_command(announced: dict[str, Any], given: dict[str, Any]) -> None:
+    tree = house(switch("gate", **announced), {"agent.mqtt.house.gate": given, "mqtt.w.gate": "OFF"})
+    async with running(Mqtt(), tree):
+        tree.put("home.gate.switch.set", True)
+        await anyio.sleep(120)
+        assert ([payload for path, payload in tree.sent if path == "mqtt.w.gate.set"], tree.errors()) == (["ON"], [])

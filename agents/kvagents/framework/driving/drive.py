@@ -63,6 +63,7 @@ async def drive(
     ask: Callable[[], Awaitable[Any]] | None = None,
     join: Apply | None = None,
     tells_absence: bool = False,
+    sends_once: bool = False,
 ) -> None:
     """Apply commands from the tree to a device, until cancelled.
 
@@ -79,7 +80,8 @@ async def drive(
     `ask` requests one, and the value is sent again. Slow kinds, such as locks, get more time, or `patience_s`; and the
     silence of a device that `sleeps` is not a failure for an hour. `join` sets several parts of a device in one
     message, and takes their raw values by name, with "" for the main one. `tells_absence` promises a call of
-    ``link.offline`` whenever the device loses power.
+    ``link.offline`` whenever the device loses power. `sends_once` is for outputs whose silence does not mean that the
+    command was lost, and which may be pulses.
     """
     outputs, input = link.outputs, link.outputs.inputs.get(output.path)
     is_new, record = outputs.is_new(output), await outputs.recall(output)
@@ -89,7 +91,14 @@ async def drive(
     traits = Traits(
         output.src,
         output.rules,
-        Habits(name, kind, min(answer_s, ANSWER_S) if patience_s > 2 * ANSWER_S else answer_s, patience_s, sleeps),
+        Habits(
+            name,
+            kind,
+            min(answer_s, ANSWER_S) if patience_s > 2 * ANSWER_S else answer_s,
+            patience_s,
+            sleeps,
+            sends_once,
+        ),
         turn=output.turn,
         is_read=input is not None,
         tells_absence=tells_absence,

@@ -741,7 +741,7 @@ class DeviceMachine:
 
     def _miss(self, part: Part, job: Job, result: Result, *, is_final: bool) -> None:
         """The device does not have the value. Ask for it, and send it again."""
-        if is_final and not _is_protective(job):
+        if (is_final or part.traits.habits.sends_once) and not _is_protective(job):
             self._finish(part, job, result)
             return
         is_travelling = job.cause is Cause.SAFETY and is_number(job.value)

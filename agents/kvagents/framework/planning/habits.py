@@ -44,7 +44,7 @@ class Habits:
     """The habits of the part `name`.
 
     An outcome waits `answer_s` for a report, and the value is sent again after `patience_s`. Without any patience,
-    reports do not confirm commands.
+    reports do not confirm commands. If it `sends_once`, a command that has gone out is not sent again.
     """
 
     name: str = MAIN
@@ -52,6 +52,7 @@ class Habits:
     answer_s: float = 0.0
     patience_s: float = 0.0
     sleeps: bool = False
+    sends_once: bool = False
 
     @property
     def asleep_s(self) -> float:

@@ -20,6 +20,7 @@ ZIGBEE_STATE: Final = "/bridge/state"
 ZIGBEE_DEVICES: Final = "/bridge/devices"
 PATTERNS: Final = ("mqtt.+.bridge.devices", "mqtt.+.+.bridge.devices")
 """The paths of Zigbee2MQTT's list of devices."""
+_REFRESH_VALUES: Final = "api/refreshValues/set"
 _ZWAVE_CLIENT: Final = r"/_CLIENTS/[^/]+/status$"
 _ZWAVE_STATE: Final = re.compile(f"{_ZWAVE_CLIENT}|/driver/status$")
 _ADDRESS: Final = re.compile(r"(?i)[0-9a-f]{12}$|^nodeid_\d+$")
@@ -44,7 +45,12 @@ def questions(entity: Mapping[str, Any], device: str, availability: list[str]) -
         if topic.endswith(ZIGBEE_STATE) and entity["platform"] in ("light", "switch") and command.endswith("/set"):
             yield command.removesuffix("set") + "get", '{"state":""}'
         elif node and re.search(_ZWAVE_CLIENT, topic):
-            yield topic.removesuffix("status") + "api/refreshValues/set", compact({"args": [int(node[1])]})
+            yield topic.removesuffix("status") + _REFRESH_VALUES, compact({"args": [int(node[1])]})
+
+
+def is_slow(question: Question) -> bool:
+    """Return True for a question that reads all values of a Z-Wave node, which occupies the radio for seconds."""
+    return question[0].endswith(_REFRESH_VALUES)
 
 
 def triggers(topic: str, payload: str | bytes, prefix: str) -> dict[str, str]:
