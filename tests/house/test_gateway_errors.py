@@ -10,18 +10,28 @@ from kvnode.client import sync
 from tests.house.test_devices import quality_is, zigbee_of
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
-from tests.support.zigbee2mqtt import BUTTON, CONTACT, LAMP, NEEDS, THERMOMETER, Model
+from tests.support.zigbee2mqtt import BUTTON, CONTACT, LAMP, NEEDS, THERMOMETER, Zigbee2Mqtt, ZigbeeDevice
 
 __all__ = ["real_house"]
 pytestmark = [pytest.mark.integration, pytest.mark.proof, pytest.mark.timeout(600), NEEDS]
 
-VALVE = Model("SONOFF", "TRVZB", {"hvacThermostat": {"localTemp": 2000}, "genPowerCfg": {}, "genTime": {}}, True)
 RULES = """
 rules:
   frost: {while: attic < 5, use: {attic: home.attic.temperature}, do: {home.lamp.light: true}}
-  window: {in: home.window, while: door, do: {home.lamp.light: false}}
+  window: {in: home.window, while: door, rank: 1, do: {home.lamp.light: false}}
 """
 DOWN = "Zigbee2MQTT is down, according to zigbee2mqtt/bridge/state"
+
+
+def unread_valve(gateway: Zigbee2Mqtt, number: int) -> ZigbeeDevice:
+    """Pair a radiator valve that answers no question about its settings, so its configuration never ends."""
+    valve = ZigbeeDevice(gateway, f"0x00158d01{number:08x}")
+    basic = {"manufacturerName": "SONOFF", "modelId": "TRVZB", "powerSource": 3}
+    clusters = {"genBasic": basic, "genPowerCfg": {}, "hvacThermostat": {"localTemp": 2000}}
+    gateway.call("join", valve.ieee, {"isRouter": False, "endpoints": {1: clusters}})
+    wait_for(lambda: (gateway.call("known", valve.ieee) or {}).get("isSupported"), "the interview")
+    valve.rename(f"Valve {number}")
+    return valve
 
 
 def errors_are(house: RealHouse, *wanted: str) -> None:
@@ -40,14 +50,14 @@ def errors_are(house: RealHouse, *wanted: str) -> None:
 
 def test_a_sound_house_has_no_error_and_a_stopped_gateway_is_one(real_house: RealHouse) -> None:
     house = real_house
-    house.init()
+    house.write("zone: UTC\nagents: {mqtt: {}, rules: {}}\n")
     with house.up("--compact"), zigbee_of(house) as gateway:
         house.kv("mqtt", "adopt", "house", "zigbee2mqtt/#", "home", "--auto")
         attic = gateway.join(THERMOMETER, "Attic")
         for model, name in ((LAMP, "Lamp"), (CONTACT, "Window"), (BUTTON, "Remote")):
             gateway.join(model, name)
         for number in range(3):
-            valve = gateway.join(VALVE, f"Valve {number}")
+            valve = unread_valve(gateway, number)
             house.until(f"@.sources.home.valve_{number}.climate.temperature", bool)
             valve.report("hvacThermostat", localTemp=2100)
             house.until(f"home.valve_{number}.climate.temperature", 21)
@@ -58,14 +68,12 @@ def test_a_sound_house_has_no_error_and_a_stopped_gateway_is_one(real_house: Rea
         house.until("@.rules.house.window", bool)
         errors_are(house)
         status = house.kv("get", "@.status.agent.mqtt.house", "--format", "json")
-        print(status)
         assert json.loads(status)["down"] == []
 
         for end in (gateway.stop, gateway.kill):
             end()
             quality_is(house, "home.attic.temperature", "lost")
             errors_are(house, DOWN)
-            print(house.kv("get", "@.status.agent.mqtt.house", "--format", "json"))
             assert DOWN in house.kv("doctor", code=1)
             gateway.start()
             quality_is(house, "home.attic.temperature", "fresh")
@@ -74,7 +82,7 @@ def test_a_sound_house_has_no_error_and_a_stopped_gateway_is_one(real_house: Rea
 
 def test_a_restart_of_the_gateway_does_not_revive_a_dead_sensor(real_house: RealHouse) -> None:
     house = real_house
-    house.init()
+    house.write("zone: UTC\nagents: {mqtt: {}, rules: {}}\n")
     with house.up("--compact"), zigbee_of(house) as gateway:
         attic = gateway.join(THERMOMETER, "Attic")
         wait_for(lambda: "Attic" in house.kv("mqtt", "discovered"), "the announcement")
@@ -87,9 +95,9 @@ def test_a_restart_of_the_gateway_does_not_revive_a_dead_sensor(real_house: Real
             quality_is(house, "home.attic.temperature", "stale")
             before = kv.get("home.attic.temperature").dot
             gateway.stop()
-            quality_is(house, "home.attic.humidity", "lost")
+            quality_is(house, "home.attic.battery", "lost")
             gateway.start()
-            quality_is(house, "home.attic.humidity", "fresh")
+            quality_is(house, "home.attic.battery", "fresh")
             assert kv.get("home.attic.temperature").dot == before
             attic.report("msTemperatureMeasurement", measuredValue=1800)
             wait_for(lambda: kv.get("home.attic.temperature").dot != before, "the new reading")

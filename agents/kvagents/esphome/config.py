@@ -136,7 +136,9 @@ def _channels(
 
 def _channel(path: Path, name: str, described: dict[str, Any], given: dict[str, Any], board: PartOf | None) -> Channel:
     """Join the board's description of a point with the user's attributes. A described `action` has no state to read."""
-    attributes = described | ({"action": True} if described.get("pulse") else {}) | given
+    attributes = described | given
+    if described.get("pulse"):
+        attributes["action"] = given.get("action", True)
     platform = attributes.get("platform")
     if attributes.get("options"):
         attributes.setdefault("table", {option: option for option in attributes["options"]})

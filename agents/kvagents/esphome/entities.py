@@ -78,7 +78,7 @@ def describe(
             left_out.append(f"{ACTION} {service.name}")
             continue
         category = api.EntityCategory.CONFIG if service.args else api.EntityCategory.NONE  # no card can ask for them
-        info = api.EntityInfo(name=service.name, key=service.key, entity_category=category)
+        info = api.EntityInfo.from_dict({"name": service.name, "entity_category": category})
         parts[_name(names, f"{ACTION}//{service.name}", service.name)] = Listed(ACTION, info, action)
     about = {"name": title, "maker": device.manufacturer, "model": device.project_name or device.model}
     points = {name: listed.announced() for name, listed in parts.items()}

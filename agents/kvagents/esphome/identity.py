@@ -1,4 +1,4 @@
-"""Tells whether the board that answers at an address is the one that was bound there. Pure.
+"""Decides whether the board that answers at an address is the one that was bound there. Pure.
 
 A board with ``adopt_device`` is known by that name. Any other is known by what it said at the first connection.
 """

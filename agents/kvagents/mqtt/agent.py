@@ -175,7 +175,7 @@ class _Listener:
             is_bridged = item.author.startswith("bridge/")
             self._link.reporter.routed(self._path, self._spec.bridge if is_bridged else None)
         age_s = None if self._is_event else self._cached.age_s(payload, self._link.wall().timestamp())
-        most_s = self._spec.input and self._spec.input.stale_after_s
+        most_s = None if self._spec.input is None else self._spec.input.stale_after_s
         if age_s is not None and most_s is not None and age_s > most_s:
             return
         if self._spec.template is None:

@@ -1,4 +1,4 @@
-"""Tells a device's own reports from the states that its gateway repeats from memory. Pure.
+"""Distinguishes a device's own reports from the states that its gateway repeats from memory. Pure.
 
 Zigbee2MQTT publishes all the states that it knows when it starts, and after each birth message. They look like new
 readings, even those of a sensor whose battery has been empty for weeks.
@@ -9,7 +9,6 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from kvagents.framework.planning.deadband import is_number
 from kvagents.mqtt.fields import parsed
 from kvnode.data.text.times import aware_time
 
@@ -52,7 +51,7 @@ def _time_in(payload: str | bytes, field: str) -> float | None:
         found = parsed(payload)[field]
     except (ValueError, LookupError, TypeError, RecursionError):
         return None
-    if is_number(found):
+    if isinstance(found, (int, float)):
         return float(found / 1000) if 1e12 < found < 1e13 else None
     time = aware_time(found)
     return None if time is None else time.timestamp()

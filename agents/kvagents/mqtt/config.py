@@ -38,6 +38,9 @@ from kvnode.data.sources import PartOf
 _NOTHING: Final = '""'
 """The notation for an empty prefix in mosquitto.conf."""
 
+PRESS_S: Final = 2.0
+"""A trigger says nothing of a release, so one follows after this time."""
+
 Direction = Literal["in", "out", "both"]
 
 
@@ -222,6 +225,8 @@ def _adopted(config: Config, path: Path, own: Mapping[str, Any]) -> Adopted:
         refresh = tuple((send.topic, one.text("payload")) for one in asks if (send := one.sender("topic")))
     except (NotUnderstood, TypeError) as error:
         raise AttributeProblem("entity", str(error)) from None
+    if settings.text("platform") == "device_automation":
+        off_delay_s = PRESS_S
     if name not in parts:
         raise AttributeProblem("part", f"the entity has only these parts: {', '.join(parts)}")
     part = parts[name]

@@ -202,10 +202,16 @@ class Engine:
         was_foreseen = is_new and path in self.facts.own_writes  # perhaps with another value
         if was_foreseen:
             self.facts.own_writes.heard(path, fact.author)
-        if was_foreseen or (before.value, before.trouble, before.is_explained) != (
-            fact.value,
-            fact.trouble,
-            fact.is_explained,
+        has_occurred = is_new and fact.at_rest is not None
+        if (
+            was_foreseen
+            or has_occurred
+            or (before.value, before.trouble, before.is_explained)
+            != (
+                fact.value,
+                fact.trouble,
+                fact.is_explained,
+            )
         ):
             chain = self._outputs.chain_to(path, now, fact.value)
             sources: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]

@@ -156,14 +156,17 @@ class Evaluator:
         is_running = state.active or state.lapsed
         if is_running and rule.until is not None:
             running.cause = f"until {rule.until.text}"
-            is_over = self._facts.holds(rule, rule.until, now, {})
+            is_over = self._facts.is_reached(rule, rule.until, state.since or now, now, {})
             running.reason = f"{rule.until.text} is {str(is_over).lower()}"
             return not is_over
         running.reason, running.cause = f"it is {rule.during_text}", f"during {rule.during_text}"
         for key, expression in (("while", rule.condition), ("if", None if is_running else rule.only_if)):
             if expression is not None:
                 running.cause = f"{key} {expression.text}" if key == "while" else running.cause
-                holds = self._facts.holds(rule, expression, now, {})
+                if key == "while" and rule.until is not None and state.since is not None:
+                    holds = self._facts.begins_again(rule, expression, state.since, now)
+                else:
+                    holds = self._facts.holds(rule, expression, now, {})
                 running.reason = f"{expression.text} is {str(holds).lower()}"
                 if not holds:
                     return False
@@ -227,6 +230,7 @@ class Evaluator:
         if self._is_late(running, trigger, now) or not self._holds(running, given, now):
             return
         if self._may_run(running, now, is_counted=trigger.is_foreign):
+            running.caused_at = now - timedelta(seconds=trigger.age_s)
             self._prepare(running, now, given)
             done = self._outputs.done_elsewhere(running.rule, trigger.written_elsewhere)
             self._steps.start(running, "do", running.cause, now, given, done)
@@ -283,6 +287,7 @@ class Evaluator:
             return
         elif holds and self._may_run(running, now):
             running.trouble = None
+            running.caused_at = now
             self._prepare(running, now, {})
             self._steps.start(running, "do", running.cause, now, {})
         state.done = now
@@ -341,7 +346,7 @@ class Evaluator:
             return rule.is_state and bool(rule.repeat_s)
         running.watch_clock(now)
         try:
-            is_over = self._facts.holds(rule, rule.until, now, repeat.given)
+            is_over = self._facts.is_reached(rule, rule.until, running.began_at(now), now, repeat.given)
         except Unknown as error:
             running.trouble = Trouble(error.code, str(error))
             running.is_in_doubt = True

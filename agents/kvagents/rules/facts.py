@@ -36,6 +36,8 @@ class Fact:
     """True if the rules roam, and it was written on another host."""
     is_explained: bool = False
     """True if its trouble needs no error from the rules, because its agent has one or its device is new."""
+    at_rest: Any = None
+    """If the point has events rather than a state, its value between them: false, or an empty text."""
 
     @property
     def complaint(self) -> str:
@@ -74,6 +76,8 @@ class Facts:
 
     def __init__(self) -> None:
         self._held: dict[Path, Fact] = {}
+        self._events: Final[dict[Path, Fact]] = {}
+        """The last event of each point that has events. A release does not count."""
         self._members: dict[Aggregate, dict[Path, None]] = {}
         self.own_writes: Final = OwnWrites()
         self.explained: Final[set[Path]] = set()
@@ -88,6 +92,8 @@ class Facts:
                 if aggregate.matches(path):
                     members[path] = None
         self._held[path] = fact
+        if fact.at_rest is not None and fact.value not in (None, False):
+            self._events[path] = fact
 
     def track(self, aggregate: Aggregate) -> None:
         """Start tracking the paths that match an aggregate's pattern."""
@@ -119,14 +125,33 @@ class Facts:
             return self[what]
         return Fact(written.value, written.time, written.author)
 
+    def _since(self, what: Path | Aggregate, fact: Fact, since: datetime) -> Fact:
+        """Return the event that a point has had since then, or else its value at rest. A state stays as it is."""
+        if fact.at_rest is None or not isinstance(what, Path):
+            return fact
+        event = self._events.get(what)
+        if event is not None and event.time is not None and event.time >= since:
+            return replace(event, trouble="")
+        return fact if fact.trouble == Quality.LOST else Fact(fact.at_rest)
+
     def evaluate(
-        self, rule: Rule, expression: Expression, now: datetime, given: Mapping[str, Any], *, is_action: bool = False
+        self,
+        rule: Rule,
+        expression: Expression,
+        now: datetime,
+        given: Mapping[str, Any],
+        *,
+        is_action: bool = False,
+        events_since: Mapping[str, datetime] | None = None,
     ) -> Any:
         """Evaluate an expression. `given` has ``value`` and ``old`` of the trigger. Raises :class:`Unknown`.
 
         In an action, a device that the rule sets and that has no value yet counts as having taken its last command.
+        The inputs that are named in `events_since` show only the events from that time on.
         """
         facts = self.of_names(rule, sorted(expression.used))
+        for name, since in (events_since or {}).items():
+            facts[name] = self._since(rule.inputs[name], facts[name], since)
         if is_action:
             commands = {write.path: write.command for write in rule.writes if write.command != write.path}
             for name, fact in facts.items():
@@ -162,6 +187,20 @@ class Facts:
     def holds(self, rule: Rule, condition: Expression, now: datetime, given: Mapping[str, Any]) -> bool:
         """Evaluate a condition. Raises :class:`Unknown`."""
         return is_true(self.evaluate(rule, condition, now, given))
+
+    def is_reached(
+        self, rule: Rule, until: Expression, since: datetime, now: datetime, given: Mapping[str, Any]
+    ) -> bool:
+        """Evaluate an ``until``, which sees no event from before `since`, except the rule's cause. Raises Unknown."""
+        named = () if rule.condition is None else rule.condition.used
+        causes = {rule.when, *(rule.inputs[name] for name in named if name in rule.inputs)}
+        others = {name: since for name in until.used if name in rule.inputs and rule.inputs[name] not in causes}
+        return is_true(self.evaluate(rule, until, now, given, events_since=others))
+
+    def begins_again(self, rule: Rule, condition: Expression, since: datetime, now: datetime) -> bool:
+        """Evaluate a ``while`` whose ``until`` has ended the rule at `since`. An earlier press does not start it."""
+        presses = {name: since for name, fact in self.of_names(rule, condition.used).items() if fact.at_rest is False}
+        return is_true(self.evaluate(rule, condition, now, {}, events_since=presses))
 
     def doubt(self, rule: Rule, facts: Mapping[str, Fact]) -> Unknown | None:
         """Name those of a rule's inputs that cannot be trusted, if there are any."""

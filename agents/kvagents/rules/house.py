@@ -282,11 +282,12 @@ class House:
             if one.change is not None:
                 self._hear(inputs, one.change, one, link)
                 continue
-            path, fact = (
-                as_path(name),
-                replace(MISSING, is_explained=one.is_explained or one.freshness is Quality.UNKNOWN),
-            )
-            if self._heard.pop(path, None) is not None or self._engine.facts[path].is_explained != fact.is_explained:
+            path = as_path(name)
+            is_explained = one.is_explained or one.freshness is Quality.UNKNOWN
+            fact = replace(MISSING, is_explained=is_explained, at_rest=_at_rest(one))
+            before = self._engine.facts[path]
+            has_changed = (before.is_explained, before.at_rest) != (fact.is_explained, fact.at_rest)
+            if self._heard.pop(path, None) is not None or has_changed:
                 self._engine.hear(path, fact, self._now(link))
 
     def _hear(self, inputs: Inputs, change: Change, known: Known, link: Link) -> None:
@@ -306,6 +307,7 @@ class House:
             str(change.dot),
             is_remote,
             known.is_explained,
+            _at_rest(known),
         )
         is_quiet = point.is_release(known.value)
         if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
@@ -478,6 +480,14 @@ def _report(member: _Member, trouble: Trouble | None) -> None:
         member.link.lacks(member.rule.path, trouble.code, trouble.message)
     elif trouble.code != Undecided.code:
         member.link.failed(member.rule.path, trouble.code, trouble.message)
+
+
+def _at_rest(known: Known) -> Any:
+    """Return the value that a point has between its events, or None if it has a state."""
+    if known.source is None or not known.source.event:
+        return None
+    is_press = known.source.kind == "button" if known.value is None else isinstance(known.value, bool)
+    return False if is_press else ""
 
 
 def _was_missed(change: Change, link: Link) -> bool:

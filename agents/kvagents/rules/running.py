@@ -72,6 +72,8 @@ class Running:
     """The values that the run in progress has replaced; None where they were unknown."""
     is_delayed: bool = False
     """True once the run has waited for a step."""
+    caused_at: datetime | None = None
+    """The time of the change that has triggered the run. Its device may have said more before the run began."""
     did: str | None = None
     """``do`` or ``else``, unless the run has only some of their actions."""
     late_changes: int = 0
@@ -121,6 +123,11 @@ class Running:
     def awaits_inputs(self) -> bool:
         """True if a rule with ``when`` or ``at`` has to notice a change of its other inputs."""
         return bool(self.steps or self.state.repeat or self.is_in_doubt or self.rule.time_inputs)
+
+    def began_at(self, now: datetime) -> datetime:
+        """Return the time from which events count for the ``until`` of a triggered run."""
+        started = self.caused_at or next((run.time for run in self.state.runs if run.why != "repeat"), None)
+        return started or now - timedelta(seconds=self.rule.repeat_s)
 
     def read_times(self, facts: Facts, now: datetime) -> None:
         """Update `times`. A value that cannot be trusted still gives its last time, so an alarm rings."""

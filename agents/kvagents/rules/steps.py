@@ -110,7 +110,7 @@ class Steps:
         """Take the steps that are due."""
         while running.steps and running.step_at is not None:
             if running.step_at > now:
-                if not self._holds(running, running.steps[0].until, now):
+                if not self._is_over(running, running.steps[0], running.step_at, now):
                     return
                 running.step_at = now
             step = running.steps.popleft()
@@ -194,9 +194,13 @@ class Steps:
         running.step_at = min(progress.due, now + timedelta(seconds=steps[0].wait_s))
         self._note_progress(running, now)
 
-    def _holds(self, running: Running, test: Expression | None, now: datetime) -> bool:
+    def _is_over(self, running: Running, step: Step, due: datetime, now: datetime) -> bool:
+        """Return True if a step's ``until`` ends its wait early."""
+        if step.until is None:
+            return False
+        since = due - timedelta(seconds=step.wait_s) if running.is_delayed else running.began_at(now)
         try:
-            return test is not None and self._facts.holds(running.rule, test, now, running.given)
+            return self._facts.is_reached(running.rule, step.until, since, now, running.given)
         except Unknown:
             return False
 

@@ -97,4 +97,4 @@ def test_a_rule_and_a_lamp_of_different_versions(old, old_kind, tmp_path):
             return '"lost"' in json.dumps(json.loads(done.stdout))
 
         until(old_reader, True, "the old reader")
-        until(lambda: "lost" in (value("@.errors.rules.house.watch") or {}).get("message", ""), True, "the rule")
+        until(lambda: "home.lamp is lost" in today.kv("rules", "trace", "watch").stdout, True, "the rule")

@@ -112,8 +112,8 @@ class House:
         why = self.why(lamp)
         hero = self.tab.open(f"#/value/{lamp.path}").locator(".hero").inner_text()
         state = self.hass.state(lamp.path)
-        error = self.kv.point(f"@.errors.rules.house.{lamp.kind}_watch").reading
-        complaint = error.value["message"] if error and error.value["resolved"] is None else f"{lamp.path} is fresh"
+        trace = json.loads(self.cellar.kv("rules", "trace", f"{lamp.kind}_watch", "--format", "json").stdout)
+        complaint = (trace["now"] or {}).get("trouble") or f"{lamp.path} is fresh"
         return {
             "kv": (why.get("quality"), why.get("cause", {}).get("command", {}).get("outcome")),
             "rule": (complaint.removeprefix(f"{lamp.path} is ").partition(" ")[0],),

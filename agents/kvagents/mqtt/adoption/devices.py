@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -75,6 +76,10 @@ def devices_in(
         device.entities.append(entity)
     for device in devices:
         device.entities = list(_named(device))
+        with suppress(NotUnderstood):
+            if (action := _action_of(device)) is not None:
+                check(action)
+                device.entities.append(action)
     return devices, problems
 
 
@@ -85,6 +90,23 @@ def _named(device: AnnouncedDevice) -> Iterator[Entity]:
         is_ambiguous = counts[entity.name] > 1 and "default_entity_id" in entity.settings
         settings = {**entity.settings, "name": None} if is_ambiguous else entity.settings
         yield entity_of(entity.topic, entity.component, device.name, entity.key, settings)
+
+
+def _action_of(device: AnnouncedDevice) -> Entity | None:
+    """Join the triggers of a remote into one event that names the key and the gesture, unless it announces one."""
+    triggers = [entity for entity in device.entities if _is_action_trigger(entity)]
+    if not triggers or any(entity.name.lower() == "action" for entity in device.entities):
+        return None
+    topic = triggers[0].settings["topic"]
+    payloads = sorted({str(one.settings["payload"]) for one in triggers if one.settings["topic"] == topic})
+    settings = {"type": "action", "topic": topic, "event_types": payloads, "unique_id": f"{device.id} action"}
+    return entity_of(triggers[0].topic, "device_automation", device.name, "action", settings)
+
+
+def _is_action_trigger(entity: Entity) -> bool:
+    settings = entity.settings
+    is_plain = {"topic", "payload"} <= settings.keys() and "value_template" not in settings
+    return entity.component == "device_automation" and settings.get("type") == "action" and is_plain
 
 
 def _entities(topic: str, messages: Mapping[str, str], prefix: str) -> Iterator[Entity]:

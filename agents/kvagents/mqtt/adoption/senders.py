@@ -36,7 +36,9 @@ class Signature(NamedTuple):
 
 
 class _Sender(Protocol):
-    name: str
+    @property
+    def name(self) -> str:
+        """Its name in a message."""
 
     def may_use(self, topic: str, *, for_commands: bool) -> bool:
         """Return True if it may name this topic, or filter."""

@@ -175,7 +175,11 @@ def event(settings: EntitySettings) -> Iterator[AnnouncedPart]:
 
 
 def trigger(settings: EntitySettings) -> Iterator[AnnouncedPart]:
-    """A press for each message, or for each one with the given payload."""
+    """A press for each message, or for each one with the given payload. With ``event_types``, it has the payload."""
+    if types := settings.texts("event_types"):
+        readers = settings.readers("topic", "value_template", lambda name: name if name in types else NOTHING)
+        yield AnnouncedPart(STATE, readers, kind="text", options=types, is_event=True)
+        return
     if settings.has("payload"):
         wanted = settings.text("payload")
         readers = settings.readers("topic", "value_template", lambda found: True if found == wanted else NOTHING)
