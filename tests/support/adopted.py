@@ -52,7 +52,7 @@ def announce(name: str, entities: Mapping[str, tuple[str, Mapping[str, Any]]], *
     id, messages = element_of(name), {}
     for key, (platform, settings) in entities.items():
         config = {"unique_id": f"{id}_{key}", "state_topic": key, **settings}
-        config |= {field: f"things/{id}/{topic}" for field, topic in config.items() if field.endswith("_topic")}
+        config |= {field: f"things/{id}/{topic}" for field, topic in config.items() if field.endswith("topic")}
         config["device"] = {"identifiers": [id], "name": name, **device}
         messages[f"homeassistant/{platform}/{id}/{key}/config"] = json.dumps(config)
     return messages

@@ -31,7 +31,7 @@ _UNNAMED: Final = re.compile(
 """The path elements of entities that have no name of their own. They are called after their platform or class."""
 _NUMBERED: Final = re.compile(
     r"((switch|relay|state|outlet|socket|plug|output|channel|valve|power|light)_?)?"
-    r"([a-z]?\d+|((top|bottom|center)_)?(left|right)|center|middle|top|bottom|usb)"
+    r"([a-z]?\d+|((top|bottom|center)_)?(left|right)|center|middle|top|bottom|usb(_[a-z0-9])?)"
 )
 _DETECTORS: Final = frozenset({"smoke", "leak", "open", "motion", "presence"})
 _METERING: Final = frozenset(

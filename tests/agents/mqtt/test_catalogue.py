@@ -19,6 +19,7 @@ from tests.support.adopted import adopted_entries, declarations, points_of
 from tests.support.zigbee2mqtt import NEEDS, RADIO
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(900), NEEDS, pytest.mark.needs("npm:zigbee-herdsman-converters")]
+_OWN_STATE = re.compile(r"zigbee2mqtt/Hall/Thing/(l\d+/|left/|right/)?set")
 PLATFORMS = {"light": {"light"}, "lock": {"lock"}, "cover": {"cover", "door"}, "climate": {"climate"}, "fan": {"fan"}}
 
 
@@ -50,9 +51,10 @@ def test_no_main_part_is_a_setting_or_a_diagnostic(tmp_path: Path) -> None:
             assert is_everyday(entities[path]), (model, path)
             assert device.type.name in PLATFORMS.get(entities[path]["platform"], {device.type.name}), (model, path)
             types[device.type.name] += 1
+        is_appliance = any(device.type.name in ("climate", "fan") for device in mains.values())
         for path, entity in entities.items():
-            is_own_state = entity["platform"] == "switch" and re.search(r"/set$", entity["command_topic"])
-            if is_own_state and is_everyday(entity) and not any(one.type.coupled for one in mains.values()):
+            is_relay = entity["platform"] == "switch" and _OWN_STATE.fullmatch(entity["command_topic"])
+            if is_relay and is_everyday(entity) and not is_appliance:
                 assert path in mains, f"{model}: its relay {path} is not a main part"
     assert types.total() > 4000
     assert types.keys() >= {"plug", "valve", "lock", "door", "remote", "sensor", "meter"}

@@ -16,6 +16,12 @@ from tests.agents.rules.house import HOUSE, ROOT
 from tests.agents.rules.test_examples import RULES
 from tests.support.adopted import announce, declarations
 
+
+def press(name: str) -> tuple[str, dict[str, str]]:
+    trigger = {"automation_type": "trigger", "type": "action", "subtype": name}
+    return "device_automation", trigger | {"payload": name, "topic": "action"}
+
+
 LIGHT = ("light", {"schema": "json", "brightness": True, "command_topic": "set"})
 SWITCH = ("switch", {"command_topic": "set"})
 CONTACT = {"contact": ("binary_sensor", {"device_class": "door"})}
@@ -44,10 +50,16 @@ ROOMS = {
         "Roller": BLIND,
     },
     "Study": {"East blind": BLIND, "West blind": BLIND},
+    "Den": {
+        "Spot": {"light": LIGHT},
+        "Knob": {f"action_{name}": press(name) for name in ("single", "hold", "release")},
+    },
+    "Entrance": {"Doorbell": {"action_ring": press("ring")}, "Opener": {"switch": SWITCH}},
     "Kitchen": {"Fridge sensor": CONTACT},
     "Cellar": {"Washer plug": METERED},
 }
 HELPERS = {"home.cellar.start": "energy", "home.bedroom.alarm": "time_of_day", "home.bedroom.ramp": "button"}
+HELPERS |= {"home.entrance.expected": "switch", "home.den.scene": "choice"}
 
 
 @cache
@@ -84,6 +96,9 @@ def test_several_lamps_are_all_set_and_several_sensors_count_as_any():
     [
         ("airing", ["while home.left_sash.door", "do: home.radiator.climate.setpoint = 12"]),
         ("airing", ["else: restore home.radiator.climate.setpoint"]),
+        ("dim", ["when home.knob.action", "do: home.spot.light.brightness = max(home.spot.light.brightness - 5, 5)"]),
+        ("cosy", ["do: home.spot.light = true", "do: home.spot.light.brightness = 30"]),
+        ("guest", ["do: home.opener.switch = true", "do: home.opener.switch = false"]),
         ("blinds", ["do: home.roller.cover = 100"]),
         ("fridge", ["while home.fridge_sensor.door"]),
         ("washing", ["while home.washer_plug.power > 10", "do: home.cellar.start = home.washer_plug.energy"]),
