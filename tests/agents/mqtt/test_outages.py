@@ -95,6 +95,14 @@ async def test_a_rule_reports_an_input_whose_agent_is_not_running() -> None:
         assert tree.error("rules.house.chain") == "home.doubled is missing"
 
 
+async def test_a_sleeper_that_stays_silent_is_one_error() -> None:
+    tree = house(sensors("bath", "h", "t", expire_after=600), RULES)
+    async with running(Mqtt(), tree), running(Rules(), tree):
+        await say(tree, "z/bath", {"t": 20, "h": 50})
+        await anyio.sleep(900)
+        assert tree.errors() == ["no reading of home.bath.h for more than 600 s"]
+
+
 async def test_an_unknown_gateway_is_known_by_its_devices() -> None:
     tree = house(sensors("east", "p", gateway="dtu/status") | sensors("west", "p", gateway="dtu/status"))
     async with running(Mqtt(), tree):

@@ -170,13 +170,15 @@ class Inputs:
         return Known(held.value, age_s, verdict.quality, held, source, verdict.reason, is_explained)
 
     def _is_explained(self, source: Source, verdict: Verdict, now: datetime) -> bool:
-        """Return True if a running agent reports the device as lost or withdrawn, or waits for its first reading."""
+        """Return True if its running agent has an error for the device, or waits for the first reading."""
         status = self._followed.points.status(source.agent)
         if status is None or status.absence(source.agent, now) is not None:
             return False
         cause = covering(status.down or {}, source.config)
         if cause is not None and cause.quality in (Quality.LOST, Quality.MISSING):
             return True
+        if verdict.quality is Quality.STALE:
+            return source.device is not None and source.stale_after_s is not None
         return verdict.quality is Quality.MISSING and (source.device is not None or source.event)
 
     def _judge(self, path: Path, now: datetime, stepped: float) -> _Judged:

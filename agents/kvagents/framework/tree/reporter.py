@@ -349,19 +349,22 @@ class Reporter(Watcher):
         self._wake.set()
 
     def _report_silence(self) -> None:
-        """Open an error for each point whose readings are overdue for no known reason."""
+        """Open an error for each device, or lone point, whose readings are overdue for no known reason."""
         now = loop_time()
         down = {path: cause for path, cause in self._causes().items() if cause.quality is not Quality.UNKNOWN}
+        overdue: dict[Path, list[tuple[Path, Source]]] = {}
         for point, heard_at in list(self._heard_at.items()):
             source = self.points.sources.get(point)
             if source is None or source.stale_after_s is None:
                 del self._heard_at[point]
-                continue
-            place = source.config / (SILENCE,)
-            is_reported = place in self.book and self.book[place].is_open
-            is_explained = covering(down, source.config) is not None
-            if now - heard_at > source.stale_after_s and not is_reported and not is_explained:
-                self.failed(place, "silent", f"no reading of {point} for more than {source.stale_after_s:g} s")
+            elif now - heard_at > source.stale_after_s and covering(down, source.config) is None:
+                overdue.setdefault(point if source.device is None else source.device.path, []).append((point, source))
+        reported = {record.path for record in self.book.open()}
+        for points in overdue.values():
+            places = [source.config / (SILENCE,) for _, source in points]
+            if reported.isdisjoint(places):
+                point, source = points[0]
+                self.failed(places[0], "silent", f"no reading of {point} for more than {source.stale_after_s:g} s")
 
     async def farewell(self, kv: Client) -> None:
         """Mark the agent as stopped and flush pending reports. Raises KvError."""
