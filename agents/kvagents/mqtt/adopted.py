@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 import anyio
 from anyio import to_thread
 
-from kvagents.framework import Failed, Feed, Link, WatchItem
+from kvagents.framework import Failed, Feed, Link, WatchItem, reading_at
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.planning.habits import TRAVEL_S
 from kvagents.mqtt.adoption.gateways import BIRTH, ZIGBEE_STATE, ZWAVE, gateway_of, is_slow
@@ -39,6 +39,7 @@ from kvnode.data.quality import AWAITED
 T = TypeVar("T")
 
 WITHDRAWN: Final = "its device no longer announces it"
+OLD_PRESS_S: Final = 60.0
 MOST_WAITING: Final = 100
 """Maximum number of unread messages for a point. The oldest are dropped first."""
 
@@ -197,7 +198,17 @@ class _Point:
 
         return self._shared.events.subscribe(self._link, Path((EXACT, *fixed)), hear, below=fixed != levels)
 
+    async def _end_old_press(self, point: Path) -> None:
+        """Write the release of a press that an earlier run has left. Rules may still be catching up on a recent one."""
+        with suppress(KvError):
+            press = await reading_at(self._link.kv, point)
+            if press is not None and press.value is True:
+                age_s = (self._link.wall() - press.time).total_seconds()
+                self._off_at = SYSTEM.steady() + OLD_PRESS_S - max(age_s, 0.0)
+
     async def read(self) -> None:
+        if self._spec.input is not None and self._spec.part.kind == "button" and self._spec.off_delay_s:
+            await self._end_old_press(self._spec.input.dest)
         while True:
             self._wake = anyio.Event()
             while self._inbox:

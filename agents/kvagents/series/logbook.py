@@ -144,7 +144,7 @@ class Logbook:
 
     def _is_logged(self, point: Point, item: Change) -> bool:
         """Measurements have plots, and the intermediate results of programs interest nobody."""
-        is_state = isinstance(item.value, (bool, str))
+        is_state = isinstance(item.value, (bool, str)) and not point.is_release(item.value)
         if point.source is not None:
             is_everyday = role_of(point, self._catalogue.points.abouts).is_everyday
             is_wanted = (is_state or point.source.set is not None) and is_everyday

@@ -46,7 +46,8 @@ async def press(tree: VirtualNode, action: str, then_s: float) -> None:
 
 
 async def test_a_remote_has_one_event_that_names_the_gesture_and_a_press_does_not_stay_on() -> None:
-    async with house({"when": "action_hold", "do": STEP["do"]}) as tree:
+    async with house({"when": "action_hold", "do": STEP["do"]}, {"home.knob.action_release": True}) as tree:
+        assert tree.at("home.knob.action_release") is False
         for action in ("hold", "hold", "release"):
             await press(tree, action, 5)
         assert tree.written("home.knob.action") == ["hold", "hold", "release"]

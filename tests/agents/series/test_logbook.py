@@ -29,6 +29,7 @@ from kvnode.data.sources import PartOf, Source
 from tests.agents.series.support import T0, running, served, track, until
 
 LAMP, LEVEL, BELL, TEMP = map(Path.parse, ("home.lamp", "home.lamp.brightness", "home.bell", "home.temp"))
+KEY = Path.parse("home.key")
 NIGHT = "rules/house.night"
 DEVICE = PartOf(LAMP, "light")
 SOURCES = {
@@ -36,6 +37,7 @@ SOURCES = {
     LEVEL: Source("bus/a", LEVEL, kind="brightness", set=LEVEL / "set", accepts="level", device=DEVICE),
     BELL: Source("bus/a", BELL, kind="button", set=BELL / "set", accepts="action"),
     TEMP: Source("bus/a", TEMP, kind="temperature"),
+    KEY: Source("bus/a", KEY, kind="button", event=True),
 }
 
 
@@ -80,6 +82,12 @@ class Rig:
 def rig(tmp_path: FilePath):
     with closing(Store(tmp_path, T0)) as store:
         yield Rig(store)
+
+
+def test_a_press_is_one_line(rig: Rig) -> None:
+    rig.write(0, KEY, True)
+    rig.write(2, KEY, False)
+    assert rig.lines() == [Line(True, sort="asked")]
 
 
 def a_night(rig: Rig) -> None:
