@@ -116,7 +116,8 @@ class _Session:
         self._choose(now)
         known, own = self._inputs.now(), self._driver.identity()
         for tile in self._driver.tiles.values():
-            tile.refresh(known, now)
+            for panel in tile.panels:
+                panel.refresh(known, now)
         before, self._stored = self._stored, known["identity"].value
         if _id_of(self._stored) != _id_of(before) and (own is None or _id_of(self._stored) != own["id"]):
             return False
@@ -143,7 +144,7 @@ class _Session:
 
     def _report(self, things: list[Thing]) -> None:
         link = self._link
-        paths = {thing.path for thing in things} | {point.path for thing in things for point in thing.points}
+        paths = {path for thing in things for path in thing.paths}
         if extra := things[MOST:]:
             fact = f"HomeKit takes {MOST} accessories from a bridge; {len(extra)} are left out, such as {extra[0].path}"
             link.failed(link.path / "pattern", "too_many", f"{fact}: narrow the pattern, or add a second bridge")

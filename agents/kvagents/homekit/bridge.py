@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 import socket
+import time
 from collections.abc import AsyncIterator, Iterable, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from http import HTTPStatus
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any, Final
@@ -14,110 +16,23 @@ from typing import Any, Final
 import anyio
 import ifaddr
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from pyhap.accessory import Accessory, Bridge
+from pyhap.accessory import Bridge
 from pyhap.accessory_driver import AccessoryDriver, AccessoryMDNSServiceInfo
-from pyhap.iid_manager import IIDManager
+from pyhap.const import HAP_SERVER_STATUS
 from zeroconf.asyncio import AsyncZeroconf
 
-from kvagents.framework import Failed, Known, Link, Question, WatchItem
-from kvagents.framework.planning.habits import PATIENCE_S, Habits
+from kvagents.framework import Failed, Link, Question
 from kvagents.homekit.selection import Spec, Thing, clean
-from kvagents.homekit.services import PRESS, commands
-from kvnode.client import ABSENT, EventItem, Gap, Quality, Uptodate
+from kvagents.homekit.tile import Tile
+from kvagents.homekit.writes import NO_RESPONSE, write
+from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.outcomes import Outcome, Result
 
 IDENTITIES: Final = Path(("@", "homekit"))
-NO_RESPONSE: Final = -70402
-QUICK_DEVICE_S: Final = 3.0
 ANNOUNCE_S: Final = 2.0
-_INFORMATION: Final = 0x3E
+_ID: Final = re.compile(r"([0-9]{1,20})\.([0-9]{1,20})")
 _BASE_36: Final = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 _BRIDGE_ON_IP: Final = 2 << 31 | 2 << 27
-
-
-class _NumbersByType(IIDManager):  # type: ignore[misc]  # the library has no types
-    """Derives numbers from types, so that an accessory can gain or lose a part without changing the others."""
-
-    def get_iid_for_obj(self, obj: Any) -> Any:
-        if hasattr(obj, "service"):
-            return obj.service.type_id.time_low << 12 | obj.type_id.time_low
-        return 1 if obj.type_id.time_low == _INFORMATION else obj.type_id.time_low << 12
-
-
-class Tile:
-    """The accessory for a thing. `silent` has the characteristics without a trustworthy value.
-
-    `awaited` has those that a phone has written. Each keeps that value until the device reports it, or until a time.
-    """
-
-    def __init__(self, driver: Driver, thing: Thing, link: Link) -> None:
-        self.thing: Final = thing
-        self.hap: Final = Accessory(driver, thing.name, thing.aid, _NumbersByType())
-        self.hap.set_info_service("1.0", "kvnode", thing.service.name, str(thing.aid))
-        self.traits: Final = {trait.name: trait for trait in thing.service.traits}
-        service = self.hap.add_preload_service(thing.service.name, list(self.traits))
-        self.chars: Final = {name: service.configure_char(name, one.properties) for name, one in self.traits.items()}
-        self.awaited: Final[dict[str, float]] = {}
-        self.silent = set(self.traits)
-        self._habits: Final = Habits(kind=thing.service.main.kind_name)
-        self._is_live = False
-        self.close = link.subscribe(thing.service.main.path, self._hear) if PRESS in self.traits else lambda: None
-
-    def refresh(self, known: Mapping[str, Known], now: float) -> None:
-        """Show the values of the points, which are given by path. Phones that have subscribed hear of each change."""
-        main = self.thing.service.main
-        self.silent = set()
-        for name, trait in self.traits.items():
-            found = known[str((trait.point or main).path)]
-            if trait.point is not None and (found.freshness is Quality.MISSING or found.value is None):
-                # A lamp that has never reported a colour still works, and so does a helper that was never set.
-                is_optional = trait.target is not None and (trait.point != main or main.source is None)
-                if not (is_optional or name == PRESS) or found.freshness is Quality.LOST:
-                    self.silent.add(name)
-            elif not found.is_fresh and found.freshness is not Quality.MISSING:
-                self.silent.add(name)
-            elif name != PRESS:
-                try:
-                    self._show(name, trait.shown(found.value), now)
-                except (ValueError, TypeError, OverflowError):
-                    self.silent.add(name)
-
-    def _show(self, name: str, value: Any, now: float) -> None:
-        char = self.chars[name]
-        if value is not None and (now >= self.awaited.get(name, now) or self._habits.is_close(char.value, value)):
-            self.awaited.pop(name, None)
-            char.set_value(value)
-
-    def _hear(self, item: WatchItem) -> None:
-        """Pass on the presses of a key, but not the last one that a snapshot repeats."""
-        if isinstance(item, (Uptodate, Gap)):
-            self._is_live = isinstance(item, Uptodate)
-        elif self._is_live and isinstance(item.value, (str, int)):
-            is_repeated = isinstance(item, EventItem) and self.thing.service.main.repeats_a_write(item.author)
-            if not is_repeated and (gesture := self.traits[PRESS].shown(item.value)) is not None:
-                self.chars[PRESS].set_value(gesture)
-
-    def take(self, items: list[dict[str, Any]], phone: object, now: float) -> dict[Path, Any]:
-        """Show what a phone has written, and return the commands for it. Raises ValueError."""
-        written = {}
-        for item in items:
-            char = self.hap.get_characteristic(item["aid"], item["iid"])
-            if char is None or "pw" not in char.properties["Permissions"]:
-                raise ValueError("there is no such setting")
-            char.client_update_value(item["value"], phone)
-            written[char.display_name] = char.value
-            self.awaited[char.display_name] = now + PATIENCE_S.get(self._habits.kind or "", QUICK_DEVICE_S)
-        return commands(self.thing.service, written, {name: char.value for name, char in self.chars.items()})
-
-    def settle(self, paths: Iterable[Path], results: Mapping[Path, Result]) -> bool:
-        """Return True if the commands worked. Only a slow device, such as a lock, may still owe its answer."""
-        found = [results.get(path, Result(Outcome.FAILED)) for path in paths]
-        is_owing = any(one.outcome is Outcome.SENT and one.message for one in found)
-        if all(one.is_carried_out for one in found) and (not is_owing or self._habits.kind in PATIENCE_S):
-            return True
-        self.awaited.clear()
-        return False
 
 
 class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
@@ -227,42 +142,52 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
 
     def get_characteristics(self, char_ids: Iterable[str]) -> Any:
         """Answer a read, with "no response" for each value that cannot be trusted."""
-        answer = super().get_characteristics(char_ids)
-        for reply in answer["characteristics"]:
-            tile = self.tiles.get(reply["aid"])
-            char = tile and tile.hap.get_characteristic(reply["aid"], reply["iid"])
-            if tile and char and (char.display_name in tile.silent or not self._link.kv.is_connected):
-                reply["status"] = NO_RESPONSE
-                reply.pop("value", None)
-        return answer
+        ids = [(int(match[1]), int(match[2])) for text in char_ids if (match := _ID.fullmatch(text))]
+        return {"characteristics": [{"aid": aid, "iid": iid, **self._read(aid, iid)} for aid, iid in ids]}
 
-    def set_characteristics(self, query: Mapping[str, Any], phone: tuple[str, int]) -> None:
+    def _read(self, aid: int, iid: int) -> dict[str, Any]:
+        panel, char = self.tiles[aid].find(iid) if aid in self.tiles else (None, None)
+        if aid == self.accessory.aid:
+            char = self.accessory.get_characteristic(aid, iid)
+        if char is None:
+            return {"status": HAP_SERVER_STATUS.RESOURCE_DOES_NOT_EXIST}
+        if panel is not None and (char.display_name in panel.silent or not self._link.kv.is_connected):
+            return {"status": NO_RESPONSE}
+        return {"status": HAP_SERVER_STATUS.SUCCESS, "value": char.get_value()}
+
+    def set_characteristics(self, query: Mapping[str, Any], phone: tuple[str, int]) -> Any:
         """Take subscriptions, and defer the response to writes until their outcomes are known."""
-        self._notify(query["characteristics"], phone)
-        if items := [item for item in query["characteristics"] if "value" in item]:
+        items = [item for item in query["characteristics"] if _has_ids(item)]
+        if "pid" in query and not self._take_prepared(phone, query["pid"]):
+            return _replies(items, [HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST] * len(items))
+        self._notify(items, phone)
+        if writes := [item for item in items if "value" in item]:
             response = self.http_server.connections[phone].handler.response
-            response.task = asyncio.ensure_future(self._answer(items, phone, response))
+            response.task = asyncio.ensure_future(self._answer(writes, phone, response))
+        return None
+
+    def _take_prepared(self, phone: tuple[str, int], pid: Any) -> bool:
+        """Return True if the phone has prepared this timed write, and is in time. A preparation serves once."""
+        expiry = self.prepared_writes.get(phone, {}).pop(pid, None) if isinstance(pid, int) else None
+        return expiry is not None and time.time() <= expiry  # the library's clock
 
     async def _answer(self, items: list[dict[str, Any]], phone: object, response: Any) -> bytes:
-        aids = {item["aid"] for item in items} - {self.accessory.aid}  # the bridge itself takes only Identify
-        wanted: dict[Tile, dict[Path, Any]] = {}
-        for aid in aids & self.tiles.keys():
-            with suppress(ValueError):
-                own = [item for item in items if item["aid"] == aid]
-                wanted[self.tiles[aid]] = self.tiles[aid].take(own, phone, anyio.current_time())
-        values = {path: value for one in wanted.values() for path, value in one.items()}
-        results = None
-        with suppress(Failed):  # the framework reports missing rights
-            results = await self._link.command(values) if values and self._link.kv.is_connected else None
-        failed = aids - {tile.thing.aid for tile, paths in wanted.items() if tile.settle(paths, results or {})}
-        if not failed:
+        statuses = await write(self._link, self.tiles, items, phone)
+        if not any(statuses):
             return b""
         response.status_code = HTTPStatus.MULTI_STATUS.value
         response.reason = HTTPStatus.MULTI_STATUS.phrase
         response.headers.append(("Content-Type", "application/hap+json"))
-        statuses = dict.fromkeys(failed, NO_RESPONSE)
-        replies = [{"aid": item["aid"], "iid": item["iid"], "status": statuses.get(item["aid"], 0)} for item in items]
-        return json.dumps({"characteristics": replies}).encode()
+        return json.dumps(_replies(items, statuses)).encode()
+
+
+def _has_ids(item: Any) -> bool:
+    return isinstance(item, dict) and isinstance(item.get("aid"), int) and isinstance(item.get("iid"), int)
+
+
+def _replies(items: list[dict[str, Any]], statuses: list[int]) -> dict[str, Any]:
+    pairs = zip(items, statuses, strict=True)
+    return {"characteristics": [{"aid": item["aid"], "iid": item["iid"], "status": status} for item, status in pairs]}
 
 
 def _own_address(listen: IPv4Address) -> str:

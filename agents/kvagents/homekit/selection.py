@@ -1,9 +1,15 @@
-"""Chooses the accessories of a bridge among the points of a house, and names and numbers them. Pure."""
+"""Chooses the accessories of a bridge among the devices of a house, and numbers them. Pure.
+
+A device is one accessory, with a service for each of its functions. Each function has a number, made of its type of
+service and its path, and the accessory takes that of its first function. Up to release 0.4, each function was an
+accessory. Phones attach rooms and automations to numbers, so a function whose number they know stays an accessory.
+"""
 
 from __future__ import annotations
 
 import re
 import zlib
+from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
@@ -11,17 +17,21 @@ from typing import Final, NamedTuple
 from unicodedata import category
 
 from kvagents.homekit import services
-from kvagents.homekit.services import PRESS, SENSORS, Parts, Service, Trait
+from kvagents.homekit.services import PRESS, SENSORS, Service, Trait
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import About
-from kvnode.data.devices import devices_of
+from kvnode.data._devices import Device, Part, PartRole, find_devices
 from kvnode.data.points import Point, Points
 
 MOST: Final = 149  # HomeKit takes 150 accessories from a bridge, which is one of them
+MOST_FUNCTIONS: Final = 98  # and 100 services in an accessory, two of which describe it
 _FIRST_AID: Final = 8  # the bridge has the number 1, and phones are known to fail with 7
+_SLOTS: Final = 2047
+_KEY: Final = "StatelessProgrammableSwitch"
 _LONE_PARTS: Final = {"light": "switch", "brightness": "brightness", "fan": "switch", "cover": "position"}
+_COMPOUND: Final = ("Lightbulb", "Fanv2", "WindowCovering", "GarageDoorOpener", "Thermostat")
+_COMPOUND_KINDS: Final = ("light", "fan", "cover", "climate")
+_OPENERS: Final = ("Switch", "WindowCovering", "GarageDoorOpener", "LockMechanism", "SecuritySystem")
 _GESTURES: Final = {"single": 0, "press": 0, "click": 0, "short": 0, "double": 1, "hold": 2, "long": 2}
-_DOOR: Final = re.compile(r"\b(gate|door|opener|(garagen|hof|schiebe|roll|garten|einfahrts?)?tor)\b|tür|tuer|öffner")
 
 
 class Spec(NamedTuple):
@@ -35,86 +45,179 @@ class Spec(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
+class Function:
+    """A service of a device. `paths` are those by which the configuration may name it."""
+
+    service: Service = field(compare=False)
+    points: tuple[Point, ...]
+    paths: frozenset[Path]
+    number: int
+    label: str
+    """Tells it from the device's other functions. In a :class:`Thing`, it is empty unless two are of one type."""
+    slot: int = 0
+    """Keeps the numbers of its characteristics apart from those of the accessory's other functions."""
+    key_number: int = 0
+    """Its place among the keys of a remote that has several."""
+
+
+@dataclass(frozen=True, slots=True)
 class Thing:
     """An accessory. Phones attach rooms, scenes and automations to its number, `aid`."""
 
     path: Path
     name: str
     aid: int
-    points: tuple[Point, ...]
-    service: Service = field(compare=False)
+    functions: tuple[Function, ...]
+
+    @property
+    def points(self) -> list[Point]:
+        """The points that it reads or commands."""
+        return [point for function in self.functions for point in function.points]
+
+    @property
+    def paths(self) -> set[Path]:
+        """The paths by which the configuration may name its functions."""
+        return {path for function in self.functions for path in function.paths}
 
 
 def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thing], list[Path]]:
     """Return the accessories, those `shown` already first, and the ways into the house that are not named."""
-    things: list[Thing] = []
+    named = {pattern.prefix for pattern in spec.patterns if pattern.is_exact} | set(spec.doors)
+    chosen: list[tuple[Device, list[Function]]] = []
     unnamed: list[Path] = []
-    exact = {pattern.prefix for pattern in spec.patterns if pattern == Pattern.exact(pattern.prefix)}
-    for path, type, parts in _groups(points):
-        own = {path, *(part.path for part in parts.values())}
-        is_door = not own.isdisjoint(spec.doors)
-        is_named = is_door or not own.isdisjoint(exact)
-        is_diagnostic = all(part.source and part.source.category for part in parts.values())
-        is_hidden = is_diagnostic or path[:2] == ("home", "automation") or _matches(spec.excluded, own)
-        if not is_named and (is_hidden or not _matches(spec.patterns, own)):
-            continue
-        for variant, service in _services(type, parts, is_door):
-            name = clean(f"{_name(points, path, service.main)} {variant}")
-            first = service.main.about.id or service.main.path
-            origin = first if service.main.path == path else first.parent
-            aid = _FIRST_AID + zlib.crc32(f"{service.name} {origin} {variant}".encode()) // 2
-            if is_named or not _lets_in(path, name, service):
-                things.append(Thing(path, name, aid, tuple(parts.values()), service))
-            else:
-                unnamed.append(path)
+    for device in find_devices(points).values():
+        functions = []
+        for part, function in _functions(points, device, spec.doors):
+            if not named.isdisjoint(function.paths):
+                functions.append(function)
+            elif _is_everyday(device, part) and _is_selected(spec, {device.path, *function.paths}):
+                if device.is_entrance and function.service.name in _OPENERS:
+                    unnamed.append(device.path if device.path in function.paths else part.path)
+                else:
+                    functions.append(function)
+        if functions:
+            chosen.append((device, functions))
+    namesakes = Counter(device.name.casefold() for device, _ in chosen)
+    things: list[Thing] = []
+    for device, functions in chosen:
+        is_ambiguous = namesakes[device.name.casefold()] > 1
+        name = f"{device.room} {device.name}" if is_ambiguous and device.room else device.name
+        things += _things(device.path, name, functions, shown)
     numbered: dict[int, Thing] = {}
-    for thing in sorted(things, key=lambda one: one.service.main.about.id is None):  # a renamed one was there first
+    for thing in sorted(things, key=lambda one: not _was_renamed(one)):  # a renamed one was there first
         while thing.aid in numbered:
             thing = replace(thing, aid=thing.aid + 1)
         numbered[thing.aid] = thing
     return sorted(numbered.values(), key=lambda thing: thing.aid not in shown), unnamed
 
 
+def _was_renamed(thing: Thing) -> bool:
+    return thing.functions[0].service.main.about.id is not None
+
+
+def _is_everyday(device: Device, part: Part) -> bool:
+    return device.is_everyday and part.role in (PartRole.CONTROL, PartRole.READING)
+
+
+def _is_selected(spec: Spec, paths: Collection[Path]) -> bool:
+    return _matches(spec.patterns, paths) and not _matches(spec.excluded, paths)
+
+
 def _matches(patterns: Collection[Pattern], paths: Collection[Path]) -> bool:
     return any(pattern.matches(path) for pattern in patterns for path in paths)
 
 
-def _groups(points: Points) -> Iterator[tuple[Path, str, Parts]]:
-    """Yield the path, type and parts of each device, and then each other point with its kind."""
-    paths = {*points.sources, *(path for path, about in points.abouts.items() if about.kind and path)}
-    alone = {path: points.point(path) for path in sorted(paths, key=lambda path: path.key)}
-    for path, device in devices_of(alone).items():
-        parts, main = dict(device.parts), device.type.main
-        if path in alone and alone[path].source is None and any(part.source for part in parts.values()):
-            del parts[main], alone[path]  # its kind only groups the parts
-            parts |= {main: alone[path / (main,)]} if path / (main,) in alone else {}
-        if device.type.name != "climate" or "setpoint" in parts:
-            for part in parts.values():
-                alone.pop(part.path, None)
-            yield path, device.type.name, parts
-    for path, point in alone.items():
-        yield path, point.kind_name or "", {_LONE_PARTS.get(point.kind_name or "", ""): point}
+def _things(path: Path, name: str, functions: list[Function], shown: Collection[int]) -> Iterator[Thing]:
+    """Yield the accessory of a device, and then one for each further function that phones know as an accessory."""
+    first, *apart = [function for function in functions if function.number in shown] or functions[:1]
+    together = [function for function in functions if function not in apart][:MOST_FUNCTIONS]
+    yield Thing(path, clean(name), first.number, tuple(_arranged(together, first)))
+    for function in apart:
+        yield Thing(path, clean(f"{name} {function.label}"), function.number, (replace(function, label=""),))
 
 
-def _services(type: str, parts: Parts, is_door: bool) -> Iterator[tuple[str, Service]]:
-    """Yield the services of a device or point. Where it has several, a word tells them apart."""
-    if (point := parts.get("")) is not None:
-        yield from _services_of_point(type, point, is_door)
-    elif type in ("light", "brightness") and parts.keys() & {"switch", "brightness"}:
-        yield "", services.light(parts)
-    elif type == "cover" and parts.keys() & {"position", "move"}:
-        yield "", services.cover(parts, is_gate=is_door)
-    elif type == "fan" and parts.keys() & {"switch", "speed"}:
-        yield "", services.fan(parts)
-    elif type == "climate":
-        yield "", services.climate(parts)
+def _arranged(functions: list[Function], first: Function) -> Iterator[Function]:
+    """Give the functions of one accessory their slots, and labels where the app would not tell them apart."""
+    types = Counter(function.service.name for function in functions)
+    slots, keys = {0}, 0
+    for function in functions:
+        slot = 0
+        if function is not first:
+            slot = 1 + function.number % _SLOTS
+            while slot in slots:
+                slot = 1 + slot % _SLOTS
+            slots.add(slot)
+        has_twin = types[function.service.name] > 1
+        is_numbered = has_twin and function.service.name == _KEY
+        keys += is_numbered
+        label = clean(function.label) if has_twin else ""
+        yield replace(function, slot=slot, label=label, key_number=keys if is_numbered else 0)
 
 
-def _services_of_point(kind: str, point: Point, is_door: bool) -> Iterator[tuple[str, Service]]:
+def _functions(points: Points, device: Device, doors: Collection[Path]) -> Iterator[tuple[Part, Function]]:
+    """Yield the functions of a device, the main one first, each with the part that stands for it."""
+    by_path = {part.path: part for part in device.parts}
+    typed = {name: part for name in device.type.parts if (part := device.part(name)) is not None}
+    used: set[Path] = set()
+    parts = {name: part.point for name, part in typed.items()}
+    paths = {device.path, *(point.path for point in parts.values())}
+    paths |= {point.path.parent for point in parts.values() if point.path != device.path}
+    if (service := _compound(device.type.name, parts, is_door=not paths.isdisjoint(doors))) is not None:
+        used = {point.path for point in service.points} | {
+            typed[name].path for name in ("move", "stop") if name in typed
+        }
+        part = device.main if device.main is not None and device.main.path in used else by_path[service.main.path]
+        yield part, _function(points, service, paths, "", part.label)
+    controls = (part for part in device.parts if device.is_entrance and part.role is PartRole.CONTROL)
+    whole = next(controls, device.main)  # the path of a door names what opens it, rather than its contact
+    for part in device.parts:
+        if part.path in used:
+            continue
+        paths = {part.path, device.path} if part is whole else {part.path}
+        for variant, service in _services_of_point(part.point, parts.get("contact"), not paths.isdisjoint(doors)):
+            yield part, _function(points, service, paths, variant, variant or part.label)
+
+
+def _function(points: Points, service: Service, paths: set[Path], variant: str, label: str) -> Function:
+    """Number a function. Phones store the numbers, so this formula must never change."""
+    main = service.main
+    origin = main.about.id or main.path
+    if service.name in _COMPOUND and _is_below_its_device(points, service):
+        origin = origin.parent
+    number = _FIRST_AID + zlib.crc32(f"{service.name} {origin} {variant}".encode()) // 2
+    return Function(service, service.points, frozenset(paths), number, label)
+
+
+def _is_below_its_device(points: Points, service: Service) -> bool:
+    """Return True if an agent or a kind says that the path above the main point stands for the whole service."""
+    path, source = service.main.path, service.main.source
+    if source is not None and source.device is not None and source.device.type in (*_COMPOUND_KINDS, "door"):
+        return source.device.path != path
+    return service.name == "Thermostat" or points.point(path.parent).kind_name in _COMPOUND_KINDS
+
+
+def _compound(type: str, parts: services.Parts, *, is_door: bool) -> Service | None:
+    """Return the service that combines the parts of a lamp, a fan, a cover or a thermostat."""
+    if type in ("light", "brightness") and parts.keys() & {"switch", "brightness"}:
+        return services.light(parts)
+    if type in ("cover", "door") and parts.keys() & {"position", "move"}:
+        return services.gate(parts) if is_door else services.cover(parts)
+    if type == "fan" and parts.keys() & {"switch", "speed"}:
+        return services.fan(parts)
+    if type == "climate" and "setpoint" in parts:
+        return services.climate(parts)
+    return None
+
+
+def _services_of_point(point: Point, contact: Point | None, is_door: bool) -> Iterator[tuple[str, Service]]:
+    """Yield the services of a single point. Where it has several, a word tells them apart."""
+    kind = point.kind_name or ""
     if point.is_event and point.command is None:
         yield from _keys(point)
+    elif kind in _LONE_PARTS and (service := _compound(kind, {_LONE_PARTS[kind]: point}, is_door=is_door)):
+        yield "", service
     elif kind == "lock" or (is_door and kind in ("switch", "button", "open") and point.command):
-        yield "", services.lock(point)
+        yield "", services.lock(point, None if contact == point else contact)
     elif kind in SENSORS:
         name, reads = SENSORS[kind]
         yield "", Service(name, point, [Trait(trait, point, read) for trait, read in reads.items()])
@@ -136,27 +239,7 @@ def _keys(point: Point) -> Iterator[tuple[str, Service]]:
             keys.setdefault(key, {})[option] = max(_GESTURES.get(word, 0) for word in words)
     for key, gestures in keys.items():
         press = Trait(PRESS, point, gestures.get, properties={"ValidValues": {one: one for one in gestures.values()}})
-        yield key, Service("StatelessProgrammableSwitch", point, [press])
-
-
-def _lets_in(path: Path, name: str, service: Service) -> bool:
-    """Return True for a way into the house. Buses such as KNX do not say what they move, so there names decide."""
-    if service.name not in ("Switch", "WindowCovering"):
-        return service.name in ("LockMechanism", "SecuritySystem")
-    if service.main.source is not None and service.main.source.device_class:
-        return service.main.source.device_class in ("garage", "gate", "door", "lock")
-    words = f"{path} {name}".lower().replace("_", " ")
-    return bool(_DOOR.search(words)) or (service.name == "WindowCovering" and "garage" in words)
-
-
-def _name(points: Points, path: Path, main: Point) -> str:
-    """Put the room first. The Home app hides it once the accessory is in a room of that name."""
-    above = [points.abouts.get(Path(path[:size]), About()) for size in range(len(path), 0, -1)]
-    label = main.about.name or above[0].name
-    parent = (above[1].name or str(path[-2]).capitalize()) if len(path) > 2 else ""
-    room = next((about.area for about in (main.about, *above) if about.area), parent)
-    words = f"{room} {label or f'{parent} {str(path[-1]).capitalize()}'}".replace("_", " ").split()
-    return " ".join({word.lower(): word for word in words}.values())
+        yield key, Service(_KEY, point, [press])
 
 
 def clean(name: str) -> str:

@@ -9,6 +9,7 @@ from math import ceil, floor
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework.toolbox.checks import CHANNELS
+from kvagents.homekit.travel import Motion
 from kvnode.core.path import Path
 from kvnode.data.points import Point
 from kvnode.data.units import conversion
@@ -17,8 +18,16 @@ Convert = Callable[[Any], Any]
 Parts = Mapping[str, Point]
 
 PRESS: Final = "ProgrammableSwitchEvent"
+TRAVEL_TARGETS: Final = ("TargetPosition", "TargetDoorState")
 _ARMED: Final = {"armed_home": 0, "armed_away": 1, "armed_night": 2, "disarmed": 3}
 _MODES: Final = {"off": 0, "heat": 1, "cool": 2, "auto": 3, "heat_cool": 3}
+_OFF, _HEAT, _COOL, _AUTO = range(4)
+_ACTIONS: Final = {"heating": _HEAT, "preheating": _HEAT, "defrosting": _HEAT, "cooling": _COOL}
+_UNLOCKED: Final = 0
+_UNKNOWN_LOCK: Final = 3
+_POSITION_STATES: Final = {-1: 0, 1: 1, 0: 2}
+_MOVING_DOORS: Final = {1: 2, -1: 3}
+"""Both map the direction of a :class:`Motion` to HomeKit's number for it."""
 _MIRED: Final = 1_000_000
 _DUST_GRADES: Final = (9, 35, 55, 125)
 _truth: Final = (False, True).index  # 0 or 1, and a ValueError for anything else
@@ -36,6 +45,17 @@ SENSORS: Final[Mapping[str, tuple[str, Mapping[str, Convert]]]] = {
 }
 
 
+class Readings(NamedTuple):
+    """The values of a service's points that can be trusted, and the motion of a cover."""
+
+    values: Mapping[Path, Any]
+    motion: Motion = Motion()
+
+    def of(self, point: Point | None) -> Any:
+        """Return the value of a point in the usual unit of its kind, or None. Raises ValueError or TypeError."""
+        return None if point is None else _in_usual_unit(point, self.values.get(point.path))
+
+
 class Trait(NamedTuple):
     """A characteristic. It shows `read` of the value at `point`, and commands `write` of a phone's value at `target`.
 
@@ -49,10 +69,18 @@ class Trait(NamedTuple):
     write: Convert = float
     rest: Any = None
     properties: Mapping[str, Any] | None = None
+    derive: Callable[[Readings], Any] | None = None
+    """Takes the place of `read` and `rest` for a characteristic that depends on several points."""
+    unknown: Any = None
+    """The value to show while the point has no reading, if HomeKit has one for that."""
+    substitutes: Mapping[int, int] | None = None
+    """The nearest values to those that Siri may write although the device lacks them."""
 
-    def shown(self, value: Any) -> Any:
-        """Convert a value of the point. Raises ValueError or TypeError for one of the wrong type."""
-        return self.rest if self.point is None else self.read(_in_usual_unit(self.point, value))
+    def shown(self, readings: Readings) -> Any:
+        """Return the value to show. Raises ValueError or TypeError if a point has one of the wrong type."""
+        if self.derive is not None:
+            return self.derive(readings)
+        return self.rest if self.point is None else self.read(readings.of(self.point))
 
 
 class Service(NamedTuple):
@@ -61,11 +89,22 @@ class Service(NamedTuple):
     name: str
     main: Point
     traits: list[Trait]
+    inputs: tuple[Point | None, ...] = ()
+    """Further points that its traits are derived from."""
+    travel: tuple[Point | None, Point | None] | None = None
+    """For a cover, the points with its position and its movement."""
+
+    @property
+    def points(self) -> tuple[Point, ...]:
+        """All points that it reads or commands."""
+        of_traits = (point for trait in self.traits for point in (trait.point, trait.target))
+        used = (self.main, *of_traits, *self.inputs, *(self.travel or ()))
+        return tuple({point.path: point for point in used if point is not None}.values())
 
 
 def _in_usual_unit(point: Point, value: Any) -> Any:
     convert = conversion(point.unit, point.kind.unit if point.kind else None)
-    return value if convert is None else convert(value)
+    return value if convert is None or value is None else convert(value)
 
 
 def _setting(name: str, point: Point, read: Convert, write: Convert, **properties: Any) -> Trait:
@@ -107,40 +146,92 @@ def fan(parts: Parts) -> Service:
     return Service("Fanv2", parts.get("switch") or parts["speed"], list(traits))
 
 
-def cover(parts: Parts, *, is_gate: bool = False) -> Service:
-    """A blind or a gate. One that reports no position rests half open or stopped, so that it can be sent both ways."""
+def _drive(parts: Parts) -> tuple[Point, Convert]:
+    """Return the point that moves a cover, and the conversion from a position to its command."""
     position = parts.get("position")
-    target = position if position and (position.command or "move" not in parts) else parts["move"]
-    write: Convert = round if target is position else lambda percent: percent < 50
-    if is_gate:
-        state = Trait("CurrentDoorState", position, lambda percent: percent <= 0, rest=4)
-        wish = Trait("TargetDoorState", position, state.read, target, lambda shut: write(0 if shut else 100), rest=1)
-        return Service("GarageDoorOpener", position or target, [state, wish])
-    wish = Trait("TargetPosition", position, float, target, write, rest=50)
-    traits = [Trait("CurrentPosition", position, rest=50), wish, Trait("PositionState", rest=2)]
+    if position and (position.command or "move" not in parts):
+        return position, round
+    return parts["move"], lambda percent: percent < 50
+
+
+def cover(parts: Parts) -> Service:
+    """A blind. One that reports no position rests half open, so that it can be sent both ways."""
+    position = parts.get("position")
+    target, write = _drive(parts)
+    traits = [
+        Trait("CurrentPosition", position, rest=50),
+        Trait("TargetPosition", position, target=target, write=write, derive=lambda now: now.motion.target),
+        Trait("PositionState", derive=lambda now: _POSITION_STATES[now.motion.direction]),
+    ]
     if tilt := parts.get("tilt"):
         slats = Trait("CurrentHorizontalTiltAngle", tilt, lambda percent: percent * 1.8 - 90)
         traits += [slats, _setting("TargetHorizontalTiltAngle", tilt, slats.read, lambda to: round((to + 90) / 1.8))]
-    return Service("WindowCovering", position or target, traits)
+    return Service("WindowCovering", position or target, traits, travel=(position, parts.get("movement")))
+
+
+def gate(parts: Parts) -> Service:
+    """A garage door or a gate. It is open unless it is fully closed, and "stopped" if it reports no position."""
+    position = parts.get("position") or parts.get("contact")
+    target, write = _drive(parts)
+
+    def state(now: Readings) -> int:
+        at_rest = 4 if position is None else int(now.motion.position <= 0)
+        return _MOVING_DOORS.get(now.motion.direction, at_rest)
+
+    def is_to_close(now: Readings) -> bool:
+        return now.motion.target <= 0 or (position is None and now.motion.target == now.motion.position)
+
+    wish = Trait("TargetDoorState", position, target=target, write=lambda shut: write(0 if shut else 100))
+    traits = [Trait("CurrentDoorState", position, derive=state), wish._replace(derive=is_to_close)]
+    return Service("GarageDoorOpener", parts.get("position", target), traits, travel=(position, parts.get("movement")))
+
+
+def travel_target(written: Mapping[str, Any]) -> float | None:
+    """Return the position that a phone has asked a cover to take, if it has."""
+    if "TargetDoorState" in written:
+        return 0 if written["TargetDoorState"] else 100
+    return written.get("TargetPosition")
 
 
 def climate(parts: Parts) -> Service:
-    """A thermostat. Without modes it always heats, and without a thermometer it shows its setpoint."""
+    """A thermostat. Without modes it is set to heat, and without a thermometer it shows its setpoint."""
     setpoint = parts["setpoint"]
     modes = {_MODES[name]: name for name in parts.get("mode", setpoint).options if name in _MODES}
     mode = parts["mode"] if modes else None
-    valid = {"ValidValues": {name: number for number, name in (modes or {1: "heat"}).items()}}
+    offered = modes or {_HEAT: "heat"}
+    valid = {"ValidValues": {name: number for number, name in offered.items()}}
+    nearest = [(_AUTO, _COOL), (_AUTO, _HEAT), (_HEAT, _AUTO)]  # of two for one mode, the later wins
+    substitutes = {asked: other for asked, other in nearest if asked not in offered and other in offered}
     limits = {"minValue": _in_usual_unit(setpoint, setpoint.min), "maxValue": _in_usual_unit(setpoint, setpoint.max)}
     limits = {"minValue": 5, "maxValue": 35} | {key: round(one, 1) for key, one in limits.items() if one is not None}
+    wish = Trait("TargetHeatingCoolingState", mode, _MODES.get, mode, modes.get, rest=_HEAT, properties=valid)
     traits = [
-        Trait("CurrentHeatingCoolingState", mode, lambda name: {"heat": 1, "cool": 2}.get(name, 0), rest=1),
-        Trait("TargetHeatingCoolingState", mode, _MODES.get, mode, modes.get, rest=1, properties=valid),
+        Trait("CurrentHeatingCoolingState", mode, derive=lambda now: _activity(parts, mode, now)),
+        wish._replace(substitutes=substitutes),
         Trait("CurrentTemperature", parts.get("temperature", setpoint)),
         _setting("TargetTemperature", setpoint, float, conversion("°C", setpoint.unit) or float, **limits),
     ]
     if "humidity" in parts:
         traits.append(Trait("CurrentRelativeHumidity", parts["humidity"]))
-    return Service("Thermostat", setpoint, traits)
+    return Service("Thermostat", setpoint, traits, inputs=(parts.get("action"),))
+
+
+def _activity(parts: Parts, mode: Point | None, now: Readings) -> int:
+    """Return whether a thermostat heats or cools. If it does not say, its temperature and setpoint decide."""
+    chosen = _HEAT if mode is None else _MODES.get(now.of(mode), _OFF)
+    if (action := now.of(parts.get("action"))) is not None:
+        return _ACTIONS.get(action, _OFF)
+    temperature, setpoint = now.of(parts.get("temperature")), now.of(parts["setpoint"])
+    if temperature is None or setpoint is None:
+        return _OFF if chosen == _AUTO else chosen
+    options = () if mode is None else mode.options
+    if temperature < setpoint and (
+        chosen == _HEAT or (chosen == _AUTO and ("heat" in options or "cool" not in options))
+    ):
+        return _HEAT
+    if temperature > setpoint and (chosen == _COOL or (chosen == _AUTO and "cool" in options)):
+        return _COOL
+    return _OFF
 
 
 def switch(point: Point, scene: Any = None) -> Service:
@@ -150,15 +241,26 @@ def switch(point: Point, scene: Any = None) -> Service:
     return Service("Switch", point, [Trait("On", target=point, write=lambda on: scene if on else None, rest=False)])
 
 
-def lock(point: Point) -> Service:
-    """A lock, or a door opener, which unlocks while it is on or when it is pressed."""
+def lock(point: Point, contact: Point | None = None) -> Service:
+    """A lock, or a door opener, which unlocks while it is on or when it is pressed.
+
+    An opener cannot tell whether its door is shut, but the door's `contact` can. A button alone has no state to show.
+    """
     if point.is_event:
         wish = Trait("LockTargetState", target=point, write=lambda locks: None if locks else True, rest=1)
     elif point.kind_name == "lock":
-        wish = _setting("LockTargetState", point, _truth, bool)
+        wish = _setting("LockTargetState", point, _truth, bool)._replace(unknown=1)
     else:
         wish = _setting("LockTargetState", point, lambda is_on: not _truth(is_on), lambda locks: not locks)
-    return Service("LockMechanism", point, [Trait("LockCurrentState", wish.point, wish.read, rest=1), wish])
+    state = Trait("LockCurrentState", wish.point, wish.read, rest=_UNKNOWN_LOCK, unknown=_UNKNOWN_LOCK)
+    if contact is None or point.kind_name == "lock":
+        return Service("LockMechanism", point, [state, wish])
+
+    def is_shut(now: Readings) -> Any:
+        return _UNLOCKED if _truth(now.of(contact)) else wish.shown(now)
+
+    state = state._replace(point=contact, derive=is_shut)
+    return Service("LockMechanism", point, [state, wish])
 
 
 def alarm(point: Point) -> Service:
@@ -180,10 +282,8 @@ def commands(service: Service, written: Mapping[str, Any], shown: Mapping[str, A
         wanted.pop(power, None)
     found: dict[Path, Any] = {}
     for trait in service.traits:
-        if trait.target is None or trait.name not in wanted:
+        if trait.target is None or trait.target.command is None or trait.name not in wanted:
             continue
-        if trait.target.command is None:
-            raise ValueError(f"{trait.target.path} takes no commands")
         if trait.name in ("Hue", "Saturation"):
             shares = colorsys.hsv_to_rgb(shown["Hue"] / 360, shown["Saturation"] / 100, 1)
             found[trait.target.path] = {name: round(255 * share) for name, share in zip(CHANNELS, shares, strict=True)}

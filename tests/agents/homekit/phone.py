@@ -21,6 +21,8 @@ from anyio.from_thread import BlockingPortal, start_blocking_portal
 from tests.support.nodes import wait_for
 
 NO_RESPONSE = -70402
+READ_ONLY = -70404
+INVALID = -70410
 TYPES = {normalize_uuid(value): name for name, value in vars(CharacteristicsTypes).items() if name.isupper()}
 
 
@@ -82,6 +84,10 @@ class Phone:
         """Write in one request, and return the statuses of failures."""
         writes = [(*self.numbers[accessory][char], value) for char, value in values.items()]
         return {reply["status"] for reply in self.portal.call(self.pairing.put_characteristics, writes).values()} - {0}
+
+    def put(self, route: str, body: dict[str, Any]) -> dict[str, Any]:
+        """Make a request that aiohomekit has no method for, and return the reply."""
+        return self.portal.call(self.pairing.connection.put_json, route, body)
 
     def subscribe(self, accessory: str, char: str) -> tuple[int, int]:
         self.pairing.dispatcher_connect(self._hear)

@@ -53,7 +53,7 @@ async def discovered(controller: Controller) -> list:
 
 def has_set(iphone: Phone, level: int) -> bool:
     with suppress(HomeKitException):
-        return not iphone.write("Hall Lamp", BRIGHTNESS=level)
+        return not iphone.write("Lamp", BRIGHTNESS=level)
     return False
 
 

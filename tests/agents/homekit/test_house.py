@@ -12,7 +12,7 @@ from aiohomekit.exceptions import AuthenticationError
 
 from kvnode.cli.ports import free_port
 from kvnode.client import Refused, sync
-from tests.agents.homekit.phone import NO_RESPONSE, Phone, pair_patiently, phone
+from tests.agents.homekit.phone import INVALID, NO_RESPONSE, READ_ONLY, Phone, pair_patiently, phone
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
 
@@ -55,6 +55,36 @@ def pair(house: RealHouse, iphone: Phone, port: int) -> None:
     iphone.connect()
 
 
+def item(iphone: Phone, accessory: str, char: str, value: object) -> dict[str, object]:
+    aid, iid = iphone.numbers[accessory][char]
+    return {"aid": aid, "iid": iid, "value": value}
+
+
+def statuses(iphone: Phone, *items: object, **more: object) -> list[int]:
+    reply = iphone.put("/characteristics", {"characteristics": items, **more})
+    return [one["status"] for one in reply.get("characteristics", ())]
+
+
+def check_that_items_fail_alone(house: RealHouse, iphone: Phone) -> None:
+    bad = [item(iphone, "Den Lamp", "ON", "off"), {"aid": 5, "iid": 5, "value": 1}, item(iphone, "Pump", "ON", True)]
+    good = item(iphone, "Den Lamp", "BRIGHTNESS", 55)
+    iphone.sees("Pump", "ON", NO_RESPONSE)
+    house.until("@.status.agent.modbus.house", lambda status: status.get("errors"))
+    assert statuses(iphone, *bad, {"value": 1}, good) == [INVALID, -70409, NO_RESPONSE, 0]
+    house.until("home.den.lamp.brightness", 55)
+
+
+def check_timed_writes(house: RealHouse, iphone: Phone) -> None:
+    locking, unlocking = (item(iphone, "Lock", "LOCK_MECHANISM_TARGET_STATE", state) for state in (1, 0))
+    iphone.put("/prepare", {"ttl": 10_000, "pid": 1})
+    assert statuses(iphone, locking, pid=1) == []
+    iphone.put("/prepare", {"ttl": 0, "pid": 2})
+    for pid in (1, 2, 3):  # used, expired, and never prepared
+        assert statuses(iphone, unlocking, pid=pid) == [INVALID]
+    assert house.kv("get", "home.hall.lock").strip() == "true"
+
+
+@pytest.mark.slow
 def test_a_phone_pairs_and_runs_the_house(real_house: RealHouse) -> None:
     house, port = real_house, start(real_house)
     with house.up(), phone() as iphone, sync.connect(house.address) as kv:
@@ -66,14 +96,14 @@ def test_a_phone_pairs_and_runs_the_house(real_house: RealHouse) -> None:
         assert house.page("POST", "calls/homekit.setup", {"name": "house"})["code"] == setup["code"]
         pair(house, iphone, port)
         assert "this bridge is paired" in house.kv("homekit", "pair", code=2)
-        assert "Back Lock" not in iphone.numbers
+        assert [name for name in iphone.numbers if "Lock" in name] == ["Lock"]
         assert kv.get("@.status.agent.homekit.house").value["not_in_doors"] == ["home.back.lock"]
 
-        assert iphone.read("Hall Temp", "TEMPERATURE_CURRENT") == NO_RESPONSE
-        temperature = iphone.subscribe("Hall Temp", "TEMPERATURE_CURRENT")
+        assert iphone.read("Temperature", "TEMPERATURE_CURRENT") == NO_RESPONSE
+        temperature = iphone.subscribe("Temperature", "TEMPERATURE_CURRENT")
         kv.set("mqtt.z.temp", "21.5")
         wait_for(lambda: (temperature, 21.5) in iphone.events, "the event")
-        assert iphone.read("Hall Temp", "TEMPERATURE_CURRENT") == 21.5
+        assert iphone.read("Temperature", "TEMPERATURE_CURRENT") == 21.5
 
         kv.set("mqtt.z.lamp", "false")
         iphone.sees("Hall Lamp", "ON", False)
@@ -86,14 +116,17 @@ def test_a_phone_pairs_and_runs_the_house(real_house: RealHouse) -> None:
         assert "homekit/house chose true" in why
         assert "a person's command, from Apple Home or Siri" in why
 
-        assert iphone.write("Hall Lock", LOCK_MECHANISM_CURRENT_STATE=0) == {NO_RESPONSE}
-        assert iphone.write("Hall Lock", LOCK_MECHANISM_TARGET_STATE=0) == set()
-        iphone.sees("Hall Lock", "LOCK_MECHANISM_CURRENT_STATE", 0)
+        assert iphone.write("Lock", LOCK_MECHANISM_CURRENT_STATE=0) == {READ_ONLY}
+        assert iphone.write("Lock", LOCK_MECHANISM_TARGET_STATE=0) == set()
+        iphone.sees("Lock", "LOCK_MECHANISM_CURRENT_STATE", 0)
 
-        assert iphone.write("Den Film", ON=True) == set()
+        assert iphone.write("Film", ON=True) == set()
         iphone.sees("Den Lamp", "BRIGHTNESS", 10)
 
-        key = iphone.subscribe("Hall Key", "INPUT_EVENT")
+        check_that_items_fail_alone(house, iphone)
+        check_timed_writes(house, iphone)
+
+        key = iphone.subscribe("Key", "INPUT_EVENT")
         for presses in (1, 2):
             kv.send("mqtt.z.key", "true")
             wait_for(lambda: iphone.events.count((key, 0)) == presses, "the press")  # noqa: B023
@@ -119,14 +152,15 @@ def test_a_command_that_fails_is_no_response(real_house: RealHouse) -> None:
     with house.up(), phone() as iphone, sync.connect(house.address) as kv:
         house.until("@.status.agent.homekit.house", lambda status: status.get("accessories") == 7)
         pair(house, iphone, port)
-        assert iphone.write("Shed Pump", ON=True) == {NO_RESPONSE}, "its server is away"
-        assert iphone.read("Shed Pump", "ON") == NO_RESPONSE
+        assert iphone.write("Pump", ON=True) == {NO_RESPONSE}, "its server is away"
+        assert iphone.read("Pump", "ON") == NO_RESPONSE
         kv.set("mqtt.z.lamp", "false")
         iphone.sees("Hall Lamp", "ON", False)
-        assert iphone.write("Hall Lamp", ON=True) == {NO_RESPONSE}, "it does not answer"
+        assert iphone.write("Hall Lamp", ON=True) == set(), "the phone is not kept waiting for it"
         iphone.sees("Hall Lamp", "ON", False)
-        assert iphone.write("Den Film", ON=True) == set()
-        iphone.sees("Den Film", "ON", False)
+        assert iphone.write("Hall Lamp", ON=True) == {NO_RESPONSE}, "it did not answer the last time"
+        assert iphone.write("Film", ON=True) == set()
+        iphone.sees("Film", "ON", False)
 
 
 @pytest.mark.proof
@@ -173,16 +207,16 @@ def test_nobody_pairs_again_after_a_restart_a_rename_or_a_restore(real_house: Re
             number = kv.get("@.homekit.house").value["number"]
             for old, new in (("home.hall", "home.porch"), ("home.den.lamp", "home.den.spot")):
                 house.kv("rename", old, new, "--yes")
-            wait_for(lambda: iphone.connect() or {"Porch Lamp", "Den Spot"} <= iphone.numbers.keys(), "the new names")
-            assert iphone.numbers["Den Spot"] == numbers["Den Lamp"]
-            assert iphone.numbers["Porch Lamp"] == numbers["Hall Lamp"]
-            assert iphone.numbers["Porch Lock"] == numbers["Hall Lock"]
+            wait_for(lambda: iphone.connect() or {"Lamp", "Spot"} <= iphone.numbers.keys(), "the new names")
+            assert iphone.numbers["Spot"] == numbers["Den Lamp"]
+            assert iphone.numbers["Lamp"] == numbers["Hall Lamp"]
+            assert iphone.numbers["Lock"] == numbers["Lock"]
             assert kv.get("@.homekit.house").value["number"] == number, "no accessory was gone in between"
             house.write("values:\n  home.den.fan: {kind: fan}\n", "more.yaml")
             house.apply()
             house.until("@.homekit.house", lambda identity: identity["number"] == number + 1)
             numbers = iphone.look()
-            assert "Den Fan" in numbers
+            assert "Fan" in numbers
             house.kv("backup", backup)
         for state in set(house.root.iterdir()) - {house.folder}:
             shutil.rmtree(state) if state.is_dir() else state.unlink()
@@ -190,7 +224,7 @@ def test_nobody_pairs_again_after_a_restart_a_rename_or_a_restore(real_house: Re
         with house.up():
             iphone.connect()
             assert iphone.numbers == numbers
-            assert iphone.write("Den Spot", ON=True, BRIGHTNESS=70) == set()
+            assert iphone.write("Spot", ON=True, BRIGHTNESS=70) == set()
             house.until("home.den.spot.brightness", 70)
             iphone.portal.call(iphone.pairing.remove_pairing, iphone.pairing.pairing_data["iOSPairingId"])
             house.until("@.status.agent.homekit.house", lambda status: not status["paired"])

@@ -1,0 +1,79 @@
+"""Carries out one request of a phone to write characteristics, and gives each of its items a status of its own.
+
+A phone sends nothing else, and gets no events, until its request is answered. So devices get only a moment to answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import anyio
+from pyhap.const import HAP_SERVER_STATUS
+
+from kvagents.framework import Failed, Link
+from kvagents.homekit.tile import Panel, Rejected, Tile
+from kvnode.core.path import Path
+from kvnode.data.outcomes import Outcome, Result
+
+ANSWER_S: Final = 1.0
+NO_RESPONSE: Final = HAP_SERVER_STATUS.SERVICE_COMMUNICATION_FAILURE
+_BRIDGE: Final = 1
+_NOT_SENT: Final = Result(Outcome.FAILED)
+
+Commands = Mapping[Panel, Mapping[Path, Any]]
+
+
+async def write(link: Link, tiles: Mapping[int, Tile], items: Sequence[Mapping[str, Any]], phone: object) -> list[int]:
+    """Command the devices, and return the HAP status of each item."""
+    statuses = [HAP_SERVER_STATUS.SUCCESS] * len(items)
+    accepted: dict[Panel, dict[int, str]] = {}
+    for at, item in enumerate(items):
+        try:
+            if (taken := _accept(tiles, item, phone)) is not None:
+                panel, name = taken
+                accepted.setdefault(panel, {})[at] = name
+        except Rejected as rejection:
+            statuses[at] = rejection.status
+    now = anyio.current_time()
+    commands = {panel: panel.commands(names.values(), now) for panel, names in accepted.items()}
+    results: dict[Path, Result] = {}
+    async with anyio.create_task_group() as tasks:
+        for is_lost in (False, True):
+            group = {panel: values for panel, values in commands.items() if panel.is_lost == is_lost}
+            tasks.start_soon(_send, link, group, 0 if is_lost else ANSWER_S, results)
+    for panel, names in accepted.items():
+        failed = panel.settle({path: results.get(path, _NOT_SENT) for path in commands[panel]})
+        for at, name in names.items():
+            if name in failed:
+                statuses[at] = NO_RESPONSE
+    return statuses
+
+
+def _accept(tiles: Mapping[int, Tile], item: Mapping[str, Any], phone: object) -> tuple[Panel, str] | None:
+    """Return the panel and the characteristic that an item sets, or None for Identify. Raises Rejected."""
+    if item["aid"] == _BRIDGE:
+        return None
+    panel, char = tiles[item["aid"]].find(item["iid"]) if item["aid"] in tiles else (None, None)
+    if char is None:
+        raise Rejected(HAP_SERVER_STATUS.RESOURCE_DOES_NOT_EXIST)
+    if "pw" not in char.properties["Permissions"]:
+        raise Rejected(HAP_SERVER_STATUS.READ_ONLY_CHARACTERISTIC)
+    if panel is None:
+        return None
+    panel.accept(char.display_name, item["value"], phone)
+    return panel, char.display_name
+
+
+async def _send(link: Link, commands: Commands, wait_s: float, results: dict[Path, Result]) -> None:
+    """Send the commands as one batch. If the node refuses that, send each device's own, so that the others work."""
+    values = {path: value for own in commands.values() for path, value in own.items()}
+    if not values or not link.kv.is_connected:
+        return
+    try:
+        results.update(await link.command(values, timeout=wait_s) or {})
+    except Failed:  # the framework reports missing rights
+        if len(commands) > 1:
+            async with anyio.create_task_group() as tasks:
+                for panel, own in commands.items():
+                    tasks.start_soon(_send, link, {panel: own}, wait_s, results)
