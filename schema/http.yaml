@@ -820,6 +820,7 @@ components:
         mode: {enum: [read, write]}
         pattern: {type: string}
         except: {type: array, items: {type: string}}
+        everyday: {type: boolean, description: It does not cover the settings of devices.}
     Session:
       type: object
       required: [login, user]

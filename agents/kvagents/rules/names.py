@@ -51,6 +51,10 @@ class Names:
             return True
         return self._base is not None and self.catalogue.main_of(self._base / (name,)) in self.catalogue
 
+    def meanings(self, name: str) -> list[Path]:
+        """Return the values that a name stands for, such as all lamps of the room. Raises AttributeProblem."""
+        return [match.part.path for match in self._in_room(name)] or [self.reading("in", name)]
+
     def select(self, key: str, text: str) -> Selection:
         """Resolve a pattern, or ``KIND in PLACE``."""
         with attribute_errors(key, text):

@@ -145,6 +145,7 @@ async def _rights(visitor: Visitor) -> dict[str, Any]:
         return {"may": ["read", "write"]}
     rules = [
         {"mode": rule.mode, "pattern": rule.pattern.text, "except": [pattern.text for pattern in rule.except_]}
+        | ({"everyday": True} if rule.mode == "write" and rule in rights.of_family else {})
         for rule in rights.rules
     ]
     return {"may": sorted({rule.mode for rule in rights.rules}), "rules": rules}

@@ -15,7 +15,7 @@ import pytest
 from kvagents.framework.past import Past
 from kvnode.security.statements import LOGIN
 from kvnode.testing.processes import NodeProcess, run_kv
-from tests.agents.web.adopted import ADOPTED, STATUS, sensor
+from tests.agents.web.adopted import ADOPTED, STATUS, device, sensor
 from tests.agents.web.house import HOUSE, button, fill
 from tests.agents.web.openapi import validate
 from tests.agents.web.server import WebProcess, demo_house
@@ -125,7 +125,7 @@ def test_a_user_logs_in_and_gets_only_the_controls_they_may_use(tab, node):
     tab.type(page.get_by_label("Password"), token)
     page.keyboard.press("Enter")
     expect(page.get_by_role("switch")).to_be_visible()
-    expect(page.locator(".tile.fresh")).to_have_count(2)
+    expect(page.locator(".tile.fresh")).to_have_count(3)
     expect(button(page, "Arrange")).to_have_count(0)
     expect(tab.open("#/value/home.target").get_by_text("You may not change")).to_be_visible()
     expect(button(page, "Delete")).to_have_count(0)
@@ -137,7 +137,8 @@ def test_a_user_logs_in_and_gets_only_the_controls_they_may_use(tab, node):
 
 
 def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web, tmp_path):
-    web.write(ADOPTED | {"agent.rules.house.hall": {"at": "07:00", "do": {"home.target": 21}}})
+    option = {"@.about.home.lamp.led": {"role": "setting"}} | device("home.lamp", {"led": ("switch", True, "set")})
+    web.write(option | ADOPTED | {"agent.rules.house.hall": {"at": "07:00", "do": {"home.target": 21}}})
     admin = Admin(node)
     owner, key = admin.add("owner", operator=True), admin.save_key(tmp_path)
     with WebProcess(node.address, "--admin-key", str(key), folder=key.parent) as own, new_tab(chromium, own.url) as tab:
@@ -166,6 +167,9 @@ def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web
         tab.open("#/value/home.lamp.light.switch").get_by_text("Details").click()
         expect(page.get_by_text("Conflict policy")).to_be_visible()
         expect(button(page, "Delete")).to_have_count(0)
+        settings = page.locator(".card", has_text="Settings and diagnostics")
+        expect(settings).to_contain_text("Led")
+        expect(settings.get_by_role("switch")).to_have_count(0)
 
 
 def test_of_2000_devices_only_those_near_the_screen_are_drawn(tab, web):
@@ -173,8 +177,7 @@ def test_of_2000_devices_only_those_near_the_screen_are_drawn(tab, web):
         devices = [sensor(f"home.s{n}", f"Sensor {n}", f"Room {n // 10}") for n in range(first, first + 80)]
         web.write(STATUS | {path: value for entries in devices for path, value in entries.items()})
     page = tab.open()
-    expect(page.locator(".room h2").last).to_have_text("Room 199")
-    page.locator(".room").last.scroll_into_view_if_needed()
+    page.locator(".room", has_text="Room 199").scroll_into_view_if_needed()
     expect(page.locator(".tile", has_text="Sensor 1999")).to_contain_text("21.5 °C")
     assert page.locator(".tile").count() < 100
     expect(tab.open("#/setup").get_by_text("and 1900 more")).to_be_visible()

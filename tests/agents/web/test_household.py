@@ -185,6 +185,24 @@ def test_rules_are_sentences_and_computed_values_are_shown(tab, web):
     expect(page.locator("article").last).not_to_contain_text("Has not run")
 
 
+def test_a_rule_for_a_room_names_its_devices_and_the_editor_offers_no_diagnostics(tab, web):
+    web.write(
+        {
+            "agent.rules.rooms.dusk": {
+                "in": "Living room",
+                "at": "sunset",
+                "do": {"blind": 40, "home.living_room.thermostat": 19},
+            }
+        }
+    )
+    page = tab.open("#/rules/rooms.dusk")
+    expect(page.locator("article")).to_contain_text("set Living room Blind to 40 %, set Living room Thermostat to 19")
+    button(page, "Edit rooms.dusk").click()
+    expect(page.locator("option", has_text="Ceiling lamp Brightness").first).to_be_attached()
+    expect(page.locator("option", has_text="Linkquality")).to_have_count(0)
+    button(page, "Cancel").click()
+
+
 def test_a_safety_hold_is_named_and_offers_no_hold(tab, web):
     record = "@.commands.bus.house.home.living_room.blind.position.set"
     web.write({record: {"choice": None, "safety": "rules/house.storm"}})

@@ -8,11 +8,12 @@ from typing import Any, Final
 
 import anyio.lowlevel
 
-from kvagents.framework import Config, Failed, values_below
+from kvagents.framework import AttributeProblem, Config, Failed, values_below
 from kvagents.framework.past import Past
 from kvagents.rules.catalogue import declarations
 from kvagents.rules.checks import read_plan
 from kvagents.rules.files import merged
+from kvagents.rules.names import Names
 from kvagents.rules.overview import RULES
 from kvagents.rules.replay import Replay
 from kvnode.client import Client
@@ -21,6 +22,7 @@ from kvnode.data.clock import SYSTEM
 
 WEEK: Final = timedelta(days=7)
 MAX_LINES: Final = 50
+MAX_NAMES: Final = 1_000
 
 
 async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
@@ -54,4 +56,26 @@ async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     return {"count": len(lines), "changes": shown, "not_recorded": list(run.not_recorded())}
 
 
-CALLS: Final = {"replay": replay}
+async def names(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
+    """Resolve `names`, each a pair of a rule's ``in`` and a name, to lists of paths. Raises Failed."""
+    pairs = arguments.get("names")
+    if not (isinstance(pairs, list) and len(pairs) <= MAX_NAMES and all(map(_is_pair_of_texts, pairs))):
+        raise Failed("bad_request", f"names must be a list of up to {MAX_NAMES} pairs of texts")
+    root = RULES / ("page",)
+    rules = {place: root / (number,) for number, (place, _) in enumerate(pairs)}
+    config = Config(root, {path: {"in": place} for place, path in rules.items()}, await declarations(client))
+    return {"paths": [_meanings(config, rules[place], name) for place, name in pairs]}
+
+
+def _is_pair_of_texts(pair: Any) -> bool:
+    return isinstance(pair, list) and len(pair) == 2 and all(isinstance(text, str) for text in pair)
+
+
+def _meanings(config: Config, rule: Path, name: str) -> list[str]:
+    try:
+        return [str(path) for path in Names(config, rule).meanings(name)]
+    except AttributeProblem:  # the rule's own error says why
+        return []
+
+
+CALLS: Final = {"replay": replay, "names": names}

@@ -55,9 +55,9 @@ function stepsOf(lines) {
  * @param {Record<string, any>} entry
  * @param {() => Map<string, import("./form.js").Point>} points
  * @param {() => void} edited
- * @param {string} [base] the `in` that it has or inherits
+ * @param {(name: string) => string[]} meanings resolves a name by the `in` that it has or inherits
  */
-export function ruleFields(kv, entry, points, edited, base) {
+export function ruleFields(kv, entry, points, edited, meanings) {
   const { html, nothing, parts, paths, repeat, values, t } = kv;
   const rule = structuredClone(entry);
   const lines = { do: linesOf(rule.do), else: linesOf(rule.else) };
@@ -72,7 +72,7 @@ export function ruleFields(kv, entry, points, edited, base) {
   }
 
   const parsed = (text) => (text.startsWith("=") ? { expr: text.slice(1).trim() } : (kv.numberOf(text) ?? values.typed(text)));
-  const pathOf = (name) => values.plain(rule.use?.[name]) ?? (name.includes(".") || !base ? name : `${values.plain(base)}.${name}`);
+  const pathOf = (name) => values.plain(rule.use?.[name]) ?? meanings(name)[0] ?? name;
   const isYesNo = (path) => values.kinds[points().get(path)?.kind]?.type === "boolean";
 
   /** A value that fits a newly chosen point, if possible the one from `before`. */
@@ -86,8 +86,9 @@ export function ruleFields(kv, entry, points, edited, base) {
 
   /** A list of points. `chosen` is a name or a path, and stays in the list even if the house has no such point. */
   function picker(label, chosen, give, isOutput = false) {
-    const others = [...points()].filter(([path, point]) => path !== pathOf(chosen) && point.isOffered && (point.isOutput || !isOutput));
-    const options = [[chosen, points().get(pathOf(chosen)) ?? { name: chosen }], ...others];
+    const isOne = meanings(chosen).length < 2; // a room's name for all its lamps stays as it is
+    const others = [...points()].filter(([path, point]) => !(isOne && path === pathOf(chosen)) && point.isOffered && (point.isOutput || !isOutput));
+    const options = [[chosen, (isOne && points().get(pathOf(chosen))) || { name: chosen }], ...others];
     return html`<select aria-label=${label} @change=${on(give)}>
       ${repeat(options, ([path]) => path, ([path, point]) => html`<option value=${path} .selected=${kv.bound(path === chosen)}>${point.name}</option>`)}
     </select>`;

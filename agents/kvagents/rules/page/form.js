@@ -18,7 +18,7 @@ const LISTED = 10;
  * @param {import("../../web/static/live.js").Row} [options.row] the rule to change
  * @param {string} [options.base] the `in` that it inherits
  */
-export function ruleForm(kv, { agent, rules, points, close, row, base }) {
+export function ruleForm(kv, { agent, rules, points, resolve, close, row, base }) {
   const { api, changed, html, nothing, parts, paths, values, t } = kv;
   const top = `agent.rules.${agent}`;
   const known = row ? recognise(row.value) : { recipe: RECIPES[0], given: {} };
@@ -26,7 +26,7 @@ export function ruleForm(kv, { agent, rules, points, close, row, base }) {
   let trial = null;
   let [wrong, isBusy, edits] = ["", false, 0];
   const edited = () => ((trial = null), edits++, changed());
-  const freely = (entry) => ({ ...ruleFields(kv, entry, points, edited, base), isWhole: true });
+  const freely = (entry) => ({ ...ruleFields(kv, entry, points, edited, (name) => resolve({ in: base }, name)), isWhole: true });
   let fields = known ? recipeFields(kv, known.recipe, known.given, points) : freely(row.value);
 
   /** @param {FormData} form */
@@ -72,7 +72,7 @@ export function ruleForm(kv, { agent, rules, points, close, row, base }) {
     const nameOf = (/** @type {string} */ path) => points().get(path)?.name ?? path;
     const line = (one) => html`<li><time class="quiet">${values.when(values.plain(one.time))}</time><span>${nameOf(one.path)}: ${values.withUnit(one, values.about(one.path))}</span></li>`;
     return html`<div class="replay" role="status">
-      <p><strong>${explain(kv, { in: base, ...trial.entry }, (path) => points().get(path)).text}</strong></p>
+      <p><strong>${explain(kv, { in: base, ...trial.entry }, (path) => points().get(path), resolve).text}</strong></p>
       <p>${t("Changes that it would have made in the last 7 days: {count}", { count: trial.count })}</p>
       ${trial.not_recorded.length ? html`<p class="notice">${t("Nothing was recorded for {names}.", { names: trial.not_recorded.map(nameOf).join(", ") })}</p>` : nothing}
       <ol class="logbook">${trial.changes.slice(-LISTED).map(line)}</ol>

@@ -3,6 +3,7 @@
 import { House, byName, fullName } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
 import { ruleForm } from "./form.js";
+import { resolver } from "./names.js";
 import { explain } from "./sentences.js";
 
 /** @typedef {import("../../web/static/live.js").Row} Row */
@@ -40,6 +41,8 @@ export default function rules(kv) {
     return known.points;
   }
 
+  const resolve = resolver(kv, points);
+
   /** The agent that gets new rules: one that has rules, or one that runs. */
   function agentName() {
     const running = [...live.house.rows.keys()].find((path) => path.startsWith("@.status.agent.rules."));
@@ -49,7 +52,7 @@ export default function rules(kv) {
   /** Open the form for a rule, or for a new one. */
   function edit({ row, base } = {}) {
     const agent = row ? paths.split(row.path)[2] : agentName();
-    form = { path: row?.path, draw: ruleForm(kv, { agent, rules: watch.rows, points, row, base, close: () => ((form = null), changed()) }) };
+    form = { path: row?.path, draw: ruleForm(kv, { agent, rules: watch.rows, points, resolve, row, base, close: () => ((form = null), changed()) }) };
     kv.focusSoon(".rule-form :is(select, input)");
   }
 
@@ -78,7 +81,7 @@ export default function rules(kv) {
     else if (error) word = "error";
     else if (!state && !row.value.compute) word = "new";
     const base = chain.map((one) => live.get(PREFIX + one)?.value?.in).find(Boolean);
-    const said = explain(kv, { in: base, ...row.value }, (path) => points().get(path));
+    const said = explain(kv, { in: base, ...row.value }, (path) => points().get(path), resolve);
     return { row, base, name, word, said, problem: error?.message, runs: Array.isArray(state?.runs) ? state.runs : [] };
   }
 

@@ -63,8 +63,7 @@ export function recipeFields(kv, recipe, given, points) {
 
   function field([key, blank]) {
     const [id, initial] = [`blank-${key}`, given[key] ?? blank.initial];
-    const isOffered = (point) => point.isOffered || point.kind === "battery"; // a recipe that names this diagnostic asks for it
-    const fitting = blank.kinds && [...points()].filter(([, point]) => blank.kinds.includes(point.kind) && isOffered(point) && (point.isOutput || !blank.isOutput));
+    const fitting = blank.kinds && [...points()].filter(([, point]) => blank.kinds.includes(point.kind) && point.isOffered && (point.isOutput || !blank.isOutput));
     if (fitting && initial && !fitting.some(([path]) => path === initial)) fitting.unshift([initial, points().get(initial) ?? { name: initial }]);
     const isNumber = typeof blank.initial === "number";
     return html`<div class="field">

@@ -22,8 +22,9 @@ const CALLS = "home.hass.call.";
  * @param {import("../../web/static/kvnode.js").Kv} kv
  * @param {Record<string, any>} rule its entry, with the `in` that it inherits
  * @param {(path: string) => {name: string, kind: string} | undefined} pointAt
+ * @param {ReturnType<typeof import("./names.js").resolver>} resolve
  */
-export function explain({ t, values, locale }, rule, pointAt) {
+export function explain({ t, values, locale }, rule, pointAt, resolve) {
   const WORDS = { and: t("and"), or: t("or"), not: t("not") };
   const DAYLIGHT = { sunrise: t("sunrise"), sunset: t("sunset"), every: t("every") };
   /** The paths that its conditions read, and those that it computes. @type {Set<string>[]} */
@@ -34,22 +35,16 @@ export function explain({ t, values, locale }, rule, pointAt) {
   const weekday = (/** @type {string} */ day) => new Date(2024, 0, 1 + DAYS.indexOf(day)).toLocaleDateString(locale, { weekday: "short" });
   const time = (/** @type {any} */ given) => String(given).replace(TIMES, (word) => DAYLIGHT[word] ?? weekday(word)).replace("..", " – ");
 
-  /** @param {string} name */
-  function pathOf(name) {
-    const used = values.plain(rule.use?.[name]);
-    if (typeof used === "string") return used.includes(" ") ? undefined : used;
-    return name.includes(".") || !rule.in ? name : `${values.plain(rule.in)}.${name}`;
-  }
-
+  const pathOf = (/** @type {string} */ name) => resolve(rule, name)[0];
   const pointOf = (/** @type {string} */ name) => pointAt(pathOf(name) ?? "");
-  const called = (/** @type {string} */ name) => pointOf(name)?.name ?? name;
+  const called = (/** @type {string} */ name) => resolve(rule, name).flatMap((path) => pointAt(path)?.name ?? []).join(" + ") || name;
 
   /** @param {string} text */
   function token(text) {
     if (Object.hasOwn(WORDS, text)) return WORDS[text];
     if (["on", "off", "yes", "no"].includes(text) && !pointOf(text)) return text;
     if (!/^[\p{L}_]/u.test(text) || (BUILT_IN.includes(text) && !rule.use?.[text])) return text;
-    if (pathOf(text)) inputs.add(pathOf(text));
+    for (const path of resolve(rule, text)) inputs.add(path);
     return called(text);
   }
 

@@ -2,7 +2,7 @@
 
 import { matches, split } from "./paths.js";
 
-/** @typedef {{mode: string, pattern: string, except: string[]}} Rule */
+/** @typedef {{mode: string, pattern: string, except: string[], everyday?: boolean}} Rule One for `everyday` use does not cover settings. */
 
 /** @type {{login: boolean, user: string | null, rules?: Rule[]}} */
 export const session = { login: false, user: null };
@@ -20,3 +20,9 @@ export function may(mode, path, rules = session.rules) {
     rule.mode === mode && (first !== "@" || split(rule.pattern)[0] === "@") && matches(rule.pattern, path) && !rule.except.some((one) => matches(one, path));
   return rules.some(covers) || (first === "@" && ["sources", "about"].includes(second) && rest.length > 0 && may(mode, rest.join("."), rules));
 }
+
+/**
+ * Whether the user may command a device's setting.
+ * @param {string} path of its commands
+ */
+export const mayConfigure = (path) => may("write", path, session.rules?.filter((rule) => !rule.everyday));

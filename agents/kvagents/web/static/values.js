@@ -4,7 +4,7 @@ import { parseExact } from "./api.js";
 import { colourName, isColour } from "./colours.js";
 import { live } from "./live.js";
 import { escape, shown, split } from "./paths.js";
-import { may } from "./session.js";
+import { may, mayConfigure } from "./session.js";
 import { locale, numberOf, t } from "./words.js";
 
 /**
@@ -68,6 +68,7 @@ export function about(path) {
   const name = point ? inLanguage(point.name, kindName) : title(split(path));
   const area = point ? (point.area ?? "") : title(split(path).slice(0, -1));
   const target = source ? source.set : path;
+  const isSetting = !!source && ["setting", "diagnostic"].includes(point?.role ?? "");
   // A tile for `home.attic.temp` has the title "Attic", but one for `home.power.grid` has "Grid".
   const isPlace = !!area && point?.name === kind?.title && !!kind;
   return {
@@ -87,7 +88,7 @@ export function about(path) {
     part: point?.part ?? "",
     isEvent: !!point?.event,
     letsIn: !!point?.entrance && point.role === "control",
-    writes: target && may("write", target) ? target : null,
+    writes: target && (isSetting ? mayConfigure(target) : may("write", target)) ? target : null,
   };
 }
 
