@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 
+from kvnode.data.system._journal import WARNING, for_stream
 from kvnode.service.errors import ServiceError
 
 from .text import printable
@@ -95,7 +96,8 @@ def unwrap(exc: BaseException) -> BaseException:
 def complain(text: str) -> None:
     """Print to standard error, prefixing each line with ``kv:``. Write errors cannot be reported and are ignored."""
     with contextlib.suppress(OSError, AttributeError):
-        sys.stderr.write("".join(f"kv: {printable(line)}\n" for line in text.splitlines()))
+        lines = (for_stream(sys.stderr, f"kv: {printable(line)}", WARNING) for line in text.splitlines())
+        sys.stderr.write("".join(f"{line}\n" for line in lines))
         sys.stderr.flush()
 
 

@@ -26,6 +26,7 @@ from anyio.abc import TaskGroup, TaskStatus
 from kvnode.core.effects import Now, Report
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
+from kvnode.data.system._journal import ERROR, for_stream
 from kvnode.data.system.line_writer import writer_to
 from kvnode.data.system.logs import FLUSH_TIMEOUT_S, RecentLines, set_up_logging
 from kvnode.data.system.wakeup import Wakeup
@@ -382,7 +383,7 @@ def main(settings: Settings, *, out: Any = None) -> int:
         failure = first_in(err, StartError)
         if failure is None:
             raise
-        print(f"kv: {failure}", file=sys.stderr)  # noqa: T201  # plain text, regardless of the log format
+        sys.stderr.write(for_stream(sys.stderr, f"kv: {failure}", ERROR) + "\n")  # text, whatever the log format
         return EXIT_FAILED
     finally:
         if lines is not None:

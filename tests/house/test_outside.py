@@ -79,7 +79,8 @@ def test_the_page_works_behind_a_proxy(real_house: RealHouse, proxy: str) -> Non
     subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", *subject], check=True)
     if proxy == "caddy":
         site = example("/etc/caddy/Caddyfile").replace(" {", f":{port} {{\n\tbind 127.0.0.1\n\ttls {certificate} {key}")
-        text = f"{{\n\tadmin off\n\tauto_https disable_redirects\n\tocsp_stapling off\n}}\n{site}"
+        local = "admin off\nauto_https disable_redirects\nocsp_stapling off\nservers {\nprotocols h1 h2\n}"
+        text = f"{{\n{local}\n}}\n{site}"
         command = ("caddy", "run", "--adapter=caddyfile", "--config")
     else:
         site = example("/etc/nginx/conf.d/kvnode.conf").replace("443", f"127.0.0.1:{port}")

@@ -14,12 +14,15 @@ from pathlib import Path
 import anyio
 import pytest
 
+from kvhouse import agreeing, applying
+from kvhouse.hosts import Settings
 from kvhouse.lineup import Nightly
 from kvhouse.nightly import KEEP, Backups, is_due
 from kvhouse.options import listens
 from kvnode.cli.ports import free_port
 from kvnode.cli.sight import sees_all, sees_some
 from kvnode.core.path import Path as TreePath
+from kvnode.data._health import HostHealth
 from kvnode.data.system.logs import set_up_logging
 from kvnode.node.diagnosis.findings import of_installation
 from kvnode.security.rights import Rights, rules_in
@@ -191,3 +194,16 @@ def test_lines_for_the_journal_have_a_priority(tmp_path: Path, monkeypatch: pyte
     lines = (tmp_path / "journal").read_text().splitlines()
     assert lines[0].startswith(start)
     assert all(line.startswith("<4>") for line in lines)
+
+
+def test_the_stored_options_fingerprints_and_health_of_format_1_keep_their_meaning() -> None:
+    folder = Path(__file__).parents[1] / "fixtures/hosts-1"
+    house, record = applying.load(folder), json.loads((folder / "record.json").read_text())
+    assert agreeing.is_as_applied(house, record)
+    assert agreeing.fingerprints(folder, house, record) == record["fingerprints"]
+    saved = Settings.read(folder / "cellar.host.json")
+    assert saved.applied_digest == agreeing.options_in(record, "cellar").digest()
+    assert (saved.listener("web").port, saved.in_force().listener("web").port) == (27580, 28581)
+    assert saved.in_force().backup == "/mnt/usb"
+    health = HostHealth.from_value(json.loads((folder / "health.json").read_text()))
+    assert (len(health.problems()), health.outdated(), health.backup.last) == (1, {"web": "0.4.6"}, 1798515000)

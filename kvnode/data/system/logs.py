@@ -28,6 +28,7 @@ from typing import Any, Final, Literal, TextIO
 from kvnode.data.text.plural import counted
 from kvnode.data.text.times import rfc3339
 
+from ._journal import is_journal_stream, with_priority
 from .line_writer import LineWriter, writer_to
 from .redact import REDACTED, is_secret_name
 
@@ -44,8 +45,6 @@ _RESERVED: Final = frozenset({"time", "level", "node", "agent", "logger", "messa
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 _PLAIN: Final = re.compile(r"[^\s\"'=]+")
 _FORMAT_VARIABLE: Final = "KVNODE_LOG_FORMAT"
-_PRIORITIES: Final = ((logging.CRITICAL, 2), (logging.ERROR, 3), (logging.WARNING, 4), (logging.INFO, 6))
-_DEBUG_PRIORITY: Final = 7
 _COLOURS: Final = {logging.DEBUG: "2", logging.WARNING: "33", logging.ERROR: "31", logging.CRITICAL: "1;31"}
 
 
@@ -84,25 +83,10 @@ def set_up_logging(
 
 
 def _formatter_for(stream: TextIO, form: str, name: str, kind: str) -> logging.Formatter:
-    is_journal = _is_journal(stream)
+    is_journal = is_journal_stream(stream)
     if form == "text" or (form != "json" and (is_journal or stream.isatty())):
         return TextFormatter(name, colours=stream.isatty(), journal=is_journal)
     return JsonFormatter(name, kind, journal=is_journal)
-
-
-def _is_journal(stream: TextIO) -> bool:
-    """Compare the stream with ``$JOURNAL_STREAM`` (systemd.exec(5)), which a child with another one inherits too."""
-    try:
-        found = os.fstat(stream.fileno())
-    except (OSError, ValueError, AttributeError):
-        return False
-    return os.environ.get("JOURNAL_STREAM") == f"{found.st_dev}:{found.st_ino}"
-
-
-def _with_priority(text: str, level: int) -> str:
-    """Begin each line with its priority, which the journal takes off (sd-daemon(3))."""
-    priority = next((priority for least, priority in _PRIORITIES if level >= least), _DEBUG_PRIORITY)
-    return "\n".join(f"<{priority}>{line}" for line in text.split("\n"))
 
 
 def _handler(stream: TextIO, formatter: logging.Formatter) -> logging.Handler:
@@ -204,7 +188,7 @@ class TextFormatter(logging.Formatter):
         if record.exc_info:
             trace = self.formatException(record.exc_info)
             line += "".join(f"\n    {_clean(part)}" for part in trace.splitlines())
-        return _with_priority(line, record.levelno) if self._journal else line
+        return with_priority(line, record.levelno) if self._journal else line
 
 
 class JsonFormatter(logging.Formatter):
@@ -234,7 +218,7 @@ class JsonFormatter(logging.Formatter):
         if record.exc_info:
             row["error"] = self.formatException(record.exc_info)
         line = json.dumps(row)
-        return _with_priority(line, record.levelno) if self._journal else line
+        return with_priority(line, record.levelno) if self._journal else line
 
 
 def _message(record: logging.LogRecord) -> str:

@@ -19,6 +19,7 @@ from kvnode.data.errors import ERRORS, Acknowledgement, ErrorRecord, acknowledge
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES, STATUS, Quality
 from kvnode.node.driver import Driver
+from kvnode.node.status import software_of
 
 ENTRIES_AT_ONCE: Final = 200
 """The node's other work gets a turn after this many entries."""
@@ -50,7 +51,10 @@ class HouseView:
         problems = report.problems()
         if min(now.wall / 1000 - report.seen, (now.mono - self._started) / 1000) > OVERDUE_S:
             problems = [f"nothing watches the programs of {name}: kv up, or the service kvhouse-{name}, is not running"]
-        return report.value() | {"problems": problems}
+        value = report.value() | {"problems": problems}
+        if "node" in value["programs"]:  # systemd does not know the node's release
+            value["programs"]["node"]["version"] = software_of(self._driver.replica.features) or ""
+        return value
 
     async def open_errors(self) -> list[ErrorRecord]:
         """Return the errors that ``kv errors`` lists: those that are neither resolved nor acknowledged."""
