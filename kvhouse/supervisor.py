@@ -240,10 +240,12 @@ class Supervisor:
 
     def _schedule(self, program: Program, now: float) -> None:
         is_hung = program.failure == HUNG  # the watchdog has spaced these restarts already
-        program.pause_s = FIRST_PAUSE_S if is_hung else next_pause_s(program.pause_s, now - program.started)
+        program.pause_s = 0 if is_hung else next_pause_s(program.pause_s, now - program.started)
         program.due = now + program.pause_s
-        how = HUNG if is_hung else ending(program.status or 0)
-        complain(f"{program.name} {how}; restarting it in {program.pause_s:g} s")
+        if is_hung:
+            complain(f"{program.name} {HUNG}; restarting it")
+        else:
+            complain(f"{program.name} {ending(program.status or 0)}; restarting it in {program.pause_s:g} s")
         self.on_change(self._programs)
 
     def _on_signal(self, number: int, _: object) -> None:

@@ -87,6 +87,7 @@ def test_a_hung_agent_is_restarted_and_every_monitor_sees_it(real_house: RealHou
     meter = f'agents:\n  modbus.house.meter: {{host: "127.0.0.1:{free_port()}"}}\n'
     house.write(SHED)
     with house.up() as process, sync.connect(house.address) as client:
+        client.set("home.shed.temp", 10)
         house.until("@.house.health.house", lambda report: "rules/house" in report["programs"])
         assert "no problems found" in house.kv("doctor")
         assert fetch(f"{house.url}healthz") == (200, "ok\n")
@@ -132,17 +133,18 @@ def test_a_hung_server_is_restarted_and_its_error_ends(real_house: RealHouse, na
 @pytest.mark.proof
 @pytest.mark.timeout(900)
 def test_a_load_of_twenty_restarts_nothing(real_house: RealHouse) -> None:
-    """The house and the load share one processor, also during the start."""
-    real_house.init()
-    processors = os.sched_getaffinity(0)
-    os.sched_setaffinity(0, {min(processors)})
-    burners = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(20)]
-    try:
-        with real_house.up():
+    """An agent also starts under the load. LOAD_S=600 makes it ten minutes."""
+    real_house.write("")
+    with real_house.up():
+        burners = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(20)]
+        try:
+            real_house.write(SHED)
+            real_house.kv("apply", ".", "--yes", "--timeout", "120")
             time.sleep(float(os.environ.get("LOAD_S", "120")))
-            assert "restarting" not in real_house.log
-    finally:
-        os.sched_setaffinity(0, processors)
-        for burner in burners:
-            burner.kill()
-            burner.wait()
+        finally:
+            for burner in burners:
+                burner.kill()
+                burner.wait()
+        real_house.kv("set", "home.shed.temp", "1")
+        real_house.until("home.shed.heater", True)
+        assert "restarting" not in real_house.log

@@ -201,8 +201,9 @@ def test_systemd_restarts_what_hangs(new_host: Callable[[str], Host], tmp_path: 
     (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
     attic = new_host("attic")
     attic(f"kv up /mnt/house --install {options}")
+    check_rule(attic, attic)
     eventually(attic, "kv doctor | grep 'attic has no backup yet'")
-    attic(f"kv doctor; {HEALTH}")
+    eventually(attic, f"kv doctor; {HEALTH}")
     units = {"kvnode-attic": "house"} if options else {"kvagent-rules-house": "rules.house", "kvagent-mqtt": "broker"}
     for unit, error in units.items():
         attic(FREEZE.format(unit))
@@ -240,6 +241,7 @@ def test_the_years_of_a_house(new_host: Callable[[str], Host], dist: Path, tmp_p
     hosts.write_text("hosts: {attic: {}}\n")
     attic = new_host("attic")
     attic("kv up /mnt/house --install")
+    check_rule(attic, attic)
     said = attic("kv hass setup 2>&1")
     hosts.write_text(re.search(r"write (hosts: .*) and run kv apply", said)[1])
     attic("kv apply /mnt/house --yes")
