@@ -21,8 +21,8 @@ agents:
   # modbus.house.meter: {host: meter.lan}
 
 values:
-  # These have no device yet, so the rule reports motion as missing until you run: kv set home.hall.motion true
-  home.hall.motion: {kind: motion, name: Motion, area: Hall}
+  # These have no device yet. To try the rule, run: kv set home.hall.motion true
+  home.hall.motion: {kind: motion, name: Motion, area: Hall, initial: false}
   home.hall.lamp: {kind: light, name: Ceiling, area: Hall}
   # To connect a value to a device, add its agent. "set: true" lets it take commands.
   # home.hall.temp: {kind: temperature, mqtt: {topic: zigbee2mqtt/hall, field: temperature}}
