@@ -51,7 +51,7 @@ class HouseView:
         problems = report.problems()
         if min(now.wall / 1000 - report.seen, (now.mono - self._started) / 1000) > OVERDUE_S:
             problems = [f"nothing watches the programs of {name}: kv up, or the service kvhouse-{name}, is not running"]
-        value = report.value() | {"problems": problems}
+        value: dict[str, Any] = report.value() | {"problems": problems}
         if "node" in value["programs"]:  # systemd does not know the node's release
             value["programs"]["node"]["version"] = software_of(self._driver.replica.features) or ""
         return value
