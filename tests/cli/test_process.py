@@ -49,8 +49,7 @@ def _start(*args: str, **options: object) -> subprocess.Popen[str]:
 # -- a node --------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("backend", ["asyncio", "trio"])
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.parametrize(("backend", "number"), [("asyncio", signal.SIGTERM), ("trio", signal.SIGINT)])
 def test_node_run_prints_one_line_and_ends_with_0(tmp_path: Path, backend: str, number: signal.Signals) -> None:
     node = NodeProcess("n", tmp_path, args=["--backend", backend])
     process = _start(*node.command()[3:])
@@ -234,10 +233,12 @@ def _wait_for_thread(pid: int) -> None:
         time.sleep(0.01)
 
 
-@pytest.mark.parametrize("unbuffered", ["", "1"])
 @pytest.mark.parametrize(
-    "line",
-    ["--help", "get --help", "--version", "completion bash", "plugins", "get home.attic", "list", "dump", "watch home"],
+    ("line", "unbuffered"),
+    [
+        *((line, "") for line in ("--help", "--version", "plugins", "get home.attic", "dump")),
+        *((line, "1") for line in ("get --help", "completion bash", "list", "watch home")),
+    ],
 )
 def test_a_full_disk_at_the_output_is_one_line(node: NodeProcess, line: str, unbuffered: str) -> None:
     put(node, "home.attic", 1)

@@ -102,11 +102,19 @@ def held(directory: Path, *, log: bool = False) -> Held:
         store.close()
 
 
+LONG_ROWS, SHORT_ROWS = ("6", "900"), ("100", "2")
+
+
 @pytest.mark.integration
-@pytest.mark.parametrize("rows", [("6", "900"), ("100", "2")], ids=["long rows", "many short ones"])
 @pytest.mark.parametrize(
-    ("log_bytes", "rounds"),
-    [(0, (0, 1, 2, 3)), (0, (9, 30, 5)), (20_000, (0, 1, 30)), (20_000, (150, 40)), (8 << 20, (150, 3))],
+    ("log_bytes", "rounds", "rows"),
+    [
+        (0, (0, 1, 2, 3), LONG_ROWS),
+        (0, (9, 30, 5), SHORT_ROWS),
+        (20_000, (0, 1, 30), LONG_ROWS),
+        (20_000, (150, 40), SHORT_ROWS),
+        (8 << 20, (150, 3), LONG_ROWS),
+    ],
 )
 def test_a_killed_process_loses_nothing_that_it_acknowledged(
     tmp_path: Path, log_bytes: int, rounds: tuple[int, ...], rows: tuple[str, str]

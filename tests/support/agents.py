@@ -93,7 +93,7 @@ class AgentContract:
 
     bench_type: ClassVar[type[AgentBench]]
     backend: ClassVar[tuple[str, dict[str, Any]]] = ("trio", {})
-    """One is enough, as the framework's own tests run on all: asyncio where a library needs it."""
+    """One is enough: asyncio where a library needs it."""
     checks: ClassVar[tuple[Check, ...]] = CONTRACT
     """And OUTPUT_CONTRACT, if the agent sets something."""
 
