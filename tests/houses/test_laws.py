@@ -6,17 +6,20 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.testing.house import device_laws, failover_laws, play
+from kvnode.testing.house import play
 from kvnode.testing.house.__main__ import main
 from kvnode.testing.house.generate import generate
 from kvnode.testing.house.laws import LAWS
+from kvnode.testing.house.scenario import MORE_LAWS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [466, 559, 1810])
 def test_the_laws_hold(seed: int) -> None:
     assert play(generate(seed), seed=seed).looks
 
 
+@pytest.mark.slow
 def test_a_seed_gives_one_history() -> None:
     first, second = (play(generate(1916), seed=1916) for _ in range(2))
     assert first.history() == second.history()
@@ -29,7 +32,7 @@ def test_the_command_ends_with_its_counts(capsys: pytest.CaptureFixture[str], mo
     houses, faults, checks, violations = capsys.readouterr().out.splitlines()
     assert (houses, violations) == ("houses: 2, of which 0 broke a law", "violations: 0")
     assert faults.startswith("faults: ")
-    assert checks.startswith(f"law checks: {2 * len(LAWS + failover_laws.LAWS + device_laws.LAWS)}, ")
+    assert checks.startswith(f"law checks: {2 * len(LAWS + MORE_LAWS)}, ")
 
 
 def test_malformed_seeds_are_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:

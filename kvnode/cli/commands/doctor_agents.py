@@ -36,7 +36,7 @@ Finding = tuple[str, str, str, str]
 
 async def agent_findings(client: Client) -> list[Finding]:
     """Find missing hosts, open errors, configuration that nothing reads, and outputs that a cut leaves as they are."""
-    checks = (_missing_hosts, _open_errors, _unread, _ignored, _far_rules, _stale_files, _backups)
+    checks = (_missing_hosts, open_error_findings, _unread, _ignored, _far_rules, _stale_files, _backups)
     return [found for check in checks async for found in check(client)]
 
 
@@ -83,7 +83,8 @@ async def _hosts(client: Client) -> Collection[str]:
     return list(record.value.get("hosts", {})) if record is not None and isinstance(record.value, dict) else ()
 
 
-async def _open_errors(client: Client) -> AsyncIterator[Finding]:
+async def open_error_findings(client: Client) -> AsyncIterator[Finding]:
+    """Yield a finding for each agent that has open errors."""
     by_agent: dict[str, list[ErrorRecord]] = {}
     async with client.tree(ERRORS) as rows:
         async for row in rows:

@@ -6,7 +6,7 @@ import asyncio
 import random
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path as FilePath
@@ -19,9 +19,10 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running import registry
-from kvnode.client import Client, Del, Put, connect
+from kvnode.client import ABSENT, CasFailed, Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
 from kvnode.store.base import StoreFull
 
 from .address import AddressProgram, Interface
@@ -142,10 +143,18 @@ class House:
             await self.add_host(name)
         await self._write(files.entries, self._applied - files.entries.keys(), host)
         self._applied = set(files.entries)
+        await self._set_initial_values(files.entries, host)
         for name, own in hosts.items():
             for _, kind, agent in own.agents:
                 if f"{kind}/{agent}@{name}" not in self.programs:
                     await self.add_agent(self._kinds.get(str(kind), str(kind)), str(agent), name)
+
+    async def _set_initial_values(self, entries: Mapping[Path, Any], host: str | None) -> None:
+        async with self.client(host) as kv:
+            for path, about in entries.items():
+                if path.is_below(ABOUT) and isinstance(about, dict) and "initial" in about:
+                    with suppress(CasFailed):
+                        await kv.set(Path(path[len(ABOUT) :]), about["initial"], expect=ABSENT)
 
     async def add_host(self, name: str) -> None:
         """Add a host with a node, linked to all others."""

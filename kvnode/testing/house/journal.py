@@ -38,13 +38,17 @@ class Command(NamedTuple):
 
 
 class Look(NamedTuple):
-    """The house as a person at one host saw it. `errors` has the paths below ``@.errors`` with their messages."""
+    """The house as a person at one host saw it. `errors` has the paths below ``@.errors`` with their messages.
+
+    `findings` are those of ``kv doctor``, apart from its advice and its checks of this machine.
+    """
 
     time: float
     host: str
     values: dict[str, Any]
     fresh: frozenset[str]
     errors: dict[str, str]
+    findings: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)

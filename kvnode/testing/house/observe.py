@@ -9,6 +9,7 @@ from typing import Any
 
 from kvagents.framework.claims.claim import CLAIMS, Claim
 from kvagents.framework.past.client import Past
+from kvnode.cli.commands.doctor_agents import open_error_findings
 from kvnode.client import Client, Reading
 from kvnode.codec.values import unpack
 from kvnode.core.path import Path
@@ -18,6 +19,7 @@ from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.data.points import Points
 from kvnode.data.sources import Quality
+from kvnode.node.diagnosis.findings import of_status
 
 from .house import House
 from .journal import Look
@@ -89,6 +91,8 @@ async def look_at(house: House, host: str) -> Look:
     async with house.client(host) as kv, kv.tree() as rows:
         readings = {row.path: row async for row in rows}
         now = SYSTEM.now()
+        findings = [finding.what for finding in of_status(await kv.status())]
+        findings += [what async for _, _, what, _ in open_error_findings(kv)]
     points = Points()
     for path, reading in readings.items():
         points.take(path, reading.value)
@@ -102,4 +106,5 @@ async def look_at(house: House, host: str) -> Look:
         {text: readings[path].value for text, path in paths.items() if path in readings},
         frozenset(text for text, verdict in verdicts.items() if verdict.quality is Quality.FRESH),
         {path: f"{record.code}: {record.message}" for path, record in errors.items()},
+        tuple(findings),
     )

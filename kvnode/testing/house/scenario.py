@@ -20,7 +20,7 @@ from kvnode.core.path import Path
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.yaml_text import native_documents
 
-from . import device_laws, failover_laws
+from . import device_laws, failover_laws, silence_laws
 from .controller import Controller
 from .devices import Device
 from .house import NOON, House, run_house
@@ -40,6 +40,7 @@ QUIET_S: Final = 25.0
 """The time for which a house is watched after it has recovered."""
 CHECK: Final = "check laws"
 RULES: Final = "agent.rules.house"
+MORE_LAWS: Final = (*failover_laws.LAWS, *device_laws.LAWS, *silence_laws.LAWS)
 
 _PARTS: Final = {
     "NAME": r"(\S+)",
@@ -510,5 +511,5 @@ class _Player:
         if any(name.startswith("series/") for name in self._house.programs):
             journal.recorded = await recorded(self._house)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
-        if broken := broken_laws(journal, failover_laws.LAWS + device_laws.LAWS):
+        if broken := broken_laws(journal, MORE_LAWS):
             raise LawsBroken(broken, journal)

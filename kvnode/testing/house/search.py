@@ -6,10 +6,9 @@ from typing import Final, NamedTuple
 
 from kvnode.testing.shrinking import leave_out
 
-from . import device_laws, failover_laws
 from .journal import Fault, Journal
 from .laws import LAWS, Broken
-from .scenario import LawsBroken, ScenarioError, play
+from .scenario import MORE_LAWS, LawsBroken, ScenarioError, play
 
 NO_CRASH: Final = "nothing_crashes"
 _KEPT: Final = ("hosts ", "agent ", "check ", "run 16 s")
@@ -27,7 +26,7 @@ class Trial(NamedTuple):
     def of(cls, journal: Journal, broken: list[Broken]) -> Trial:
         """Sum up a run."""
         judged = {
-            "laws": len(LAWS) + len(failover_laws.LAWS) + len(device_laws.LAWS),
+            "laws": len(LAWS) + len(MORE_LAWS),
             "commands": len(journal.commands),
             "writes to devices": sum(len(channel.writes) for channel in journal.channels.values()),
             "looks at the tree": len(journal.looks),

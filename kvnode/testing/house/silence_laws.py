@@ -1,0 +1,72 @@
+"""The laws that a house is never wrong in silence, and raises no false alarm. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from .journal import Fault, Journal, Look
+from .laws import REACTION_S, _channels, _is_allowed, _is_locked, _is_touched, _rules
+
+WRONG_S: Final = 60.0
+"""Whatever is wrong for this long must be reported."""
+_CUTS: Final = ("unplugged", "cut", "loud cut")
+
+
+def wrong_is_reported(journal: Journal) -> Iterator[str]:
+    """If for a minute a device is not as it is shown or wanted, an error names the cause, and ``kv doctor`` fails.
+
+    A host that is cut off cannot tell who is at fault, so there only the doctor has to fail.
+    """
+    for look in journal.looks:
+        since = look.time - WRONG_S - REACTION_S
+        troubles = journal.troubles(since, look.time)
+        if any(one.end >= since and _is_excused(one, look) for one in troubles):
+            continue
+        causes = {place for fault in troubles for place in fault.places}
+        is_cut_off = any(one.kind in _CUTS and look.host in one.places for one in troubles)
+        for path, what in _wrong_since(journal, look, since):
+            names = {path, journal.channels[path].device, *causes}
+            is_named = any(name in f"{where} {text}" for where, text in look.errors.items() for name in names)
+            if not is_named and not is_cut_off:
+                yield f"{what} at {look.time:.1f} s, and no error on {look.host} names the cause"
+            elif not look.findings:
+                yield f"{what} at {look.time:.1f} s, and kv doctor finds no problem on {look.host}"
+
+
+def sound_is_quiet(journal: Journal) -> Iterator[str]:
+    """Until the first fault or invalid request, no error opens, and ``kv doctor`` finds no problem."""
+    mistakes = [fault.begin for fault in journal.faults]
+    for command in journal.commands:
+        output = journal.channels.get(command.path)
+        if output is not None and command.value is not None and not _is_allowed(output, command.value):
+            mistakes.append(command.time)
+    for _, output, source in _rules(journal, "copies"):
+        mistakes += [move.time for move in source.moves[1:] if not _is_allowed(output, move.value)]
+    for look in journal.looks:
+        if look.time < min(mistakes, default=journal.end):
+            for text in (*look.errors.values(), *look.findings):
+                yield f"{look.host} reports a problem in a sound house at {look.time:.1f} s: {text}"
+
+
+LAWS: Final = (wrong_is_reported, sound_is_quiet)
+
+
+def _is_excused(fault: Fault, look: Look) -> bool:
+    """A host that was off has not had its minute. ``kv up`` restarts and reports programs, and these hosts lack it."""
+    return fault.kind in ("stopped", "killed") or (fault.kind in ("off", "asleep") and look.host in fault.places)
+
+
+def _wrong_since(journal: Journal, look: Look, since: float) -> Iterator[tuple[str, str]]:
+    """Yield each point that has been wrong all the time, with a description."""
+    for channel in _channels(journal, "relay", "contact", "sensor"):
+        shown = look.values.get(channel.path)
+        is_known = shown is not None and channel.moves[0].time < since
+        if is_known and shown not in channel.between(since, look.time):
+            yield channel.path, f"{channel.path} has not been the {shown} that is shown for a minute"
+    for _, output, source in _rules(journal, "follows"):
+        wanted, real = set(source.between(since, look.time)), set(output.between(since, look.time))
+        is_overruled = _is_touched(journal, output, 0) or _is_locked(journal, output, since, look.time)
+        has_dropped = any(move.cause == "power" for move in output.moves[1:])  # that can look like a wall switch
+        if len(wanted) == 1 and wanted.isdisjoint(real) and not is_overruled and not has_dropped:
+            yield output.path, f"{output.path} has not followed its rule for a minute"
