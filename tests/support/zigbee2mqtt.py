@@ -22,13 +22,17 @@ RADIO = Path(__file__).with_name("zigbee_radio.cjs")
 
 
 class Model(NamedTuple):
-    """A product: the names that it gives in an interview, and the attributes of its clusters when it is new."""
+    """A product: the names that it gives in an interview, and the attributes of its clusters when it is new.
+
+    A maker's own cluster is named by its number. `sends` has the clusters in which a remote sends commands.
+    """
 
     maker: str
     name: str
     clusters: dict[str, dict[str, Any]]
     has_battery: bool = False
     endpoint: int = 1
+    sends: tuple[str, ...] = ()
 
 
 _BATTERY = {"genPowerCfg": {"batteryPercentageRemaining": 200, "batteryVoltage": 30}}
@@ -133,11 +137,20 @@ class Zigbee2Mqtt(AbstractContextManager["Zigbee2Mqtt"]):
         device = ZigbeeDevice(self, f"0x00158d00{self._joined:08x}")
         basic = {"manufacturerName": model.maker, "modelId": model.name, "powerSource": 3 if model.has_battery else 1}
         endpoints = {model.endpoint: {"genBasic": basic, **model.clusters}}
-        self.call("join", device.ieee, {"isRouter": not model.has_battery, "endpoints": endpoints})
+        description = {"isRouter": not model.has_battery, "endpoints": endpoints, "sends": model.sends}
+        self.call("join", device.ieee, description)
         device.wait_until_paired()
         if name is not None:
             device.rename(name)
         return device
+
+    def form_group(self, name: str, *members: ZigbeeDevice) -> None:
+        """Make a Zigbee group, whose members obey one broadcast."""
+        self.ask("bridge/request/group/add", {"friendly_name": name})
+        wait_for(lambda: self.call("members", name) is not None, f"the group {name}")
+        for member in members:
+            self.ask("bridge/request/group/members/add", {"group": name, "device": member.ieee})
+        wait_for(lambda: self.call("members", name) == len(members), f"the members of {name}")
 
     def ask(self, topic: str, message: Any) -> None:
         """Do what its own page does: pass it a message for ``zigbee2mqtt/TOPIC``."""
@@ -194,6 +207,14 @@ class ZigbeeDevice:
     def lose(self, *, commands: int = 0, acks: int = 0, reports: int = 0) -> None:
         """Lose the next commands to it, the next acknowledgements of commands that it obeys, or its next reports."""
         self.gateway.call("change", self.ieee, {"losses": {"commands": commands, "acks": acks, "reports": reports}})
+
+    def travel_for(self, seconds: float) -> None:
+        """Let a blind take this long for its whole way, and report its position as it goes."""
+        self.gateway.call("change", self.ieee, {"travelMs": seconds * 1000})
+
+    def sleep_for(self, seconds: float) -> None:
+        """Let it sleep from now on, and fetch its commands at this interval."""
+        self.gateway.call("change", self.ieee, {"pollMs": seconds * 1000})
 
     def unplug(self, is_unplugged: bool = True) -> None:
         """Lose all frames from now on, or no longer."""

@@ -14,6 +14,7 @@ const COORDINATOR = { ieee: "0x00124b0000000001", isRouter: true, endpoints: { 1
 const HOME_AUTOMATION = 0x0104;
 const AIR_MS = 20;
 const NO_ACK_MS = 1000;
+const TRAVEL_STEP = 20;
 const SAVED = path.join(process.env.ZIGBEE2MQTT_DATA, "devices-on-air.json");
 
 // By IEEE address. The devices outlive a restart of the gateway.
@@ -31,10 +32,16 @@ const EFFECTS = {
   upOpen: () => ({ closuresWindowCovering: { currentPositionLiftPercentage: 0 } }),
   downClose: () => ({ closuresWindowCovering: { currentPositionLiftPercentage: 100 } }),
   goToLiftPercentage: ({ percentageliftvalue }) => ({ closuresWindowCovering: { currentPositionLiftPercentage: percentageliftvalue } }),
+  lockDoor: () => ({ closuresDoorLock: { lockState: 1 } }),
+  unlockDoor: () => ({ closuresDoorLock: { lockState: 2 } }),
 };
 
+// The timer of each blind that is on its way.
+const travels = new Map();
+
 const clusterOf = (name) => Zcl.Utils.getCluster(name, undefined, {});
-const attributeOf = (cluster, key) => Zcl.Utils.getClusterAttribute(cluster, key, undefined);
+const clusterId = (name) => Number(name) || clusterOf(name).ID;
+const attributeOf = (cluster, key, maker) => Zcl.Utils.getClusterAttribute(cluster, key, maker);
 
 // Return true if the next frame of this sort is lost.
 function loses(device, sort) {
@@ -59,7 +66,6 @@ class Radio extends Adapter {
   async getCoordinatorIEEE() { return COORDINATOR.ieee; }
   async getCoordinatorVersion() { return { type: "simulated", meta: { revision: 1 } }; }
   async getNetworkParameters() { return { panID: 0x1a62, extendedPanID: "0xdddddddddddddddd", channel: 11, nwkUpdateID: 0 }; }
-  async sendZclFrameToGroup() {}
   async sendZclFrameToAll() {}
 
   async sendZdo(ieee, _address, request, payload) {
@@ -75,8 +81,8 @@ class Radio extends Adapter {
       case Zdo.ClusterId.ACTIVE_ENDPOINTS_REQUEST:
         return { endpointList: Object.keys(device.endpoints).map(Number) };
       case Zdo.ClusterId.SIMPLE_DESCRIPTOR_REQUEST: {
-        const inClusterList = Object.keys(device.endpoints[payload.at(-1)]).map((name) => clusterOf(name).ID);
-        return { profileId: HOME_AUTOMATION, deviceId: 0, inClusterList, outClusterList: [] };
+        const inClusterList = Object.keys(device.endpoints[payload.at(-1)]).map(clusterId);
+        return { profileId: HOME_AUTOMATION, deviceId: 0, inClusterList, outClusterList: (device.sends ?? []).map(clusterId) };
       }
       default:
         return undefined;
@@ -87,24 +93,36 @@ class Radio extends Adapter {
     const device = devices[ieee];
     const acts = frame.header.isSpecific || frame.command.name === "write";
     await sleep(AIR_MS);
+    // A sleeping device gets a frame when it next polls its parent.
+    if (device.pollMs) await sleep(device.pollMs - (Date.now() % device.pollMs));
     if (device.isUnplugged || (acts && loses(device, "commands"))) await noAck();
     const [command, payload] = this.#obey(device, endpoint, frame);
     if (acts) device.received.push({ cluster: frame.cluster.name, command: frame.command.name, payload: frame.payload });
     save();
     if (acts && loses(device, "acks")) await noAck();
     const sequence = frame.header.transactionSequenceNumber;
-    return this.#arrive(device, endpoint, Zcl.FrameType.GLOBAL, Zcl.Direction.SERVER_TO_CLIENT, frame.cluster, command, payload, sequence);
+    const type = command in frame.cluster.commandsResponse ? Zcl.FrameType.SPECIFIC : Zcl.FrameType.GLOBAL;
+    return this.#arrive(device, endpoint, type, Zcl.Direction.SERVER_TO_CLIENT, frame.cluster, command, payload, sequence);
+  }
+
+  // A broadcast: no member acknowledges it.
+  async sendZclFrameToGroup(group, frame) {
+    await sleep(AIR_MS);
+    for (const device of Object.values(devices)) {
+      if (device.groups?.includes(group) && !loses(device, "commands")) this.#obey(device, firstEndpoint(device), frame);
+    }
+    save();
   }
 
   // Carry out a frame, and return the command and the payload of the response.
-  #obey(device, endpoint, { cluster, command, payload }) {
-    const now = device.endpoints[endpoint]?.[cluster.name] ?? {};
+  #obey(device, endpoint, { header, cluster, command, payload }) {
+    const now = device.endpoints[endpoint]?.[cluster.name] ?? device.endpoints[endpoint]?.[cluster.ID] ?? {};
     const nameOf = ({ attrId }) => attributeOf(cluster, attrId)?.name;
     const success = [{ status: Zcl.Status.SUCCESS }];
     switch (command.name) {
       case "read":
         return ["readRsp", payload.map(({ attrId }) => {
-          const attribute = attributeOf(cluster, attrId);
+          const attribute = attributeOf(cluster, attrId, header.manufacturerCode);
           if (!(attribute?.name in now)) return { attrId, status: Zcl.Status.UNSUPPORTED_ATTRIBUTE };
           return { attrId, status: Zcl.Status.SUCCESS, dataType: attribute.type, attrData: now[attribute.name] };
         })];
@@ -115,12 +133,35 @@ class Radio extends Adapter {
         device.reported.push(...payload.map(nameOf));
         return ["configReportRsp", success];
     }
+    if (cluster.name === "genGroups" && command.name === "add") {
+      device.groups = [...(device.groups ?? []), payload.groupid];
+      return ["addRsp", { status: Zcl.Status.SUCCESS, groupid: payload.groupid }];
+    }
+    const travelsSlowly = cluster.name === "closuresWindowCovering" && device.travelMs;
+    if (travelsSlowly) clearInterval(travels.get(device));
     for (const [name, changes] of Object.entries(EFFECTS[command.name]?.(payload, now) ?? {})) {
-      Object.assign(device.endpoints[endpoint][name], changes);
-      const reported = Object.entries(changes).filter(([attribute]) => device.reported.includes(attribute));
-      if (reported.length) setTimeout(() => this.report(device, endpoint, name, Object.fromEntries(reported)), 2 * AIR_MS);
+      if (travelsSlowly) this.#travel(device, endpoint, changes.currentPositionLiftPercentage);
+      else this.#change(device, endpoint, name, changes);
     }
     return ["defaultRsp", { cmdId: command.ID, statusCode: Zcl.Status.SUCCESS }];
+  }
+
+  #change(device, endpoint, name, changes) {
+    Object.assign(device.endpoints[endpoint][name], changes);
+    const reported = Object.entries(changes).filter(([attribute]) => device.reported.includes(attribute));
+    if (reported.length) setTimeout(() => this.report(device, endpoint, name, Object.fromEntries(reported)), 2 * AIR_MS);
+  }
+
+  // Move a blind in steps, and report each.
+  #travel(device, endpoint, target) {
+    const step = () => {
+      const position = device.endpoints[endpoint].closuresWindowCovering.currentPositionLiftPercentage;
+      const next = position + Math.max(-TRAVEL_STEP, Math.min(TRAVEL_STEP, target - position));
+      this.#change(device, endpoint, "closuresWindowCovering", { currentPositionLiftPercentage: next });
+      save();
+      if (next === target) clearInterval(travels.get(device));
+    };
+    travels.set(device, setInterval(step, (device.travelMs * TRAVEL_STEP) / 100));
   }
 
   report(device, endpoint, name, attributes) {
@@ -177,16 +218,20 @@ const REQUESTS = {
     radio.report(device, firstEndpoint(device), cluster, attributes);
   },
   command(ieee, cluster, command, payload) {
-    radio.command(devices[ieee], firstEndpoint(devices[ieee]), cluster, command, payload);
+    const device = devices[ieee];
+    if (command === "statusChangeNotification") device.endpoints[firstEndpoint(device)][cluster].zoneStatus = payload.zonestatus;
+    radio.command(device, firstEndpoint(device), cluster, command, payload);
   },
   change: (ieee, fields) => void Object.assign(devices[ieee], fields),
   inspect: (ieee) => devices[ieee],
+  attributes: () => Object.fromEntries(Object.entries(devices).map(([ieee, device]) => [ieee, device.endpoints[firstEndpoint(device)]])),
   known(ieee) {
     const device = controller.zigbee.resolveEntity(ieee);
     if (!device) return null;
     const isConfigured = !device.definition?.configure || "configured" in device.zh.meta;
     return { name: device.name, isReady: device.interviewed && isConfigured, isSupported: device.isSupported };
   },
+  members: (group) => controller.zigbee.resolveEntity(group)?.zh.members.length ?? null,
   // The path of a click in Zigbee2MQTT's own page.
   ask(topic, message) {
     controller.eventBus.emitMQTTMessage({ topic: `zigbee2mqtt/${topic}`, message: JSON.stringify(message) });

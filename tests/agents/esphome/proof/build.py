@@ -17,9 +17,9 @@ CACHE = Path(__file__).parents[4] / "build/esphome"
 TOOLS = CACHE / VERSION
 
 
-def firmware(name: str) -> Path:
-    """Return the program for a configuration in ``firmware``, and build it if that has changed."""
-    files = sorted(file for file in SOURCES.rglob("*") if file.suffix in (".yaml", ".h", ".py"))
+def firmware(name: str, sources: Path = SOURCES) -> Path:
+    """Return the program for a configuration in the folder `sources`, and build it if that has changed."""
+    files = sorted(file for file in sources.rglob("*") if file.suffix in (".yaml", ".h", ".py"))
     digest = hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()[:12]
     program = CACHE / f"{name}-{VERSION}-{digest}"
     CACHE.mkdir(parents=True, exist_ok=True)
@@ -27,7 +27,7 @@ def firmware(name: str) -> Path:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not program.exists():
             _install()
-            _compile(name, program)
+            _compile(name, sources, program)
     return program
 
 
@@ -41,9 +41,9 @@ def _install() -> None:
     subprocess.run([*install, f"esphome=={VERSION}"], check=True)
 
 
-def _compile(name: str, program: Path) -> None:
+def _compile(name: str, sources: Path, program: Path) -> None:
     with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
-        folder = shutil.copytree(SOURCES, Path(scratch) / "firmware")
+        folder = shutil.copytree(sources, Path(scratch) / "firmware")
         env = os.environ | {"PATH": f"{TOOLS / 'bin'}:{os.defpath}", "HOME": scratch}
         subprocess.run(["unshare", "--net", "esphome", "compile", f"{name}.yaml"], cwd=folder, env=env, check=True)
         (built,) = folder.rglob("program")

@@ -1,0 +1,82 @@
+"""The family lives through its stories: on one host in the gate, and on two in ``make proof-family``."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import anyio
+import pytest
+
+from kvnode.testing.house import run_house
+from kvnode.testing.house.observe import look_at
+from tests.family.devices import garage_firmware
+from tests.family.oracle import doctors_findings, open_errors
+from tests.support.houses import RealHouse, real_house
+from tests.support.zigbee2mqtt import NEEDS
+
+__all__ = ["real_house"]
+pytestmark = pytest.mark.integration
+
+STORIES = ("morning", "leaving", "leak", "evening", "stopped_gateway", "hung_program")
+IN_THE_FAMILYS_HOUSE = [
+    NEEDS,
+    pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium", "g++", "micromamba"),
+    pytest.mark.timeout(900),
+]
+BUGS = {
+    "errors are not written": (
+        "from kvnode.data.errors import ErrorBook\nErrorBook.take_changed = lambda self: {}",
+        "wrong in silence",
+    ),
+    "errors are never resolved": (
+        "from kvnode.data.errors import ErrorBook\nErrorBook.works = lambda *_: False",
+        "false alarm",
+    ),
+}
+"""The code that plants each bug in all programs of the house, and the oracle's finding."""
+
+
+def live(hosts: int, *stories: str, **environment: str) -> subprocess.CompletedProcess[str]:
+    garage_firmware()  # the namespaces have no route to the registries
+    apart = ["unshare", "--net", "--pid", "--fork", "--mount-proc", "--kill-child"]
+    command = [*apart, sys.executable, "-m", "tests.family.live", str(hosts), *stories]
+    return subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize(
+    "hosts",
+    [pytest.param(1, marks=IN_THE_FAMILYS_HOUSE), pytest.param(2, marks=[*IN_THE_FAMILYS_HOUSE, pytest.mark.proof])],
+)
+def test_the_stories(hosts: int, capfd: pytest.CaptureFixture[str]) -> None:
+    done = live(hosts, *STORIES)
+    with capfd.disabled():
+        sys.stdout.write(f"\n{done.stdout}")
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize(
+    ("code", "finding"), [pytest.param(*bug, id=name, marks=IN_THE_FAMILYS_HOUSE) for name, bug in BUGS.items()]
+)
+def test_the_oracle_catches_the_bug(code: str, finding: str, tmp_path: Path) -> None:
+    (tmp_path / "sitecustomize.py").write_text(code)
+    done = live(1, "stopped_gateway", PYTHONPATH=str(tmp_path))
+    assert f"LawBroken: {finding}" in done.stderr, done.stderr
+
+
+def test_a_new_house_has_no_error(real_house: RealHouse) -> None:
+    """A rule reports a missing input only after a while, so the files also run for five minutes of virtual time."""
+
+    async def live_on(house):
+        await house.apply((real_house.folder / "house.yaml").read_text())
+        await anyio.sleep(300)
+        return (await look_at(house, "house")).errors
+
+    real_house.init()
+    with real_house.up():
+        real_house.until("@.rules.house.hall", bool)
+        assert open_errors(real_house) == doctors_findings(real_house) == []
+    assert run_house(live_on) == {}
