@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from itertools import combinations
 from typing import Any, Final
 
 from kvagents.framework import Config, Plan, Problem, checker_for, plan_bindings
 from kvagents.rules.language import INHERITED, is_rule, read_rule
+from kvagents.rules.order import with_orders
 from kvagents.rules.rule import Aggregate, Rule, Send
 from kvagents.rules.values import expressions_in
 from kvnode.core.path import Path
@@ -22,15 +22,15 @@ HINT: Final = (
 
 
 def read_plan(config: Config) -> Plan[Rule]:
-    """Parse and check all rules. A rule that conflicts with another is left out and reported."""
+    """Parse and check all rules. A rule that closes a loop is left out and reported."""
     plan = plan_bindings(config, checker_for(SCHEMA), read_rule, HINT)
     problems = [*plan.problems, *_ignored(config, {problem.path for problem in plan.problems})]
     rules = dict(plan.bindings)
     problems += dict.fromkeys(problem for rule in rules.values() for problem in rule.problems)
-    for path, message in (*_equal_ranks(rules), *_loops(rules)):
+    for path, message in _loops(rules):
         problems.append(Problem(path, message, None, "conflict"))
     bad = {problem.path for problem in problems if problem.code == "conflict"}
-    return Plan({path: rule for path, rule in rules.items() if path not in bad}, tuple(problems))
+    return Plan(with_orders({path: rule for path, rule in rules.items() if path not in bad}), tuple(problems))
 
 
 def _ignored(config: Config, faulty: set[Path]) -> Iterator[Problem]:
@@ -48,21 +48,6 @@ def _ignored(config: Config, faulty: set[Path]) -> Iterator[Problem]:
             yield Problem(path / key, message, code=IGNORED)
         elif path == config.root:
             yield Problem(path / key, f"a rule needs its own entry, such as {path}.hall", code=IGNORED)
-
-
-def _equal_ranks(rules: Mapping[Path, Rule]) -> Iterator[tuple[Path, str]]:
-    """Find pairs of state rules that set the same value and have the same rank."""
-    writers: dict[Path, dict[Path, Rule]] = {}
-    for rule in rules.values():
-        for write in rule.writes if rule.is_state else ():
-            writers.setdefault(write.path, {})[rule.path] = rule
-    for path, found in writers.items():
-        for first, second in combinations(found.values(), 2):
-            if first.priority == second.priority and not first.is_safety:
-                yield (
-                    second.path,
-                    f"{first.name} sets {path} too, with the same rank: give one of them a higher rank, such as 1",
-                )
 
 
 def _loops(rules: Mapping[Path, Rule]) -> Iterator[tuple[Path, str]]:

@@ -10,7 +10,7 @@ from kvnode.data.literals import literal_text
 
 
 def meaning_of(rule: Rule) -> Iterator[str]:
-    """Yield a line for each condition, duration and action."""
+    """Yield a line for each condition, duration and action, and for each value that other rules set too."""
 
     def spelled(expression: Expression) -> str:
         paths = {name: str(what) for name, what in rule.inputs.items()} | {"True": "true", "False": "false"}
@@ -37,3 +37,4 @@ def meaning_of(rule: Rule) -> Iterator[str]:
             if step.until is not None or (step.wait_s and step.length is None):
                 yield f"{key}: wait " + (f"{step.wait_s:g} s" if step.until is None else f"until {spelled(step.until)}")
             yield from (f"{key}: {action(act)}" for act in step.acts)
+    yield from map(str, rule.orders)

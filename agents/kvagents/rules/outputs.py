@@ -1,8 +1,10 @@
 """Arbitrates between rules and people that set the same value. Pure.
 
-* Among active state rules, the highest rank wins. When that rule ends, the next one's value is restored, or else
+* Among active state rules, the highest standing wins. When that rule ends, the next one's value is restored, or else
   the last value that was held back in the meantime. A rule with ``at`` or ``when`` is held back only by an active
   state rule of higher rank.
+* A rule that has yet to restore a value has borrowed it. What rules of no higher rank set meanwhile waits, and is
+  what it restores.
 * A manual change lasts until the rule's next edge. With ``hands``, the rule leaves the value alone for that
   duration, and then applies its most recent action.
 * A device's agent that takes wishes has the last word. A wish is written again when something else has replaced it in
@@ -19,7 +21,7 @@ from typing import Any, Final
 from kvagents.framework import NOTHING
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.listeners import Listeners
-from kvagents.rules.rule import AUTHOR, Rule, Write
+from kvagents.rules.rule import AUTHOR, Earlier, Rule, Write
 from kvagents.rules.running import Running
 from kvagents.rules.state import Want
 from kvnode.core.path import Path
@@ -136,21 +138,34 @@ class Outputs:
     def set(
         self, running: Running, write: Write, value: Any, now: datetime, commands: Commands, *, is_wish: bool = False
     ) -> None:
-        """Record the value that a rule wants, and write it unless an active rule has a higher rank."""
-        rule = running.rule
-        above = False
+        """Record the value that a rule wants, and write it unless another rule prevails or has borrowed it."""
+        rule, path = running.rule, write.path
         is_active = rule.is_state and running.state.active
         want = Want(value, now, is_wish=is_wish or rule.is_state, is_hold=rule.is_safety and is_active)
         if want.is_hold and write.command in self.listeners:
             running.state.wants[write.path] = want
             return
-        for other in self._active_rivals(write.path, running):
-            if other.rule.priority > (want.is_hold, rule.rank) or (rule.is_safety and not is_active):  # else ranks last
-                above = True
-            elif is_active:
-                other.state.wants[write.path] = replace(other.state.wants[write.path], held=True)
-        want = running.state.wants[write.path] = replace(want, held=above)
-        if not above:
+        gives_back = isinstance(write.value, Earlier)
+        begins_to_borrow = not gives_back and running.borrows(path)
+        rivals = self._active_rivals(path, running)
+        stronger = [other for other in rivals if _prevails(other, running, write)]
+        priority = (want.is_hold, rule.rank)
+        borrowers = [
+            other
+            for other in self._borrowers(path, running)
+            if other.rule.priority > priority or (other.rule.priority == priority and not begins_to_borrow)
+        ]
+        for borrower in borrowers:
+            if all(other in borrowers or other.rule.priority > borrower.rule.priority for other in stronger):
+                borrower.state.earlier[path] = value
+        want = running.state.wants[path] = replace(want, held=bool(stronger or borrowers))
+        if gives_back and rivals and not want.held:
+            _hold_back(max(rivals, key=lambda other: other.standing(path)), path, is_held=False)
+        elif begins_to_borrow or (is_active and not gives_back):
+            for other in rivals:
+                if other not in stronger and other not in borrowers:
+                    _hold_back(other, path)
+        if not want.held:
             self._write(running, write, want, now, commands)
 
     def resend(self, command: Path, now: datetime, commands: Commands) -> None:
@@ -209,11 +224,26 @@ class Outputs:
         for path, mine in wants.items():
             heir = self._heir(path, mine)
             if heir is None:
+                self._pass_to_borrowers(running, path)
                 continue
+            gives_back = running.borrows(path) and running.state.earlier[path] is not None
+            if gives_back and heir.rule.priority == running.rule.priority and not heir.borrows(path):
+                continue  # that may be what a person has chosen since the heir acted
             returned.add(path)
             if not mine.is_hold or heir.state.wants[path].held:  # otherwise the device goes back by itself
                 self._hand_over(heir, path, now, commands)
         return frozenset(returned)
+
+    def _pass_to_borrowers(self, ended: Running, path: Path) -> None:
+        """Let the borrowers give back the value of the rule that would have taken over from one that has ended."""
+        if ended.borrows(path):
+            return
+        borrowers = self._borrowers(path, ended)
+        if waiting := [other for other in self._active_rivals(path, ended) if other not in borrowers]:
+            heir = max(waiting, key=lambda other: other.standing(path))
+            for borrower in borrowers:
+                if heir.rule.priority <= borrower.rule.priority:
+                    borrower.state.earlier[path] = heir.state.wants[path].value
 
     def restore(self, path: Path, deleted: Want, now: datetime, commands: Commands) -> Running | None:
         """Release an output of a deleted rule, unless another has set it since. Return the rule that took it over."""
@@ -297,7 +327,7 @@ class Outputs:
         if released.held:
             return None
         if active := self._active_rivals(path):
-            return max(active, key=lambda other: other.rule.priority)
+            return max(active, key=lambda other: other.standing(path))
         return max(self._held_since(path, released.time), key=lambda other: other.state.wants[path].time, default=None)
 
     def _hand_over(self, heir: Running, path: Path, now: datetime, commands: Commands) -> None:
@@ -313,10 +343,30 @@ class Outputs:
             if not self._is_enforced(other, path)
         ]
 
+    def _borrowers(self, path: Path, but: Running) -> list[Running]:
+        """Return the other rules that have yet to restore `path`. A safety hold borrows nothing."""
+        return [one for one in self.writers(path) if one is not but and not one.rule.is_safety and one.borrows(path)]
+
     def _held_since(self, path: Path, time: datetime) -> list[Running]:
         """Return the rules whose writes to `path` have been held back since `time`."""
         wants = ((other, other.state.wants.get(path)) for other in self.writers(path))
         return [other for other, want in wants if want is not None and want.held and want.time >= time]
+
+
+def _prevails(active: Running, running: Running, write: Write) -> bool:
+    """Return True if an active state rule holds back another rule's write."""
+    rule = running.rule
+    if rule.is_safety and not running.state.active:  # its else ranks last
+        return True
+    if not rule.is_state or isinstance(write.value, Earlier):
+        return active.rule.priority > rule.priority
+    if not running.state.active:
+        return active.rule.priority >= rule.priority
+    return active.standing(write.path) > running.standing(write.path)
+
+
+def _hold_back(running: Running, path: Path, *, is_held: bool = True) -> None:
+    running.state.wants[path] = replace(running.state.wants[path], held=is_held)
 
 
 def _write_of(running: Running, path: Path) -> Write:

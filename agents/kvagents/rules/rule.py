@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
@@ -95,6 +95,25 @@ class Step:
     length: Expression | None = None
 
 
+def restored_by(steps: Iterable[Step]) -> frozenset[Path]:
+    """Return the values that these steps restore."""
+    return frozenset(act.path for step in steps for act in step.acts if isinstance(act.value, Earlier))
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """The names of the state rules that set `path`, the strongest first. In a tier, the one that began last wins."""
+
+    path: Path
+    tiers: tuple[tuple[str, ...], ...]
+    is_guess: bool
+
+    def __str__(self) -> str:
+        tiers = (tier[0] if len(tier) == 1 else f"whichever of {', '.join(tier)} began last" for tier in self.tiers)
+        warning = " (a guess: give the more important rule a rank)" if self.is_guess else ""
+        return f"{self.path} follows {', then '.join(tiers)}{warning}"
+
+
 @dataclass(frozen=True)
 class Rule:
     """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at`.
@@ -137,11 +156,22 @@ class Rule:
     """The domains of its inputs."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
+    orders: tuple[Order, ...] = field(default=(), compare=False)
 
     @property
     def priority(self) -> tuple[bool, int]:
         """Orders the rules that set one value."""
         return self.is_safety, self.rank
+
+    def standing(self, path: Path) -> tuple[bool, int, bool, bool]:
+        """Orders the state rules that set `path`. At equal ranks, a borrower comes first, then a rule with a sensor."""
+        is_ordinary = not self.is_safety
+        return *self.priority, is_ordinary and path in self.borrowed, is_ordinary and bool(self.triggers)
+
+    @cached_property
+    def borrowed(self) -> frozenset[Path]:
+        """The values that it gives back with ``restore``."""
+        return restored_by((*self.do, *self.otherwise))
 
     @cached_property
     def author(self) -> str:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.moments import Moment
 from kvagents.rules.every import Every
 from kvagents.rules.facts import Facts
-from kvagents.rules.rule import TIME_NAMES, Rule, Step
+from kvagents.rules.rule import TIME_NAMES, Rule, Step, restored_by
 from kvagents.rules.state import State, TracedRun, input_of
 from kvagents.rules.times import FromValue, Once
 from kvnode.core.path import Path
@@ -105,6 +105,16 @@ class Running:
         """Return the end of a pause or of a suspension after a loop, if one is in force."""
         ends = (self.rule.paused_until, self.state.stopped)
         return max((time for time in ends if time is not None and time > now), default=None)
+
+    def borrows(self, path: Path) -> bool:
+        """Return True if the rule has yet to restore this value."""
+        if path not in self.rule.borrowed or path not in self.state.earlier:
+            return False
+        return path in restored_by((*self.steps, *(self.rule.otherwise if self.state.active else ())))
+
+    def standing(self, path: Path) -> tuple[Any, ...]:
+        """Orders the active state rules that set `path`. Among equals, the one that began last wins."""
+        return *self.rule.standing(path), self.state.since or datetime.min.replace(tzinfo=UTC)
 
     def due(self, now: datetime) -> datetime | None:
         """Return when the rule must be evaluated next."""

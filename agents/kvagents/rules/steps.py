@@ -155,7 +155,10 @@ class Steps:
             if command not in writes:  # the rule has been edited since
                 self.commands(running)[command] = value
             elif command not in except_for:
-                self._outputs.set(running, writes[command], value, now, self.commands, is_wish=True)
+                write = writes[command]
+                if isinstance(write.value, Earlier) and running.state.earlier.get(write.path) is not None:
+                    value = running.state.earlier[write.path]  # another rule may have set it meanwhile
+                self._outputs.set(running, write, value, now, self.commands, is_wish=True)
         running.state.finish, running.before = {}, {}
 
     def resume(self, running: Running, now: datetime, *, goes_on: bool = False) -> None:

@@ -72,3 +72,21 @@ def test_a_rule_is_traced_paused_and_resumed(tab: Tab, web: WebProcess):
     )
     page.get_by_role("searchbox", name="Filter rules").fill("kitchen")
     expect(page.get_by_role("article")).to_have_count(1)
+
+
+@pytest.mark.usefixtures("web")
+def test_the_form_shows_the_order_of_rules_and_saves_none_that_stops_another(tab: Tab, web: WebProcess):
+    older = {"in": "home.hall", "while": "door", "do": {"lamp": False}, "else": {"lamp": True}}
+    web.write({"agent.rules.porch.newer": HALL, "agent.rules.porch.older": older})
+    page = tab.open("#/rules/porch")
+    page.get_by_role("button", name="Edit porch.newer").click()
+    page.get_by_role("button", name="Try on last week").click()
+    expect(page.locator(".replay")).to_contain_text("follows whichever of newer, older began last. If that is wrong")
+
+    page.get_by_role("button", name="Cancel").click()
+    web.write({"agent.rules.porch.a": {"in": "home.hall", "while": "bell", "do": {"door": {"expr": "not door"}}}})
+    page.get_by_role("button", name="Edit porch.a", exact=True).click()
+    page.get_by_label("While", exact=True).fill("lamp")
+    tab.allow("400")
+    page.get_by_role("button", name="Try on last week").click()
+    expect(page.locator("form").get_by_role("alert")).to_contain_text("part of a loop")

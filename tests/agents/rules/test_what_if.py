@@ -334,7 +334,6 @@ def test_the_very_first_press_of_a_button_counts():
         ({"when": "a.b", "do": [None, {"a.c": 1}]}, "or a delay"),
         ({"at": [], "do": {"a.c": 1}}, "the list of times is empty"),
         (HALL | {"for": 1e18}, "longer than a year"),
-        (HALL, "give one of them a higher rank"),
     ],
 )
 def test_the_check_refuses(rule: dict[str, object], complaint: str):

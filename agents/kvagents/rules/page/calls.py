@@ -37,9 +37,11 @@ async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     agent = str(path[len(RULES)])
     running = {key: value for key, value in entry.items() if key != "paused"} | {"enabled": True}
     old = await values_below(client, RULES / (agent,))
-    plan = read_plan(Config(RULES / (agent,), merged(old, {path: running}), await declarations(client)))
+    declared = await declarations(client)
+    plan = read_plan(Config(RULES / (agent,), merged(old, {path: running}), declared))
+    stopped = read_plan(Config(RULES / (agent,), old, declared)).bindings.keys() - plan.bindings.keys()
     for problem in plan.problems:
-        if path.is_below(problem.path):
+        if path.is_below(problem.path) or problem.path in stopped:
             raise Failed(problem.code, problem.message)
     if path not in plan.bindings:
         raise Failed("bad_request", "the rule is empty")
@@ -53,7 +55,10 @@ async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
             await anyio.lowlevel.checkpoint()  # other pages share this event loop
     lines = [line for line in run.finish(end) if line.rule is not None]
     shown = [{"time": line.time, "path": str(line.path), "value": line.value} for line in lines[-MAX_LINES:]]
-    return {"count": len(lines), "changes": shown, "not_recorded": list(run.not_recorded())}
+    orders = [
+        {"path": str(one.path), "tiers": one.tiers, "is_guess": one.is_guess} for one in plan.bindings[path].orders
+    ]
+    return {"count": len(lines), "changes": shown, "not_recorded": list(run.not_recorded()), "orders": orders}
 
 
 async def names(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:

@@ -71,8 +71,14 @@ export function ruleForm(kv, { agent, rules, points, resolve, close, row, base }
   function result() {
     const nameOf = (/** @type {string} */ path) => points().get(path)?.name ?? path;
     const line = (one) => html`<li><time class="quiet">${values.when(values.plain(one.time))}</time><span>${nameOf(one.path)}: ${values.withUnit(one, values.about(one.path))}</span></li>`;
+    const tier = (/** @type {string[]} */ names) => (names.length > 1 ? t("whichever of {names} began last", { names: names.join(", ") }) : names[0]);
+    const order = (one) => html`<p class=${one.is_guess ? "notice" : ""}>
+      ${t("{name} follows {rules}.", { name: nameOf(one.path), rules: one.tiers.map(tier).join(`, ${t("then")} `) })}
+      ${one.is_guess ? t("If that is wrong, let one rule outrank the others.") : nothing}
+    </p>`;
     return html`<div class="replay" role="status">
       <p><strong>${explain(kv, { in: base, ...trial.entry }, (path) => points().get(path), resolve).text}</strong></p>
+      ${trial.orders.map(order)}
       <p>${t("Changes that it would have made in the last 7 days: {count}", { count: trial.count })}</p>
       ${trial.not_recorded.length ? html`<p class="notice">${t("Nothing was recorded for {names}.", { names: trial.not_recorded.map(nameOf).join(", ") })}</p>` : nothing}
       <ol class="logbook">${trial.changes.slice(-LISTED).map(line)}</ol>
