@@ -15,6 +15,13 @@ DRIFT: Final = "!"
 """The entry was changed or deleted by other means."""
 FOREIGN: Final = "?"
 """The entry is only in the tree. It is neither counted nor deleted."""
+MEANINGS: Final = {
+    ADD: "add",
+    CHANGE: "change",
+    DELETE: "delete",
+    DRIFT: "changed outside the files",
+    FOREIGN: "only in the tree",
+}
 
 
 class Change(NamedTuple):

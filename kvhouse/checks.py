@@ -102,7 +102,7 @@ def check(
             errors.append(where.says(problem.message))
     if errors:
         raise Invalid(list(dict.fromkeys(errors)))
-    doubts += [*_rival_controllers(found), *_far_rules(house, found), *_empty_tiles(house, found)]
+    doubts += [*_rival_controllers(found), *_rival_rules(found), *_far_rules(house, found), *_empty_tiles(house, found)]
     for problem in (*doubts, *_formulas_as_text(house, found)):
         where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
         warnings.append(str(problem) if where is None else where.says(problem.message))
@@ -129,7 +129,7 @@ def _shared_buses(house: House, found: Survey) -> Iterator[Problem]:
 
 
 def _across_rules(entries: Mapping[Path, Any], found: Survey) -> Iterator[Problem]:
-    """Find loops and conflicts between the rules of different agents, by planning them as one."""
+    """Find loops between the rules of different agents, by planning them as one."""
     if sum(root.is_below(RULES) for root in found.plans) < 2:
         return
     own = {path: value for path, value in entries.items() if path.is_below(RULES) and len(path) > len(RULES)}
@@ -182,6 +182,16 @@ def _rival_controllers(found: Survey) -> Iterator[Problem]:
             other = first.setdefault(use.target, use.entry)
             if other != use.entry:
                 yield Problem(use.entry, f"{other} writes {use.target} too")
+
+
+def _rival_rules(found: Survey) -> Iterator[Problem]:
+    """Find state rules of different agents that set one value. Only rules of one agent have an order."""
+    first: dict[Path, Path] = {}
+    for root, result in found.plans.items():
+        for path, rule in result.plan.bindings.items() if root.is_below(RULES) else ():
+            for target in dict.fromkeys(write.path for write in rule.writes if rule.is_state and not rule.is_safety):
+                if not (other := first.setdefault(target, path)).is_below(root):
+                    yield Problem(path, f"{other} sets {target} too, and the last write wins: put both into one agent")
 
 
 def _far_rules(house: House, found: Survey) -> Iterator[Problem]:

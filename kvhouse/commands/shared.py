@@ -82,7 +82,7 @@ def warn(warnings: Sequence[str]) -> None:
 
 def show_plan(out: Output, plan: ApplyPlan, more: dict[str, Any] | None = None) -> None:
     """Print a plan. `more` is added to the machine-readable form."""
-    from kvhouse.changes import DRIFT
+    from kvhouse.changes import DRIFT, MEANINGS
     from kvhouse.placing import what_stops
 
     warn(plan.checked.warnings)
@@ -94,6 +94,8 @@ def show_plan(out: Output, plan: ApplyPlan, more: dict[str, Any] | None = None) 
         complain(line)
     lines += [f"{DRIFT} {repair}" for repair in plan.repairs]
     lines.append(f"{plan.size} to change" if plan.size else "no changes")
+    if signs := {sign for sign, _ in plan.changes}:
+        complain("signs: " + ", ".join(f"{sign} {meaning}" for sign, meaning in MEANINGS.items() if sign in signs))
     for sign, path in plan.changes:
         if sign == DRIFT:
             row = plan.tree.rows.get(path)

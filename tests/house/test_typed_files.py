@@ -83,6 +83,13 @@ def test_a_word_or_formula_for_a_value_without_a_kind_is_a_warning(value):
     assert f"home.shed.plain has no kind, so it gets the text '{value}'" in warning
 
 
+def test_rules_of_two_agents_that_set_one_value_are_a_warning():
+    other = "agents:\n  rules.other: {}\n"
+    entry = "entries:\n  agent.rules.other.flood: {in: home.shed, while: rain, do: {pump: off}}\n"
+    (warning,) = checked(HOUSE.replace("agents:\n", other) + entry).warnings
+    assert "sets home.shed.pump too, and the last write wins" in warning
+
+
 def test_a_message_with_braces_that_is_not_a_template_is_a_warning():
     (warning,) = checked(HOUSE.replace("pump: on", 'event: {home.notify: "It is {{ temp }}"}')).warnings
     assert warning.endswith("to fill it in, write {template: ...}")

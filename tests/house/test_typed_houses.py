@@ -32,7 +32,9 @@ def test_a_plan_shows_its_reading_and_helpers_get_a_first_value(real_house: Real
         client.set("home.den.alarm", "07:00")
         house.write(VALUES + RULES)
         shown = "+ agent.rules.house.dry\n    while not home.den.rain\n    do: home.den.lamp = true\n"
-        assert shown in house.kv("plan", ".", code=1)
+        planned = house.kv("plan", ".", code=1)
+        assert shown in planned
+        assert "signs: + add" in planned
         house.apply()
         house.until("home.den.lamp.set", True)
         assert client.get("home.den.alarm").value == "07:00"

@@ -125,8 +125,9 @@ class Actions:
             path = names.target(self._key, name)
             main = names.catalogue.commanded(path, value)
             is_device = whole and bool(names.catalogue.parts(path))
-            if not is_device and (mistake := names.catalogue.missing_part(main)):
+            if not is_device and (mistake := names.missing_part(str(name)) or names.catalogue.misdirected(main)):
                 names.report(self._key, mistake)
+                return []
             return [names.catalogue.point(path if is_device else main)]
         selection = names.select(self._key, name)
         points = list(filter(names.catalogue.takes_states, selection.points))

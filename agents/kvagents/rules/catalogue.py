@@ -140,15 +140,30 @@ class Catalogue:
         return [point for point in self._below[device] if point.path[:-1] == device and point.path[-1] in PARTS]
 
     def missing_part(self, path: Path) -> str | None:
-        """Describe the mistake if `path` is meant as a part of an agent's device, which does not have it."""
-        device, name = Path(path[:-1]), str(path[-1])
-        if path in self or not (name in PARTS or did_you_mean(name, PARTS)):
-            return self._index.misdirected(path)
-        parts = self.parts(device)
-        sources = [one.source for one in parts if one.source and one.source.device]
-        if device not in self._index.sources and not any(one.device and one.device.path == device for one in sources):
+        """Describe the mistake if `path` is meant as a part of an agent's device, which does not have it.
+
+        Any other name below a device is a plain value.
+        """
+        if not path or path in self:
             return None
-        return f"{device} has no {name}{did_you_mean(name, [part.path[-1] for part in parts])}"
+        device, name = path.parent, str(path[-1])
+        points = [point for point in self._below[device] if device in (point.path.parent, _whole_of(point))]
+        sources = [point.source for point in (self.point(device), *points) if point.source]
+        is_device = any(one.device and device in (one.device.path, one.device.whole) for one in sources)
+        if not (is_device or device in self._index.sources) or any(source.set == path for source in sources):
+            return None
+        names = [str(point.path[-1]) for point in points if point.path != device]
+        similar = [one for one in names if name in one.split("_") or name.startswith(f"{one}_")]
+        hint = did_you_mean(name, names) or (f"; did you mean {' or '.join(similar)}?" if similar else "")
+        return f"{device} has no {name}{hint}" if hint or did_you_mean(name, PARTS) else None
+
+    def misdirected(self, path: Path) -> str | None:
+        """Describe the mistake if a command for `path` is meant for a device, but would only be written."""
+        return self.missing_part(path) or self._index.misdirected(path)
+
+
+def _whole_of(point: Point) -> Path | None:
+    return point.source.device.whole if point.source and point.source.device else None
 
 
 def pattern_of(points: Sequence[Point]) -> Pattern:

@@ -24,6 +24,10 @@ def meaning_of(rule: Rule) -> Iterator[str]:
 
     if rule.when is not None:
         yield f"when {rule.when}"
+    if rule.at:
+        yield f"at {', '.join(text for text, _ in rule.at)}"
+    if rule.during is not None:
+        yield f"during {rule.during_text}"
     for key, condition in (("while", rule.condition), ("if", rule.only_if), ("until", rule.until)):
         if condition is not None:
             yield f"{key} {spelled(condition)}"

@@ -37,7 +37,8 @@ class Names:
 
     def report(self, key: str, message: str, code: str = MISFIT) -> None:
         """Note a problem below the rule's entry, because one at the entry would mean that the rule does not run."""
-        self.problems.append(Problem(self._path / key, message, code=code))
+        if (problem := Problem(self._path / key, message, code=code)) not in self.problems:
+            self.problems.append(problem)
 
     def domain(self, what: Path | Aggregate) -> Domain:
         """Return the values that an input or output can have."""
@@ -98,6 +99,20 @@ class Names:
             return []
         return self._room.find(name, to_set=to_set)
 
+    def missing_part(self, name: str) -> str | None:
+        """Describe the mistake if a name such as ``lamp.colour`` asks a device of the room for a part that it lacks."""
+        first = name.partition(".")[0]
+        if self._room is None or not self._room.has_hardware or first in self.use or self.catalogue.is_top(first):
+            return None
+        return None if first == HOME else self._room.missing_part(name)
+
+    def _checked(self, key: str, name: str, path: Path) -> Path:
+        """Return the value that is read for a path, and report it if it is a part that its device lacks."""
+        main = self.catalogue.main_of(path)
+        if mistake := self.missing_part(name) or self.catalogue.missing_part(main):
+            self.report(key, mistake)
+        return main
+
     def _ambiguous(self, key: str, name: str, matches: Sequence[Match]) -> AttributeProblem:
         assert self._room is not None
         paths = ", ".join(str(match.device.path if match.is_whole else match.part.path) for match in matches)
@@ -108,7 +123,7 @@ class Names:
         matches = self._in_room(name)
         if not matches:
             found = self._written_as(key, name)
-            return self.catalogue.main_of(found) if isinstance(found, Path) else found
+            return self._checked(key, name, found) if isinstance(found, Path) else found
         points = [match.part.point for match in matches]
         if len(points) == 1:
             return points[0].path
@@ -135,13 +150,18 @@ class Names:
 
     def _plain(self, key: str, name: str, path: Path) -> Path:
         """Return the path for a name that finds no device. In a room of adopted devices, that is likely a mistake."""
-        if self._room is not None and self._room.has_hardware and path not in self.catalogue:
+        if (
+            self._room is not None
+            and self._room.has_hardware
+            and path not in self.catalogue
+            and not self.missing_part(name)
+        ):
             self.report(key, self._room.lacks(name), UNMATCHED)
         return path
 
     def reading(self, key: str, name: Any) -> Path:
         """Resolve a name to the one value that it stands for."""
-        return self.catalogue.main_of(self.target(key, name))
+        return self._checked(key, str(name), self.target(key, name))
 
     def target(self, key: str, name: Any) -> Path:
         """Resolve a name to a single path. Text with a dot is a full path."""

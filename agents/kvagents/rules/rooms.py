@@ -78,6 +78,15 @@ class Room:
         names = sorted({self._own_name(device) for device in self._devices})
         return f"{self.name} has no {name}{did_you_mean(name, names) or f'; it has {_listed(names)}'}"
 
+    def missing_part(self, name: str) -> str | None:
+        """Describe the mistake if ``NAME.PART`` finds devices, none of which has that part."""
+        first, _, part = name.partition(".")
+        devices = [match.device for match in self.find(first)] if part and not self.find(name) else []
+        if not devices:
+            return None
+        parts = sorted({one.name for device in devices for one in device.parts})
+        return f"{devices[0].path} has no {part}{did_you_mean(part, parts) or f'; it has {_listed(parts)}'}"
+
     def _by_type(self, name: str) -> list[Match]:
         types = {type.name for type in device_types().values() if name == type.name or name in type.words}
         # A blind that is a way into the house opens only for its own name.

@@ -149,6 +149,36 @@ def test_an_ambiguous_or_unknown_name_is_reported_with_the_candidates(rule, mess
     assert message in problem.message
 
 
+@pytest.mark.parametrize(
+    ("rule", "message"),
+    [
+        ({"when": "home.knob.hold"}, "home.knob has no hold; did you mean action_hold?"),
+        ({"when": "home.knob.acton"}, "home.knob has no acton; did you mean action?"),
+        ({"while": "home.spot.brightnes > 5"}, "has no brightnes; did you mean brightness?"),
+        ({"while": "t > 5", "use": {"t": "home.washer_plug.powr"}}, "has no powr; did you mean power?"),
+        ({"in": "Den", "while": "lamp.brightnes > 5"}, "home.spot has no brightnes; did you mean brightness?"),
+        ({"in": "Den", "at": "07:00", "do": {"lamp.colour_temp": 3000}}, "home.spot has no colour_temp; it has "),
+        ({"at": "07:00", "do": {"home.spot.light.colour_temp": 3000}}, "has no colour_temp"),
+    ],
+)
+def test_a_part_that_a_device_lacks_is_an_error_and_is_not_written(rule, message):
+    found = plan({"do": {"event": {"home.notify": "Hello"}}} | rule)
+    (problem,) = found.problems
+    assert problem.code == "value"
+    assert message in problem.message
+    assert not found.bindings[ROOT / ("it",)].writes
+
+
+def test_another_name_below_a_device_is_a_plain_value():
+    rule = {"when": "home.washer_plug.finished", "do": {"home.washer_plug.emptied": False}}
+    assert meaning(rule) == ["when home.washer_plug.finished", "do: home.washer_plug.emptied = false"]
+
+
+def test_the_plan_shows_times():
+    assert meaning({"at": ["07:00 sat", "sunset"], "do": {"home.x": 1}})[0] == "at 07:00 sat, sunset"
+    assert meaning({"during": "sunset..23:00", "do": {"home.x": 1}})[0] == "during sunset..23:00"
+
+
 def test_a_path_in_place_of_a_room_keeps_its_meaning():
     assert meaning({"in": "home.hall", "while": "motion", "do": {"lamp": True}}) == [
         "while home.hall.motion",
