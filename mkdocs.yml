@@ -107,5 +107,6 @@ nav:
       - Architecture: internals/architecture.md
       - Replication rules: internals/rules.md
       - Outputs: internals/outputs.md
+      - Meetings: internals/meetings.md
       - Trust: internals/trust.md
       - Debug a seed: internals/debug-a-seed.md

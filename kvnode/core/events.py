@@ -18,6 +18,10 @@ from .state import State
 from .ticks import MAX_TICK, check_name
 from .validation import refusal, unfit_value
 
+HEARTBEATS: Final = Path(("@", "beat"))
+_HEARTBEAT_WINDOWS: Final = 3
+"""Changes fill at most two windows of a link. The third is for heartbeats, so that a busy host does not look dead."""
+
 
 class Events:
     """The events of one replica; `links` is shared with it."""
@@ -59,13 +63,14 @@ class Events:
         self._relay(event, link)
 
     def _relay(self, event: Event, source: PeerState | None) -> None:
+        windows = _HEARTBEAT_WINDOWS if event.path == HEARTBEATS else 1
         for link in self._links.values():
             if link is source or not link.ready or not link.sees(event.path):
                 continue
             origin = (event.name, event.session)
             if source is not None and (origin in link.links or origin == (link.name, link.session)):
                 continue
-            if link.window >= link.window_bytes:
+            if link.window >= windows * link.window_bytes:
                 coverage.hit("event-dropped")  # the link is congested, and events are never queued
                 continue
             link.window += len(event.value) + 64

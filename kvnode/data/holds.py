@@ -149,6 +149,7 @@ class Decision:
     """The ID of the person's choice that is in force. None while the rules decide."""
     by: str | None = None
     since: datetime | None = None
+    """When a person last decided. It stays when the choice has ended, so that two hosts can tell which is newer."""
     hold: float | None = None
     """The seconds that were left of a hand hold when the record was written."""
     until: datetime | None = None

@@ -23,8 +23,19 @@ SILENCE_S: Final = 3.0
 """A host that has not been heard for this long can be replaced."""
 HOST_DOWN: Final = "host_down"
 """The error code for hosts that are not heard."""
+CATCHING_UP: Final = "catching_up"
+"""The error code for a node that has long been waiting for the changes of a host that it hears."""
 _AGENT_OF_AUTHOR: Final = re.compile(r"[^/]+/[^. ]+")
 _ECHO: Final = re.compile(r" \[echo (\d{1,20})\]\Z")
+
+
+class Meeting(msgspec.Struct, frozen=True):
+    """The moment at which a node had caught up with another host."""
+
+    last_write: str = ""
+    """The ID of that host's last write before they met."""
+    clock_ahead_s: float = 0.0
+    """How far its clock seemed to be ahead."""
 
 
 class Standing(msgspec.Struct, frozen=True):
@@ -44,10 +55,17 @@ class Standing(msgspec.Struct, frozen=True):
     """The routers and devices that have answered this host."""
     offline: bool = False
     """True while another host is unheard, and neither the router nor a device answers."""
+    current: dict[str, Meeting] = {}
+    """The hosts of which this node has everything that they wrote while they were apart."""
+    catching_up: tuple[str, ...] = ()
+    """The hosts that are heard, but not yet current."""
+    started: datetime | None = None
+    """When this node started."""
 
     def value(self) -> dict[str, Any]:
         """Return the value of the entry."""
-        return msgspec.structs.asdict(self)
+        current = {host: msgspec.structs.asdict(meeting) for host, meeting in self.current.items()}
+        return msgspec.structs.asdict(self) | {"current": current}
 
     @classmethod
     def from_value(cls, value: Any) -> Self | None:

@@ -8,6 +8,7 @@ inbox.
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any, BinaryIO, Final, TypeVar
@@ -93,7 +94,7 @@ class Driver:
         self.greetings: Final[Listeners[Now]] = Listeners()
         """Notified within the turn in which a peer's hello is accepted, before any data is sent to it."""
         self.heard_at: Final[dict[str, int]] = {}
-        """The `Now.mono` of the last message from each peer."""
+        """The `Now.mono` at which anything last came from each peer."""
         self._inbox: deque[tuple[Callable[..., None], tuple[Any, ...]]] = deque()
         self._turns: Callback | None = None
         """Schedules turns; None until :meth:`run` is called."""
@@ -431,6 +432,10 @@ class Driver:
     async def wait_known(self, known: Known, timeout_s: float) -> bool:
         """Wait until this node knows everything in `known`. Return False on timeout."""
         return await self._conditions.wait(lambda: known <= self.replica.known, timeout_s)
+
+    async def wait_until(self, condition: Callable[[], bool]) -> None:
+        """Wait until a condition on the replica holds. It is checked after each turn."""
+        await self._conditions.wait(condition, math.inf)
 
     async def wait_current(self, timeout_s: float) -> bool:
         """Wait until this node serves as current (R5). Return False on timeout."""

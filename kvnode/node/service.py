@@ -174,7 +174,7 @@ class Node:
             tasks.start_soon(keep_swept, self.driver, self.config.limits.max_history_bytes)
             if not self.config.view:
                 tasks.start_soon(keep_partitions, self.driver, self._clock)
-                tasks.start_soon(Candidate(self.driver, self._surroundings, self.peers, self.clients.show_absent).run)
+                tasks.start_soon(Candidate(self.driver, self._surroundings, self.peers, self.clients).run)
             tasks.start_soon(self._remind)
             if restart is not None:
                 tasks.start_soon(Upgrader(self.driver, restart, durable=self.config.data_dir is not None).run)

@@ -265,6 +265,14 @@ def test_a_host_without_a_cable(file: str, is_offline: bool) -> None:
     assert Standing.from_value(values_in(file)[P("@.hosts.cellar")]).offline is is_offline
 
 
+def test_the_verdicts_of_a_host_and_a_choice_that_has_ended() -> None:
+    values = values_in("host-meetings.jsonl")
+    standing = Standing.from_value(values[P("@.hosts.cellar")])
+    assert (standing.current["attic"].clock_ahead_s, standing.catching_up) == (1.5, ("garage",))
+    decision = Decision.from_record(values[P("@.commands.knx.house.home.lamp.set")])
+    assert (decision.choice, decision.since, standing.started) == (None, at("12:00"), at("12:00"))
+
+
 @pytest.mark.anyio
 async def test_the_entries_of_several_hosts() -> None:
     values = values_in("hosts.jsonl")

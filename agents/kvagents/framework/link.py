@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, MutableMapping
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakValueDictionary
 
 import anyio
 import anyio.lowlevel
@@ -27,6 +28,7 @@ from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower, Hear
 from kvagents.framework.tree.grants import Grants
 from kvagents.framework.tree.kv import WatchItem
+from kvagents.framework.tree.merging import OpenFeed
 from kvagents.framework.tree.questions import Answer, Explain, Questions
 from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
@@ -83,6 +85,8 @@ class Services:
     volatile: Volatile
     taken_over: datetime | None = None
     seat: Seat | None = None
+    feeds: MutableMapping[Path, OpenFeed] = field(default_factory=WeakValueDictionary)
+    """The feeds of the running bindings, by their points."""
 
 
 class Link:
@@ -109,7 +113,8 @@ class Link:
         """If the agent has moved to this host or goes on after a pause, the time since which no instance has worked."""
         self.outputs: Final = services.outputs
         self.reporter: Final = services.reporter
-        """`outputs` and `reporter` are meant for the framework's ``Feed`` and ``drive``, not for agents."""
+        self.open_feeds: Final = services.feeds
+        """These three are meant for the framework's ``Feed`` and ``drive``, not for agents."""
         self._services: Final = services
         self._run: Final = run
         self._drives: Final = drives
@@ -121,7 +126,7 @@ class Link:
 
     @property
     def roams(self) -> bool:
-        """True if this instance was elected among those of several hosts, so that the writes of the others are void."""
+        """True if this instance was elected among those of several hosts, so that their decisions are void."""
         return self._services.seat is not None and self._services.seat.roams
 
     @property
@@ -129,6 +134,12 @@ class Link:
         """True while this host seems to have lost its cable, or another one has just taken over."""
         seat = self._services.seat
         return seat is not None and (seat.standing.offline or not seat.is_here)
+
+    @property
+    def may_be_split(self) -> bool:
+        """True while a host is unheard on which another instance may be active."""
+        seat = self._services.seat
+        return seat is not None and seat.roams and bool(seat.standing.unheard)
 
     @property
     def node(self) -> str:
@@ -240,12 +251,19 @@ class Link:
         return self._services.follower.follow(Path.parse(path) if isinstance(path, str) else path, config=self.path)
 
     def subscribe(
-        self, path: Path, hear: Hear, *, config: Path | None = None, below: bool = False
+        self,
+        path: Path,
+        hear: Hear,
+        *,
+        config: Path | None = None,
+        below: bool = False,
+        on_void: Callable[[Change], None] | None = None,
     ) -> Callable[[], None]:
         """Like :meth:`follow`, with a callback, and for `path` alone unless `below` is set. Returns a function
-        to unsubscribe. A refusal by the node is reported as an error of `config`.
+        to unsubscribe. A refusal by the node is reported as an error of `config`. `on_void` gets the commands of
+        a deposed lead in the place of `hear`.
         """
-        return self._services.follower.subscribe(path, hear, config=config or self.path, below=below)
+        return self._services.follower.subscribe(path, hear, config=config or self.path, below=below, on_void=on_void)
 
     def reading(self, patterns: Iterable[Pattern]) -> AbstractContextManager[None]:
         """Declare what the binding reads through a stream of its own, so that a missing grant is reported."""
@@ -261,17 +279,9 @@ class Link:
         """Call `tell` with True while subscriptions catch up after a reconnect, and with False otherwise."""
         return self._services.follower.on_lag(tell)
 
-    def on_void(self, tell: Callable[[Change], None]) -> Callable[[], None]:
-        """Call `tell` with each change by a deposed instance of another agent. Returns a function to unsubscribe."""
-        return self._services.follower.on_void(tell)
-
     def is_void(self, event: EventItem) -> bool:
         """Return True for an event from a deposed instance of another agent. Subscribers do not get these."""
         return self._services.follower.is_void(event)
-
-    def backlog_s(self, host: str) -> float:
-        """Return how much longer a host may be sending what it wrote while it was cut off."""
-        return 0.0 if self._services.seat is None else self._services.seat.backlog_s(host)
 
     def on_hosts(self, tell: Callable[[], None]) -> Callable[[], None]:
         """Call `tell` when the election has news, such as :attr:`is_offline`. Returns a function to unsubscribe."""

@@ -169,6 +169,8 @@ class _Point:
         for reader in (*spec.availability, *spec.part.notes, *spec.part.readers):
             stack.callback(self._subscribe(reader))
         stack.callback(self._link.on_connection(self._note_connection))
+        if self._feed is not None:
+            self._feed.ask = partial(self._shared.catch_up.ask, spec.refresh)
         if spec.input is not None and "refresh" in spec.entity:
             self._shared.catch_up.ask(self._spec.refresh)
         self._catch_up()
@@ -246,7 +248,8 @@ class _Point:
         if value is NOTHING:
             return
         if is_value:
-            self._show(value, is_cached=age_s is not None)
+            is_old = not heard.is_live and self._link.may_be_split
+            self._show(value, is_cached=age_s is not None or is_old)
         else:
             self._note_availability(heard, bool(value))
 

@@ -178,10 +178,11 @@ class _Listener:
         most_s = None if self._spec.input is None else self._spec.input.stale_after_s
         if age_s is not None and most_s is not None and age_s > most_s:
             return
+        is_cached = age_s is not None or (not self._is_live and self._link.may_be_split)
         if self._spec.template is None:
-            self._take(payload, is_cached=age_s is not None)
+            self._take(payload, is_cached=is_cached)
         else:
-            self._unrendered.append((payload, age_s is not None))
+            self._unrendered.append((payload, is_cached))
             self._wake.set()
 
     def _is_outdated(self, item: WatchItem) -> bool:

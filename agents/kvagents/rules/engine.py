@@ -10,9 +10,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kvagents.rules.evaluation import Evaluator
 from kvagents.rules.facts import Fact, Facts
@@ -21,9 +21,17 @@ from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import State
 from kvagents.rules.steps import Act, Steps
-from kvagents.rules.triggers import Firing, Triggers
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
+
+
+class _Firing(NamedTuple):
+    """A trigger with the rules that it starts."""
+
+    trigger: Trigger
+    rules: Sequence[Running]
+    chain: tuple[str, ...]
+    """The rules that have caused it."""
 
 
 class Engine:
@@ -39,7 +47,7 @@ class Engine:
         self._outputs: Final = Outputs(self._rules, self.facts)
         self._steps: Final = Steps(self.facts, self._outputs)
         self._evaluator: Final = Evaluator(self.facts, self._outputs, self._steps)
-        self._triggers: Final = Triggers(self._outputs)
+        self._triggers: list[_Firing] = []
         self._dirty: dict[Path, None] = {}
         """The rules to evaluate in the next step."""
         self._timers: Final[dict[Path, datetime]] = {}
@@ -129,7 +137,6 @@ class Engine:
     def shift(self, step: timedelta, now: datetime) -> None:
         """Note that the clock has been stepped, to `now`. Delays keep their length."""
         self._outputs.shift(step)
-        self._triggers.shift(step)
         for path, running in self._rules.items():
             running.shift(step, now)
             self._dirty[path] = None
@@ -169,20 +176,10 @@ class Engine:
 
     # -- inputs ------------------------------------------------------------------------------------------------
 
-    def hear(
-        self,
-        path: Path,
-        fact: Fact,
-        now: datetime,
-        *,
-        is_event: bool = False,
-        is_quiet: bool = False,
-        backlog_s: float = 0.0,
-    ) -> None:
+    def hear(self, path: Path, fact: Fact, now: datetime, *, is_event: bool = False, is_quiet: bool = False) -> None:
         """Record the current value of a path.
 
         With `is_event`, it triggers rules even if it is unchanged. With `is_quiet`, it triggers none.
-        For `backlog_s`, its host may still be sending what it wrote during a split.
         """
         before = self.facts[path]
         self.facts.take(path, fact)
@@ -191,7 +188,7 @@ class Engine:
                 age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
                 elsewhere = fact.time if fact.is_remote else None
                 trigger = Trigger(fact.value, self._last_values.get(path), age_s, written_elsewhere=elsewhere)
-                self._trigger(path, trigger, now, fact.author, backlog_s)
+                self._trigger(path, trigger, now, fact.author)
             self._last_values[path] = fact.value
         elif fact.value is not None:
             self._last_values.setdefault(path, fact.value)
@@ -249,25 +246,25 @@ class Engine:
         self._contested[command] = None
         return True
 
-    def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str, backlog_s: float = 0.0) -> None:
+    def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
         chain = self._outputs.chain_to(path, now, trigger.value)
         trigger = trigger._replace(is_foreign=not chain and author.startswith(AUTHOR))
         dependents = (self._rules[dependent] for dependent in self._dependents.get(path, ()))
         rules = [one for one in dependents if one.rule.when == path and _has_fields(trigger.value, one.rule.match)]
         if rules:
-            self._triggers.add(Firing(trigger, rules, chain, now + timedelta(seconds=backlog_s)))
+            self._triggers.append(_Firing(trigger, rules, chain))
 
     # -- evaluation --------------------------------------------------------------------------------------------
 
     def due(self, now: datetime) -> datetime | None:
         """Return when :meth:`step` must be called next, unless an input changes first."""
-        times = (now if self._dirty or self._contested else self._next_timer, self._outputs.due(), self._triggers.due())
+        times = (now if self.has_work else self._next_timer, self._outputs.due())
         return min((time for time in times if time is not None), default=None)
 
     def step(self, now: datetime) -> list[Act]:
         """Evaluate the rules that are due, and return their actions. Call :meth:`changed` for the states to save."""
         self.facts.own_writes.expire(now)
-        firings = self._triggers.take(now)
+        firings, self._triggers = self._triggers, []
         if not firings:
             return self._evaluate(now)
         acts = []

@@ -313,8 +313,7 @@ class House:
         if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
             self._early[change.dot.tick] = _Occurrence(change.path, known.value, change.author, change.dot.tick)
             is_quiet = True
-        backlog_s = link.backlog_s(change.node) if is_remote else 0.0
-        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet, backlog_s=backlog_s)
+        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet)
 
     def _listen(self, path: Path, inputs: Inputs, link: Link) -> Callable[[], None]:
         """Subscribe to every change and event at `path`, since polling `inputs` would merge quick changes."""

@@ -35,6 +35,8 @@ class Shared(ABC):
         self.senders: Final[dict[int, Sender]] = {}
         """The local senders of undelivered events, by sequence number."""
         self.types: Final = TypeGuard(driver.replica.state)
+        self.fenced: frozenset[str] = frozenset()
+        """The agents that are active on another host."""
 
     @abstractmethod
     def status(self) -> dict[str, Any]:

@@ -9,8 +9,10 @@ import anyio
 
 from kvnode.codec import client_messages as p
 from kvnode.core.effects import Change
+from kvnode.data._fencing import is_decision
 from kvnode.data.checking.budget import Budget
 from kvnode.data.clock import until_next
+from kvnode.data.hosts import agent_of
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.value_types import MAX_STEPS
 from kvnode.node.acks import LAZY, MEMORY
@@ -44,6 +46,7 @@ class ClientWrites:
         author: Callable[[str | None], str],
         principal: str | None,
     ) -> None:
+        self._shared: Final = shared
         self._driver: Final = shared.driver
         self._limits: Final = shared.limits
         self._types: Final = shared.types
@@ -87,12 +90,20 @@ class ClientWrites:
         changes = checked_changes(request.ops, author, self._principal, lazy=level is LAZY)
         if not changes:
             raise RequestError("bad_request", "the batch is empty")
+        if self._shared.fenced:
+            self._check_fence(author, changes)
         if self._types.concerns(changes) and not self._fit(id, changes):
             return
         due = mono + min(max(request.timeout_ms, 0), self._limits.timeout_ms)
         done = self._answer_quietly if request.quiet else self._answer
         write = self._waiting[id] = PendingWrite(changes, level, due, done, id)
         self._driver.submit(write)
+
+    def _check_fence(self, author: str, changes: list[Change]) -> None:
+        """Refuse the decisions of an instance that has yet to learn that it is deposed. Raises RequestError."""
+        agent = agent_of(author)
+        if agent in self._shared.fenced and any(is_decision(change.path, author) for change in changes):
+            raise RequestError("fenced", f"{agent} is active on another host")
 
     def _fit(self, id: int, changes: list[Change]) -> bool:
         """Return whether the changes match their types, and send the refusal if not."""

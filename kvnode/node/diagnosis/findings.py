@@ -68,6 +68,7 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
         "error",
         "stop one of the two; give the clone a name and a data folder of its own",
     ),
+    "catching_up": ("links", "warning", "wait; if it goes on, check the network between the two"),
     "clock": ("clock", "warning", "check the date, and turn on NTP"),
     "namesake": ("duplicates", "error", "give the other node a name and a data folder of its own"),
     "copied_process": ("duplicates", "error", "stop the copy of this machine, or start it with an empty data folder"),

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, Protocol
 
 import anyio
 import anyio.lowlevel
@@ -19,10 +19,10 @@ import msgspec
 
 from kvnode.codec.values import pack
 from kvnode.core.effects import Change, Notify, Now
+from kvnode.core.events import HEARTBEATS
 from kvnode.core.messages import Event
-from kvnode.core.path import Path
-from kvnode.core.ticks import name_of
-from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOST_DOWN, HOSTS, INSTANCE, Standing
+from kvnode.core.ticks import Dot, Ticks, name_of
+from kvnode.data.hosts import ANNOUNCE_EVERY_S, CATCHING_UP, CLAIMS, HOST_DOWN, HOSTS, INSTANCE, SILENCE_S, Standing
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.node.driver import Driver
 from kvnode.node.peers.manager import Peers
@@ -31,6 +31,7 @@ from .absences import Absences
 from .election import BEAT_S, RETURN_S, SUSPECT_S, Beat, Election, Facts
 from .entries import FOLLOWED, devices_in, standings_in, value_of
 from .late_events import LateEvents
+from .verdicts import Verdicts
 from .witnesses import PROBE_S, Surroundings
 
 DOWN_S: Final = 25.0
@@ -46,10 +47,29 @@ TICK_S: Final = 0.001
 """The resolution of the node's clock."""
 MAX_WITNESSES: Final = 16
 AUTHOR: Final = "node"
-_BEATS: Final = Path(("@", "beat"))
-_decode_beat: Final = msgspec.msgpack.Decoder(Beat).decode
 
 _log: Final = logging.getLogger(__name__)
+
+
+class _Progress(msgspec.Struct, frozen=True):
+    """The fields that a heartbeat has beside those of its :class:`Beat`. They change all the time."""
+
+    last_write: Dot | None = None
+    sent_ms: int | None = None
+
+
+_decode_beat: Final = msgspec.msgpack.Decoder(Beat).decode
+_decode_progress: Final = msgspec.msgpack.Decoder(_Progress).decode
+
+
+class Clients(Protocol):
+    """The node's clients, as far as the election concerns them."""
+
+    fenced: frozenset[str]
+    """The agents that are active on another host. Their decisions are refused here."""
+
+    def show_absent(self, statuses: Mapping[bytes, frozenset[str]]) -> None:
+        """Show these statuses as lost; see :attr:`Absences.statuses`."""
 
 
 @dataclass(slots=True)
@@ -62,20 +82,17 @@ class _Instance:
 
 
 class Candidate:
-    """The election at the node of `driver`. `show_absent` gets :attr:`Absences.statuses` after each step."""
+    """The election at the node of `driver`."""
 
-    def __init__(
-        self,
-        driver: Driver,
-        around: Surroundings,
-        peers: Peers,
-        show_absent: Callable[[Mapping[bytes, frozenset[str]]], None],
-    ) -> None:
+    def __init__(self, driver: Driver, around: Surroundings, peers: Peers, clients: Clients) -> None:
         self._driver: Final = driver
         self._around: Final = around
         self._peers: Final = peers
-        self._show_absent: Final = show_absent
-        self._absences: Final = Absences()
+        self._clients: Final = clients
+        self._absences: Final = Absences(lambda key: tuple(one.dot for one in driver.replica.tree.get(key)))
+        self._verdicts: Final = Verdicts(self._has_all)
+        self._wake_verdicts: Final = Wakeup()
+        self._catching_up_since: dict[str, float] = {}
         self._name: Final = driver.replica.name
         self._wake: Final = Wakeup()
         self._wake_probes: Final = Wakeup()
@@ -85,6 +102,7 @@ class Candidate:
         now = driver.now()
         self._instances: Final = {agent: _Instance(now.mono / 1000) for agent in self._standing.agents}
         self._election: Final = Election(self._name, now.mono / 1000, now.wall, self._standing.witnesses)
+        self._started: Final = datetime.fromtimestamp(now.wall / 1000, UTC)
         self._has_tree_changed = False
         self._sent: Beat | None = None
         self._stepped_at = self._beat_at = self._surveyed_at = -math.inf
@@ -100,6 +118,7 @@ class Candidate:
         """Take part until cancelled."""
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._probe_often)
+            tasks.start_soon(self._await_verdicts)
             self._step()
             self._peers.redial(self._election.unheard(self._now_s()))
             while True:
@@ -110,12 +129,9 @@ class Candidate:
                 await anyio.lowlevel.checkpoint()
 
     def _next_step(self) -> float:
-        times = [self._absences.next_step()]
         if self._instances and self._others:
-            times += [self._beat_at + self._beat_interval_s(), self._election.next_step()]
-        elif self._instances:
-            times.append(self._stepped_at + FORGET_S)
-        return min(times)
+            return min(self._beat_at + self._beat_interval_s(), self._election.next_step())
+        return self._stepped_at + FORGET_S if self._instances else math.inf
 
     def _beat_interval_s(self) -> float:
         return BEAT_S if self._election.is_candidate else SLOW_BEAT_S
@@ -129,13 +145,9 @@ class Candidate:
         path = event.path
         if path[0] != "@":
             return
-        if path == _BEATS and event.name != self._name and event.principal is None:
+        if path == HEARTBEATS and event.name != self._name and event.principal is None:
             with suppress(msgspec.DecodeError):
-                beat = _decode_beat(event.value)
-                if self._election.hear(event.name, beat, self._now_s()):
-                    if beat.leads and self._election.beat.leads:
-                        self._beat_at = -math.inf  # it may be back through a third host, and have missed the last beat
-                    self._wake.set()
+                self._hear_beat(event.name, _decode_beat(event.value), _decode_progress(event.value))
         elif path[:2] == CLAIMS and path[4:] == (INSTANCE,) and event.name == self._name:
             said = value_of(event.value)
             if isinstance(said, dict):
@@ -144,7 +156,22 @@ class Candidate:
                 self._step()  # at once, so that the agent finds the answer when it looks
                 self._wake.set()
 
+    def _hear_beat(self, host: str, beat: Beat, progress: _Progress) -> None:
+        now, election = self._driver.now(), self._election
+        now_s = now.mono / 1000
+        was_apart = self._is_silent(host, now_s) or host in election.contenders(now_s)
+        if election.hear(host, beat, now_s):
+            if beat.leads and election.beat.leads:
+                self._beat_at = -math.inf  # it may be back through a third host, and have missed the last beat
+            self._wake.set()
+        clock_ahead_s = 0.0 if progress.sent_ms is None else (progress.sent_ms - now.wall) / 1000
+        self._verdicts.hear(host, progress.last_write, clock_ahead_s, was_apart=was_apart)
+        if host in self._verdicts.not_current():
+            self._wake.set()
+
     def _notice(self, changes: Sequence[Notify]) -> None:
+        if any(change.key in self._absences.statuses for change in changes):
+            self._wake.set()
         if any(change.key.startswith(FOLLOWED) for change in changes):
             self._has_tree_changed = True
             self._wake.set()
@@ -189,7 +216,14 @@ class Candidate:
         facts = self._facts(now_s)
         election.step(facts, now_s, now.wall)
         self._peers.keep_close(election.rivals())
-        standing = self._new_standing(now)
+        silent = {host for host in self._verdicts.heard() if self._is_silent(host, now_s)}
+        self._verdicts.step(silent | election.contenders(now_s))
+        if self._verdicts.not_current() - silent:
+            self._wake_verdicts.set()
+        standing = self._new_standing(now, silent)
+        self._clients.fenced = frozenset(
+            agent for agent, host in standing.active.items() if host not in ("", self._name)
+        )
         self._late.note_unheard(standing.unheard, now_s)
         if standing.lead != self._standing.lead:
             _log.info("lead", extra={"host": standing.lead or "none"})
@@ -203,6 +237,7 @@ class Candidate:
             self._wake_probes.set()
         down = sorted(host for host in self._others if election.silence_s(host, now_s) >= DOWN_S)
         self._report(down, now_s)
+        self._report_catching_up(now_s)
         self._note_absences(facts, down, now_s)
 
     def _facts(self, now_s: float) -> Facts:
@@ -227,7 +262,7 @@ class Candidate:
             is_store_failing=self._driver.store.failure is not None,
         )
 
-    def _new_standing(self, now: Now) -> Standing:
+    def _new_standing(self, now: Now, silent: set[str]) -> Standing:
         now_s, election = now.mono / 1000, self._election
         active = election.active(now_s)
         taken_over = {agent: time for agent, time in self._standing.taken_over.items() if agent in election.beat.runs}
@@ -247,6 +282,9 @@ class Candidate:
             taken_over=taken_over,
             witnesses=election.witnesses,
             offline=election.is_offline(now_s),
+            current=self._verdicts.current(),
+            catching_up=tuple(sorted(self._verdicts.not_current() - silent)),
+            started=self._started,
         )
 
     def _write(self, now: Now, standing: Standing) -> None:
@@ -254,12 +292,16 @@ class Candidate:
         self._driver.replica.propose([change], now)
 
     def _send(self, now: Now, beat: Beat) -> None:
-        self._driver.replica.send_event(_BEATS, msgspec.msgpack.encode(beat), AUTHOR, now)
+        state = self._driver.replica.state
+        last_write = None if state.inc is None else Dot(state.inc, state.counters[state.inc])
+        fields = msgspec.structs.asdict(beat) | msgspec.structs.asdict(_Progress(last_write, now.wall))
+        self._driver.replica.send_event(HEARTBEATS, msgspec.msgpack.encode(fields), AUTHOR, now)
 
     def _note_absences(self, facts: Facts, down: list[str], now_s: float) -> None:
-        gone = set(down) - self._driver.replica.reachable()  # a congested link drops beats, but delivers readings
-        self._absences.step(facts.agents, self._standing.active, gone, now_s, is_caught_up=facts.is_caught_up)
-        self._show_absent(self._absences.statuses)
+        gone = set(down) - self._driver.replica.reachable()
+        current = {self._name, *self._standing.current}
+        self._absences.step(facts.agents, self._standing.active, gone, current, now_s)
+        self._clients.show_absent(self._absences.statuses)
 
     def _report(self, down: list[str], now_s: float) -> None:
         """Report the hosts that are down, on one host only. A host that is cut off cannot tell."""
@@ -271,9 +313,43 @@ class Candidate:
         stopped = {agent for host in down for agent in self._others[host].agents}.difference(*up.values())
         text = f"{' and '.join(down)} {'is' if len(down) == 1 else 'are'} down or cut off; "
         text += f"this stops {', '.join(sorted(stopped))}" if stopped else f"{self._name} runs the house"
+        if unseen := [host for host in down if not self._election.has_heard(host)]:
+            text += f"; the last changes on {' and '.join(unseen)} may be missing here"
         reported = self._driver.reports.get(HOST_DOWN, "hosts")
         if reported is None or reported.text != text:
             self._driver.report(HOST_DOWN, "hosts", text)
+
+    # -- verdicts ----------------------------------------------------------------------------------------------
+
+    def _is_silent(self, host: str, now_s: float) -> bool:
+        """A host without roaming agents sends its beats less often."""
+        election = self._election
+        limit_s = SILENCE_S if host in election.rivals() else DOWN_S
+        return not election.has_heard(host) or election.silence_s(host, now_s) >= limit_s
+
+    def _has_all(self, host: str, last_write: Dot | None) -> bool:
+        """A link's first session also brings the host's earlier runs, and what it has from others."""
+        replica = self._driver.replica
+        if not all(link.end_got for link in replica.links.values() if link.name == host):
+            return False
+        return last_write is None or Ticks.upto(last_write.tick) <= replica.known[last_write.inc]
+
+    def _report_catching_up(self, now_s: float) -> None:
+        before = self._catching_up_since
+        self._catching_up_since = {host: before.get(host, now_s) for host in self._standing.catching_up}
+        slow = [host for host, since in self._catching_up_since.items() if now_s >= since + DOWN_S]
+        if not slow:
+            self._driver.report(CATCHING_UP, "hosts", "it has caught up", resolved=True)
+        elif self._driver.reports.get(CATCHING_UP, "hosts") is None:
+            text = f"{self._name} is still catching up with {' and '.join(slow)}, so it may show old values"
+            self._driver.report(CATCHING_UP, "hosts", text)
+
+    async def _await_verdicts(self) -> None:
+        while True:
+            await self._wake_verdicts.wait()
+            self._wake_verdicts.clear()
+            await self._driver.wait_until(lambda: self._verdicts.has_news() or not self._standing.catching_up)
+            self._step()
 
     # -- witnesses ---------------------------------------------------------------------------------------------
 

@@ -38,8 +38,6 @@ RETURN_S: Final = 5.0
 BLIND_S: Final = 30.0
 REACH_S: Final = 30.0
 """Leads compare their lowest counts of witnesses within this time: when they meet, the network is whole again."""
-OUTDATED_S: Final = 30.0
-"""Other traffic of a host stands in for its beats for this long. A congested link drops them."""
 FAILING_S: Final = 2.0
 """A host gives way once its store has failed for this long."""
 SETTLED_S: Final = 10.0
@@ -82,7 +80,6 @@ class Facts:
 @dataclass(slots=True)
 class _Heard:
     beat: Beat
-    beat_at: float
     at: float
     since: float
     """The start of its present run of beats."""
@@ -124,7 +121,7 @@ class Election:
         if before is not None and self._may_be_old(beat, before, now):
             return False
         since = before.since if before is not None and now < before.at + SILENCE_S else now
-        self._heard[host] = _Heard(beat, now, now, since)
+        self._heard[host] = _Heard(beat, now, since)
         return before is None or before.beat != beat or now >= before.at + SUSPECT_S
 
     def _may_be_old(self, beat: Beat, before: _Heard, now: float) -> bool:
@@ -137,7 +134,7 @@ class Election:
     def note_traffic(self, host: str, at: float) -> None:
         """Note when anything last came from a host. After a silence, only a new beat counts."""
         heard = self._heard.get(host)
-        if heard is not None and at < min(heard.at + SILENCE_S, heard.beat_at + OUTDATED_S):
+        if heard is not None and at < heard.at + SILENCE_S:
             heard.at = max(heard.at, at)
 
     def probed(self, name: str, has_answered: bool, now: float) -> bool:
@@ -226,6 +223,17 @@ class Election:
         return {
             agent: _best({host: beat for host, beat in beats.items() if agent in beat.runs}) for agent in self._hosts_of
         }
+
+    def contenders(self, now: float) -> set[str]:
+        """Return the other hosts that still run an agent which is active elsewhere."""
+        active = self.active(now)
+        beats = self._beats(now)
+        del beats[self._name]
+        return {host for host, beat in beats.items() if any(active.get(agent, host) != host for agent in beat.runs)}
+
+    def has_heard(self, host: str) -> bool:
+        """Return True if a beat of another host has come since this one started."""
+        return host in self._heard
 
     def covered(self, now: float) -> list[str]:
         """Return the agents of this host that another host is ready to run."""

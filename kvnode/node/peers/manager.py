@@ -392,7 +392,10 @@ class Peers:
 
     def _heard(self, link: PeerLink) -> None:
         link.awaits = False
-        self._carry_out(self._liveness.heard(link.id, self._clock().mono))
+        now = self._clock().mono
+        if link.name in self._driver.heard_at:  # on a slow link, one message can take longer than a host may be silent
+            self._driver.heard_at[link.name] = now
+        self._carry_out(self._liveness.heard(link.id, now))
 
     def _carry_out(self, verdicts: Sequence[Verdict]) -> None:
         for verdict in verdicts:

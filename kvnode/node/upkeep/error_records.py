@@ -19,7 +19,7 @@ from kvnode.core.path import Path, key_range_end
 from kvnode.core.policy import read
 from kvnode.core.replica import Replica
 from kvnode.data.errors import ErrorBook, Severity
-from kvnode.data.hosts import HOST_DOWN
+from kvnode.data.hosts import CATCHING_UP, HOST_DOWN
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, Stopping
@@ -35,6 +35,7 @@ SHOWN: Final[Mapping[str, Severity]] = {
     STORE_DOUBT: Severity.WARNING,
     CLOCK: Severity.WARNING,
     HOST_DOWN: Severity.ERROR,
+    CATCHING_UP: Severity.WARNING,
 }
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0

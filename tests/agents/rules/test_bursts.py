@@ -115,12 +115,6 @@ def engine_with(do, **values) -> Engine:
     return engine
 
 
-def ring_in_a_backlog(do) -> Engine:
-    engine = engine_with(do)
-    engine.hear(BELL, Fact(True, NOW, "knx/house", is_remote=True), NOW, is_event=True, backlog_s=1)
-    return engine
-
-
 def writes(engine: Engine, after_s: float) -> list[str]:
     return [str(path) for act in engine.step(NOW + timedelta(seconds=after_s)) for path in act.writes]
 
@@ -142,26 +136,11 @@ def test_a_step_waits_for_a_flag_to_be_cleared_even_if_it_was_never_reported_as_
     assert writes(engine, 0.1) == ["home.lamp"]
 
 
-def test_an_action_waits_for_the_record_that_follows_its_trigger():
-    engine = ring_in_a_backlog({"door": True, "lamp": True})
-    assert writes(engine, 0) == []
+@pytest.mark.parametrize(("outcome", "paths"), [("sent", ["home.lamp"]), ("failed", ["home.door.set", "home.lamp"])])
+def test_an_action_that_the_other_side_has_carried_out_is_left_out(outcome, paths):
+    engine = engine_with({"door": True, "lamp": True})
+    engine.hear(BELL, Fact(True, NOW, "knx/house", is_remote=True), NOW, is_event=True)
     engine.hear(COMMAND, Fact(True, NOW, "rules/house.door", dot="cellar:7", is_remote=True), NOW)
-    assert writes(engine, 0.1) == []
-    engine.hear_record(Path.parse(f"@.commands.knx.house.{COMMAND}"), {"last": {"dot": "cellar:7", "outcome": "sent"}})
-    assert writes(engine, 0.2) == ["home.lamp"]
-    assert engine.due(NOW) is None
-
-
-@pytest.mark.parametrize("step_s", [0, -3600])
-def test_an_action_without_such_a_record_runs_after_the_backlog(step_s):
-    engine = ring_in_a_backlog({"door": True})
-    assert writes(engine, 0) == []
-    now = NOW + timedelta(seconds=step_s)
-    engine.shift(now - NOW, now)
-    assert writes(engine, step_s) == []
-    assert engine.due(now) == now + timedelta(seconds=1)
-    assert writes(engine, step_s + 1) == ["home.door.set"]
-
-
-def test_a_rule_without_actions_does_not_wait_for_a_backlog():
-    assert writes(ring_in_a_backlog({"lamp": True}), 0) == ["home.lamp"]
+    record = {"last": {"dot": "cellar:7", "outcome": outcome}}
+    engine.hear_record(Path.parse(f"@.commands.knx.house.{COMMAND}"), record)
+    assert writes(engine, 0) == paths

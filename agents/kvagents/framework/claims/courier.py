@@ -16,7 +16,7 @@ from typing import Any, Final
 import anyio
 import msgspec
 
-from kvagents.framework.claims.seat import AGAIN_S, CATCH_UP_S, Seat
+from kvagents.framework.claims.seat import AGAIN_S, Seat
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Client, EventItem, KvError
 from kvnode.core.path import Path
@@ -59,10 +59,10 @@ class Courier:
         unsubscribe = self._seat.on_change(self._changed.set)
         try:
             while True:
-                await self._until(is_cut_off=True)
+                await self._until(self._is_cut_off)
                 async with anyio.create_task_group() as tasks:
                     tasks.start_soon(self._keep)
-                    await self._until(is_cut_off=False)
+                    await self._until(lambda: not self._is_cut_off() and self._can_pass_on())
                     tasks.cancel_scope.cancel()
                 if self._kept and self._active_host() != self._seat.node:
                     await self._pass_on()
@@ -87,8 +87,12 @@ class Courier:
         standing = self._seat.standing
         return standing.offline or (bool(standing.unheard) and not self._active_host())
 
-    async def _until(self, *, is_cut_off: bool) -> None:
-        while self._is_cut_off() != is_cut_off:
+    def _can_pass_on(self) -> bool:
+        active = self._active_host()
+        return active == self._seat.node or active in self._seat.standing.current
+
+    async def _until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
             self._changed.clear()
             await self._changed.wait()
 
@@ -102,8 +106,7 @@ class Courier:
             await anyio.sleep(AGAIN_S)
 
     async def _pass_on(self) -> None:
-        """Send the events once the active instance listens. Those that are left wait for the next return."""
-        await anyio.sleep(CATCH_UP_S)
+        """Send the events to the active instance. Those that are left wait for the next return."""
         try:
             while self._kept and not self._is_cut_off():
                 sent_at, event = self._kept[0]

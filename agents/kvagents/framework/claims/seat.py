@@ -28,10 +28,6 @@ AGAIN_S: Final = 1.0
 TICK_S: Final = 0.5
 HANDOVER_S: Final = 2.0
 """The time that the instance on another host gets to release the claim."""
-BACKLOG_S: Final = 1.0
-"""A link that has survived a cut delivers the writes of that time one by one, within this long."""
-CATCH_UP_S: Final = 3.0
-"""The time in which the changes of a host that is heard again are expected."""
 HANDED_S: Final = 0.1
 """The broker can hand an event to an agent this long before the node has it."""
 STALL_EVERY_S: Final = 300.0
@@ -54,7 +50,6 @@ class Seat:
         self._stalled_at = self._listened_at = -math.inf
         self._paused_at: datetime | None = None
         """When this instance stopped working, unless another one has been active since."""
-        self._returned_at: Final[dict[str, float]] = {}
         self._listeners: Final[dict[Callable[[], None], None]] = {}
         self._wake: Final = Wakeup()
 
@@ -91,26 +86,13 @@ class Seat:
         has_waited = SYSTEM.steady() >= self._here_since + HANDOVER_S
         return self.is_foreign(claim) and (has_waited or claim.node in self.standing.unheard)
 
-    def is_void(self, author: str, node: str) -> bool:
-        """Return True for what an instance has written while another one was active.
-
-        A host that catches up cannot tell, because it also gets what an earlier lead wrote rightly. An instance
-        that has stalled takes nothing more: its next turn begins with the events since the stall.
-        """
+    def listens(self) -> bool:
+        """Return False if this instance has stalled. Its next turn begins with the events since the stall."""
         now = SYSTEM.steady()
         if self._has_stalled(now) or (self._paused_at is not None and not self._is_here):
-            return True
-        self._listened_at = now
-        rightful = self.standing.active_host(author)
-        if rightful in ("", node):
             return False
-        return now >= self._returned_at.get(rightful, -math.inf) + CATCH_UP_S
-
-    def backlog_s(self, host: str) -> float:
-        """Return how much longer a host may be sending what it wrote while it was cut off."""
-        if host in self.standing.unheard:  # its writes have overtaken the news of its return
-            return BACKLOG_S
-        return max(self._returned_at.get(host, -math.inf) + BACKLOG_S - SYSTEM.steady(), 0.0)
+        self._listened_at = now
+        return True
 
     async def run(self) -> None:
         """Take part until cancelled."""
@@ -173,8 +155,6 @@ class Seat:
                     self._take(Standing(agents=(self._agent,)))
 
     def _take(self, standing: Standing) -> None:
-        for host in set(self.standing.unheard).difference(standing.unheard):
-            self._returned_at[host] = SYSTEM.steady()
         self.standing, self._is_known = standing, True
         self._decide(is_news=True)
         self._wake.set()

@@ -114,12 +114,12 @@ async def drive(
             link.reporter.discover(state, source)
     machine = await link.control(output)
     machine.tick(SYSTEM.steady(), link.wall())
-    driver = outputs.drivers[output.path] = Driver(link, output, machine, machine.start(output.path, traits, record))
+    part = machine.start(output.path, traits, record, was_down=outputs.was_down and is_new)
+    driver = outputs.drivers[output.path] = Driver(link, output, machine, part)
     try:
+        outputs.pass_on_records(output.path, output.src)
         driver.tell(DeviceMachine.away, outputs.absent.get(output.path))
         await driver.find_state(read, is_new=is_new)
-        if link.roams and output.rules.is_action and not is_new:
-            await driver.read_other_records()
         await driver.run(apply, ask, join)
     finally:
         del outputs.drivers[output.path]
@@ -139,8 +139,6 @@ class Driver:
         self._wake: Final = Wakeup()
         self._wake_at = math.inf
         self._heard: Order | None = None
-        self._backlog_s = 0.0
-        """How long the command that was heard last has to wait for the records of its host."""
         self._read_back: Any = NOTHING
         self._is_listening = False
 
@@ -187,19 +185,6 @@ class Driver:
         elif self._read_back is NOTHING and output.state is not None and (is_new or read is not None):
             self._link.tell(output.state, ABSENT, config=output.path)
 
-    async def read_other_records(self) -> None:
-        """Learn which action another lead has carried out."""
-        for other in await self._link.outputs.of_other_hosts(self._output.src):
-            self.tell(DeviceMachine.executed_elsewhere, other)
-
-    async def _hear_after_backlog(self) -> None:
-        wait_s, self._backlog_s = self._backlog_s, 0.0
-        order = self._heard
-        await anyio.sleep(wait_s)
-        await self.read_other_records()
-        if order is not None and order is self._heard:
-            self.tell(DeviceMachine.hear, order)
-
     async def run(self, apply: Apply, ask: Callable[[], Awaitable[Any]] | None, join: Apply | None) -> None:
         """Pass on what happens in the tree, and do the machine's tasks, until cancelled."""
         link, output = self._link, self._output
@@ -207,7 +192,6 @@ class Driver:
             self.tell(DeviceMachine.connect, link.kv.is_connected)
             stack.callback(link.on_connection(lambda is_up: self.tell(DeviceMachine.connect, is_up)))
             stack.callback(link.on_lag(lambda lags: self.tell(DeviceMachine.lag, lags)))
-            stack.callback(link.on_void(self._on_void))
             if self._turns is not None:
                 stack.callback(self._turns.on_end(partial(self.tell, DeviceMachine.turn, None)))
             stack.callback(link.outputs.holds.listen(output.src, partial(self._on_hold, stack), self._follow_holds))
@@ -220,8 +204,6 @@ class Driver:
                     elif isinstance(task, Ask) and ask is not None:
                         with suppress(Failed):  # the value is sent again in any case
                             await ask()
-                    elif self._backlog_s:
-                        await self._hear_after_backlog()
                     elif self._wake_at == math.inf:
                         await self._wake.wait()
                     else:
@@ -256,20 +238,14 @@ class Driver:
         self.tell(DeviceMachine.impose, hold)
         if not self._is_listening:
             self._is_listening = True
-            stack.callback(self._link.subscribe(self._output.src, self._hear, config=self._output.path))
+            output = self._output
+            stack.callback(self._link.subscribe(output.src, self._hear, config=output.path, on_void=self._on_void))
 
     def _follow_holds(self, hear: Callable[[WatchItem], None]) -> None:
-        """A deposed lead's change of a hold counts if it stands: the remaining one writes only where it disagrees."""
-
-        def hear_void(change: Change) -> None:
-            if change.path.is_below(HOLDS):
-                hear(change)
-
         self._link.subscribe(HOLDS, hear, config=self._output.path, below=True)
-        self._link.on_void(hear_void)
 
     def _on_void(self, change: Change) -> None:
-        if change.path == self._output.src and not change.deleted and self._turns is None:
+        if not change.deleted and self._turns is None:
             self.tell(DeviceMachine.void, _order(change))
 
     def _hear(self, item: WatchItem) -> None:
@@ -286,12 +262,7 @@ class Driver:
                 self.tell(DeviceMachine.hear, _order(item))
         elif not item.deleted:
             self._heard = _order(item)
-            could_repeat = self._output.rules.is_action and self._part.has_heard_all and self._link.roams
-            self._backlog_s = self._link.backlog_s(item.node) if could_repeat else 0.0
-            if self._backlog_s:
-                self._wake.set()
-            else:
-                self.tell(DeviceMachine.hear, self._heard)
+            self.tell(DeviceMachine.hear, self._heard)
         elif self._heard is not None and self._heard.lease_s is not None:  # deleting anything else has no effect
             self.tell(DeviceMachine.hear, replace(self._heard, is_over=True))
 

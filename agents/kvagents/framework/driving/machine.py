@@ -23,6 +23,7 @@ from __future__ import annotations
 
 import hashlib
 import math
+from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -58,6 +59,7 @@ SAVE_HOLD_S: Final = 300.0
 """The interval at which the time that is left of a hand hold is recorded."""
 LONGEST_REACTION_S: Final = 30.0
 """The longest wait before a change against a safety hold is corrected, however often that has happened."""
+MOST_KNOWN: Final = 8
 RESEND: Final = RetryPolicy(first_s=4.0)
 INSIST: Final = RetryPolicy(first_s=SETTLE_S, factor=2.0, longest_s=3600.0)
 """The pauses after a write that has not had its effect, and the same for a device that defies a safety hold."""
@@ -79,6 +81,8 @@ class DeviceMachine:
         self._choice = Decision()
         """The fields of the records that all parts share. ``hold`` was right at `_counted_at`."""
         self._counted_at = 0.0
+        self._known_choices: Final[deque[str]] = deque(maxlen=MOST_KNOWN)
+        """The IDs of earlier choices. Another host may not have heard that they have ended."""
         self._operated: tuple[Part | None, float] = None, -math.inf
         self._troubles: list[Trouble] = []
 
@@ -90,6 +94,8 @@ class DeviceMachine:
     def effects(self) -> list[Save | Trouble]:
         """Finish an event, and return what has to be recorded. The deadlines may have changed."""
         self._put_back()
+        if self._choice.choice and self._choice.choice not in self._known_choices:
+            self._known_choices.append(self._choice.choice)
         effects: list[Save | Trouble] = [*self._troubles]
         self._troubles = []
         for part in self.parts.values():
@@ -102,9 +108,14 @@ class DeviceMachine:
 
     # -- start and stop --------------------------------------------------------------------------------------------
 
-    def start(self, key: Path, traits: Traits, record: Record) -> Part:
-        """Start the binding of an output, and return the part that stands for it in all other events."""
+    def start(self, key: Path, traits: Traits, record: Record, *, was_down: bool = False) -> Part:
+        """Start the binding of an output, and return the part that stands for it in all other events.
+
+        `was_down` means that the house may have lost its power since the record was written.
+        """
         part, saved = self.parts.get(key), record.decision or Decision()
+        if part is None and not self._choice.choice and saved.since is not None:
+            self._choice = Decision(since=saved.since)
         if part is None and saved.choice and not self._is_held and (saved.hold or not self._choice.choice):
             via = traits.src if saved.via is None or saved.safety else saved.via
             self._choice = Decision(saved.choice, saved.by, saved.since, saved.hold, saved.until, via=via)
@@ -118,7 +129,7 @@ class DeviceMachine:
         part.traits, part.started_at = traits, self._now
         part.note_return(self._now)
         part.has_heard = part.has_heard_all = False
-        part.is_unread = True
+        part.is_unread, part.was_down = True, was_down
         must_read = traits.is_read and part.found is not None and not traits.is_set_at_start
         part.reads_until = self._now + SETTLE_S if must_read else None
         return part
@@ -189,13 +200,61 @@ class DeviceMachine:
 
     def void(self, part: Part, order: Order) -> None:
         """The newest write to the command path is a deposed lead's. Its outcome also keeps a restart from taking it."""
+        if part.traits.rules.is_action and part.result(order) is not None:
+            return  # the other side has carried it out
         why = "its host had lost the lead"
         part.record = replace(part.record, last=Last(order.dot, Result(Outcome.OVERRULED, why)))
 
-    def executed_elsewhere(self, part: Part, record: Record) -> None:
-        """Another lead has left this record during a split. Its action must not be carried out again."""
-        if record.time is not None and (part.record.time is None or record.time > part.record.time):
-            part.earlier = part.record = record
+    def merge(self, part: Part, record: Record) -> None:
+        """Another instance has left this record. What it has executed is not repeated, and a newer choice counts."""
+        has_executed_later = part.record.time is not None and (record.time is None or part.record.time > record.time)
+        if record.time is not None and record.time != part.record.time and not has_executed_later:
+            part.earlier = part.record = replace(record, decision=part.record.decision)
+        other = record.decision
+        if other is None or (other.via is not None and other.safety is None):
+            return
+        if self._gives_way(part, other):
+            self._adopt_choice(part, other)
+        elif other.safety is not None and not has_executed_later:
+            self._adopt_goal(part, other)
+
+    def _adopt_choice(self, part: Part, other: Decision) -> None:
+        for one in self.parts.values():
+            self._end_standing(one)
+        left_s = _left_s(other, self._wall)
+        if other.choice is None:
+            self._choice = Decision(since=other.since)
+        else:
+            until = other.until if left_s else None
+            self._choice = Decision(other.choice, other.by, other.since, left_s, until, via=part.traits.src)
+            self._counted_at = self._now
+            if other.goal is not None:
+                part.goal, part.backed = other.goal, None
+        if left_s and part.goal is not None and part.has_heard_all:
+            self._stand(part, Job(part.goal, Cause.STANDING), is_new=not self._is_reached(part, part.goal))
+        self._judge_wishes()
+
+    def _adopt_goal(self, part: Part, other: Decision) -> None:
+        """Take the value that the device had before a safety hold which only the other side has seen begin."""
+        own_since = self._choice.since
+        has_decided_later = own_since is not None and (other.since is None or own_since > other.since)
+        is_unmoved = part.traits.habits.is_close(other.found, part.found)
+        if other.goal is not None and is_unmoved and not has_decided_later and not part.stands:
+            part.goal, part.backed = other.goal, None
+
+    def _gives_way(self, part: Part, other: Decision) -> bool:
+        """Return True if a person has decided later on the other side.
+
+        A side that does not know of a hold takes its effect on the device for a wall switch.
+        """
+        own, is_close = self._choice, part.traits.habits.is_close
+        if other.since is None or other.choice in self._known_choices:
+            return False
+        if self._is_held and other.by == DEVICE and is_close(part.goal, other.found):
+            return False
+        if _left_s(other, self._wall) and own.by == DEVICE and is_close(other.goal, part.found):
+            return True
+        return own.since is None or other.since > own.since
 
     def turn(self, part: Part, order: Order | None) -> None:
         """The writer that has the turn gives a setpoint; or, with None, no writer has it any more."""
@@ -337,7 +396,8 @@ class DeviceMachine:
                 part.reads_until = part.started_at + BRIEF_READ_S
 
     def _grant(self, part: Part, wish: Order) -> None:
-        choice, self._choice = self._choice.choice, Decision()
+        choice = self._choice.choice
+        self._choice = Decision(since=self._choice.since)
         for other in self._others(part):
             if choice and other.wish is not None and choice not in other.wish.mark.after:
                 other.outdated = other.wish.dot  # or a wish that the person had overruled would come back
@@ -404,7 +464,7 @@ class DeviceMachine:
             part.answer(order, Result(Outcome.EXPIRED, f"a release {age_s:.0f} s old is not carried out"))
         else:
             part.answer(order, DONE)
-            self._end_choice()
+            self._end_choice(order.written)
 
     def _count_hold(self) -> None:
         if self._choice.hold is None:
@@ -413,7 +473,7 @@ class DeviceMachine:
             left_s, self._counted_at = self._choice.hold - (self._now - self._counted_at), self._now
             self._choice = replace(self._choice, hold=left_s, until=self._wall + timedelta(seconds=left_s))
             return
-        self._end_choice()
+        self._end_choice(self._choice.since)
         for part in self.parts.values():
             if part.order is not None and part.order.is_over:  # its controller has died in the meantime
                 self._make_safe(part)
@@ -421,8 +481,9 @@ class DeviceMachine:
     def _hold_due(self) -> float:
         return math.inf if self._choice.hold is None else self._counted_at + min(self._choice.hold, SAVE_HOLD_S)
 
-    def _end_choice(self) -> None:
-        self._choice = Decision()
+    def _end_choice(self, since: datetime | None) -> None:
+        """`since` stays on record as the time of a person's last decision."""
+        self._choice = Decision(since=since)
         for part in self.parts.values():
             self._end_standing(part)
         self._judge_wishes()
@@ -800,6 +861,12 @@ class DeviceMachine:
         if is_first or not is_same:
             self._correct()
 
+    def reported_elsewhere(self, part: Part, value: Any) -> None:
+        """Another instance has read this value. Its record has any choice, so the device counts as having been away."""
+        if value != part.found and not part.traits.rules.is_action:
+            part.returns_until = self._now + SETTLE_S
+            self.reported(part, value, 0.0)
+
     def _is_own_answer(self, part: Part, before: Any) -> bool:
         """A device may report anything soon after a write, and a number on its way for much longer."""
         habits, job, elapsed_s = part.traits.habits, part.job, self._now - part.aimed_at
@@ -822,7 +889,7 @@ class DeviceMachine:
             is_echo = part.found == part.implied and (is_echo or is_awaited)
         if is_echo:
             part.goal = part.found if is_free and not part.stands else part.goal
-        elif part.away is not None or part.returns_until is not None or (is_first and traits.is_set_at_start):
+        elif self._is_return(part, is_first=is_first):
             if not traits.is_set_at_start:
                 self._end_retries()
             if not self._restore(was_away=True) and is_free and not traits.is_restored:
@@ -831,6 +898,14 @@ class DeviceMachine:
             may_be_return = traits.rules.restore and not traits.tells_absence
             if not (may_be_return and self._restore(was_away=False)):
                 self.operated(part)
+                if is_first and part.was_down:  # it may have happened before a choice that another host knows of
+                    self._choice = replace(self._choice, since=None)
+
+    def _is_return(self, part: Part, *, is_first: bool) -> bool:
+        """Return True if the device may have lost its value. A hold also outlasts a power cut of the whole house."""
+        if part.away is not None or part.returns_until is not None:
+            return True
+        return is_first and (part.traits.is_set_at_start or (part.was_down and self._is_held))
 
     def _confirm(self, part: Part) -> None:
         """End what the device has fulfilled, however late."""
@@ -934,6 +1009,14 @@ class DeviceMachine:
 
     def _main(self) -> Part | None:
         return next((part for part in self.parts.values() if part.traits.habits.name == MAIN), None)
+
+
+def _left_s(decision: Decision, wall: datetime) -> float | None:
+    """Return what is left of a hand hold in another host's record. That host may have been off for days."""
+    if decision.hold is None or decision.until is None:
+        return None
+    left_s = min(decision.hold, (decision.until - wall).total_seconds())
+    return left_s if left_s > 0 else None
 
 
 def _overrule(part: Part, order: Order | None, why: str) -> None:

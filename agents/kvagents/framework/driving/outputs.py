@@ -25,7 +25,7 @@ from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.declarations import is_below_any
 from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import Writer, write_all
-from kvnode.client import ABSENT, Client, KvError, NotFound, Refused
+from kvnode.client import ABSENT, Client, KvError, NotFound, Refused, Sibling
 from kvnode.core.path import Path
 from kvnode.data.holds import MANUAL, Decision
 from kvnode.data.outcomes import COMMANDS, Last
@@ -46,7 +46,8 @@ class DeviceListener(Protocol):
 class Outputs:
     """The outputs of agent `kind`/`name`, which started at `since`. Each is named by the entry that configures it.
 
-    `recorded` has the command paths for which an earlier run is known to have kept records.
+    `recorded` has the command paths for which an earlier run is known to have kept records. `was_down` means that the
+    house may have lost its power since.
     """
 
     def __init__(
@@ -61,6 +62,7 @@ class Outputs:
         random: Callable[[], float],
         policy: RetryPolicy,
         recorded: Container[Path] = (),
+        was_down: bool = False,
     ) -> None:
         self._tasks: Final = tasks
         self._kv: Final = kv
@@ -73,8 +75,9 @@ class Outputs:
         self._recorded: Final = recorded
         self._records: Final[dict[Path, Record]] = {}
         """By command path."""
-        self._saved: Final[set[Path]] = set()
-        """The command paths whose records this run has written."""
+        self._unmerged: Final[dict[Path, list[Record]]] = {}
+        """The versions of records that other hosts have written, until their outputs have seen them."""
+        self.was_down: Final = was_down
         self._forgotten: Final[set[Path]] = set()
         """The command paths whose records this run has deleted."""
         self._machines: Final[dict[tuple[str, Path], DeviceMachine]] = {}
@@ -96,18 +99,37 @@ class Outputs:
         """Load the records of an earlier run. Raises KvError."""
         async with self._kv.tree(self._place) as rows:
             async for row in rows:
-                self._take(Path(row.path[len(self._place) :]), row.value)
+                src = Path(row.path[len(self._place) :])
+                self._take(src, row.value)
+                self._note_unmerged(src, row.others)
 
     def _take(self, src: Path, value: Any) -> None:
         if isinstance(value, dict):
             self._records.setdefault(src, _record(value))
 
-    async def of_other_hosts(self, src: Path) -> list[Record]:
-        """Return the versions of a record in the tree that other hosts have written."""
-        with anyio.move_on_after(AGAIN_S), suppress(KvError):
-            versions = (await self._kv.get(self._place / src)).siblings
-            return [_record(one.value) for one in versions if one.node != self._kv.node and isinstance(one.value, dict)]
-        return []
+    async def merge(self) -> None:
+        """Take the choices and holds from the records of other hosts, and write ours over those. Raises KvError."""
+        async with self._kv.tree(self._place) as rows:
+            found = [row async for row in rows if any(one.node != self._kv.node for one in row.siblings)]
+        driven = {src for src, _, _ in self._driven.values()}
+        sources = [Path(row.path[len(self._place) :]) for row in found]
+        for src, row in zip(sources, found, strict=True):
+            self._note_unmerged(src, [one for one in row.siblings if one.node != self._kv.node])
+        for entry, (src, _, _) in self._driven.items():
+            if entry in self.drivers:
+                self.pass_on_records(entry, src)
+        for src, row in zip(sources, found, strict=True):
+            if src in driven and (row.conflict or row.value != self.entry(src)[1]):
+                self._writer.tell(*self.entry(src))
+
+    def _note_unmerged(self, src: Path, versions: Iterable[Sibling]) -> None:
+        if records := [_record(one.value) for one in versions if isinstance(one.value, dict)]:
+            self._unmerged[src] = records
+
+    def pass_on_records(self, entry: Path, src: Path) -> None:
+        """Show an output the records that other hosts have written for it."""
+        for record in self._unmerged.pop(src, ()):
+            self.drivers[entry].tell(DeviceMachine.merge, record)
 
     async def recall(self, output: Output) -> Record:
         """Return the record of an output.
@@ -138,12 +160,7 @@ class Outputs:
         """Queue the record for a command path."""
         if record != self._records.get(src):
             self._records[src] = record
-            self._saved.add(src)
             self._writer.tell(*self.entry(src))
-
-    def saved(self) -> dict[Path, Any]:
-        """Return the entries of the records that this run has written, and still has."""
-        return dict(self.entry(src) for src in self._records if src in self._saved)
 
     def entry(self, src: Path) -> tuple[Path, Any]:
         """Return the path and the value of the record for `src`."""
@@ -233,6 +250,12 @@ class Outputs:
         """Note a reading. Returns True if a record has been queued that must not be written later than the reading."""
         self.readings[entry] = value
         return entry in self.drivers and self.drivers[entry].reported(value, delta)
+
+    def reported_elsewhere(self, entry: Path, value: Any) -> None:
+        """Note a reading that another instance has taken during a split."""
+        self.readings[entry] = value
+        if entry in self.drivers:
+            self.drivers[entry].tell(DeviceMachine.reported_elsewhere, value)
 
     def operated(self, entry: Path) -> None:
         """Note that a wall switch has spoken to the device of an output."""

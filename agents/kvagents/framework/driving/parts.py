@@ -184,6 +184,8 @@ class Part:
     """The state of the switch that this write implies."""
     is_unread: bool = True
     """True if the device has not reported since the binding started, or since it went away."""
+    was_down: bool = False
+    """True if the house may have lost its power before the binding started."""
     reads_until: float | None = None
     """Until then, wishes and retries wait for the first reading, because it may reveal a choice."""
     returned_at: float = -math.inf

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
@@ -12,10 +13,12 @@ from kvagents.framework.planning.deadband import Filter, Written
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
 from kvnode.data.clock import SYSTEM, loop_time
-from kvnode.data.sources import LEVEL
+from kvnode.data.sources import LEVEL, Quality
 
 if TYPE_CHECKING:
     from kvagents.framework.link import Link
+
+DISPUTED: Final = "two hosts have read different values, and their clocks differ too much to tell which is newer"
 
 
 class Feed:
@@ -33,7 +36,12 @@ class Feed:
         """True if the device reports whether the button is down, rather than each press."""
         self._filter: Final = _filter_of(input)
         self._written: Written | None = None
+        self.has_reading = False
+        self._is_in_doubt = False
+        self.ask: Callable[[], object] | None = None
+        """Asks the device for a reading, if that is possible and it is not polled anyway."""
         self._stepped = SYSTEM.stepped()
+        link.open_feeds[input.dest] = self
         for dest, source in sources_of(link.reporter.book.subsystem, [input]).items():
             link.reporter.discover(dest, replace(source, set=input.set, accepts=LEVEL if input.set else None))
         if input.stale_after_s is not None:
@@ -74,9 +82,13 @@ class Feed:
             self._heard()
 
     def _queue_cached(self, value: Any) -> None:
-        """Write a value only if it is news. With an age limit, that takes a comparison with the tree."""
+        """Write a value only if it is news. With an age limit, that takes a comparison with the tree.
+
+        So it does during a split, where an old value must not look newer than a reading on the other side.
+        """
         input = self._input
-        if input.stale_after_s is None or input.is_event or self._is_push_button:
+        is_age_irrelevant = input.stale_after_s is None and not self._link.may_be_split
+        if is_age_irrelevant or input.is_event or self._is_push_button:
             self._queue(value)
         elif self._written is None or replace(self._filter, heartbeat_s=math.inf).wants(value, 0, self._written):
             self._written = None
@@ -100,12 +112,26 @@ class Feed:
         that reacts to a wall switch has to know of the choice.
         """
         input = self._input
+        self.has_reading = True
         return input.set is not None and self._link.outputs.reported(input.path, value, input.filter.delta)
 
     def unavailable(self) -> None:
         """Report that the device answers with "not available". The quality is ``fault`` until the next reading."""
         self._written = None
         self._link.reporter.unavailable(self._input.path)
+
+    def supersede(self, value: Any) -> None:
+        """Note that another instance has taken a newer reading. The next one is written, whatever it is."""
+        self._written = None
+        if self._input.set is not None:
+            self._link.outputs.reported_elsewhere(self._input.path, value)
+
+    def doubt(self) -> None:
+        """Mark the point as unknown until its next reading, and ask the device."""
+        self._written, self._is_in_doubt = None, True
+        self._link.reporter.doubt(self._input.path, Quality.UNKNOWN, DISPUTED)
+        if self.ask is not None:
+            self.ask()
 
     def _is_wanted(self, value: Any) -> bool:
         """After a step of the clock, the value in the tree has a wrong age, so its heartbeat is due."""
@@ -119,6 +145,9 @@ class Feed:
     def _heard(self) -> None:
         input = self._input
         self._link.works(input.path)
+        if self._is_in_doubt:
+            self._is_in_doubt = False
+            self._link.reporter.trust(input.path)
         if input.stale_after_s is not None:
             self._link.reporter.heard(input.dest, input.path)
 

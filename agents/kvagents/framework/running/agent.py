@@ -15,7 +15,7 @@ import os
 import platform
 import random as random_module
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from datetime import datetime
 from functools import cache, partial
 from itertools import count
@@ -29,7 +29,7 @@ from kvagents.framework.claims.claim import CLAIMS, Terms
 from kvagents.framework.claims.courier import Courier
 from kvagents.framework.claims.home import Home, place_of
 from kvagents.framework.claims.keeper import Keeper, Process, running
-from kvagents.framework.claims.seat import CATCH_UP_S, Seat
+from kvagents.framework.claims.seat import Seat
 from kvagents.framework.claims.standby import Standby
 from kvagents.framework.claims.unclaimed import Unclaimed
 from kvagents.framework.driving.outputs import Outputs
@@ -43,10 +43,11 @@ from kvagents.framework.running.recent_log import LOG_CALL, recent_log
 from kvagents.framework.running.relay import Relay
 from kvagents.framework.supervision.connection import Connections
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
-from kvagents.framework.tree.disputed import settle_disputes
+from kvagents.framework.tree.fence import Fence
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.grants import Grants
+from kvagents.framework.tree.merging import merge_readings
 from kvagents.framework.tree.questions import Questions
 from kvagents.framework.tree.reporter import Reporter
 from kvagents.framework.tree.volatile import Volatile
@@ -55,8 +56,8 @@ from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.holds import as_program
+from kvnode.data.hosts import Meeting
 from kvnode.data.system.entry_points import AGENTS, installed
-from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
 
@@ -221,14 +222,12 @@ class Agent(Generic[Spec]):
             for part in (services.life.run, self._reporter.run, self._writer.run, services.follower.run):
                 tasks.start_soon(part)
             if self._seat is not None:
-                tasks.start_soon(self._follow_hosts, self._seat, services.follower)
+                fence = Fence(self._reporter.book.subsystem, self._seat.node, self._seat.standing)
+                services.follower.follow_hosts(fence, partial(self._merge, services), self.root)
             if self._courier is not None:
                 receive = partial(self._courier.receive, services.follower.dispatch_event)
                 services.follower.subscribe(self._courier.place, receive, config=self.root)
             points = self._reporter.points
-            if self._seat is not None and self.kind.role in (Role.DRIVER, None):
-                last_written = partial(self._last_written, services.outputs)
-                tasks.start_soon(settle_disputes, self._kv, services.follower, self.root, points, last_written)
             tasks.start_soon(self._writer.unsynced.restore, services.kv, lambda path: path in points.sources)
             tasks.start_soon(configuration.follow, partial(self._retry, what="watch the configuration"))
             open = partial(self.kind.open_with, machine=self._machine)
@@ -242,23 +241,19 @@ class Agent(Generic[Spec]):
             finally:
                 connections.close()
 
-    def _last_written(self, outputs: Outputs) -> dict[Path, Any]:
-        return self._writer.unsynced.values() | outputs.saved()
+    async def _merge(self, services: Services, hosts: Mapping[str, Meeting]) -> None:
+        """Take over the facts of other hosts, and replace the decisions of a deposed instance. Raises KvError."""
+        if self.kind.role in (Role.DRIVER, None):
+            await services.outputs.merge()
+            await merge_readings(self._kv, self._reporter.book.subsystem, self._reporter.points, services.feeds, hosts)
+        if self._seat is not None and self._seat.roams:
+            await self._reporter.restate()
 
-    async def _follow_hosts(self, seat: Seat, follower: Follower) -> None:
-        """Write this instance's records over those of a deposed one, whenever a host has returned."""
-        changed, unheard = Wakeup(), set(seat.standing.unheard)
-        with ExitStack() as stack:
-            stack.callback(seat.on_change(changed.set))
-            stack.callback(seat.on_change(follower.reconsider))
-            while True:
-                await changed.wait()
-                changed.clear()
-                before, unheard = unheard, set(seat.standing.unheard)
-                if before - unheard:
-                    for pause_s in (1.0, CATCH_UP_S):
-                        await anyio.sleep(pause_s)
-                        await self._reporter.restate()
+    def _was_down(self) -> bool:
+        """Return True if the last instance did not stop in order, and this host has started since: a power cut."""
+        started = None if self._seat is None else self._seat.standing.started
+        last_seen = self._reporter.last_seen_running
+        return started is not None and last_seen is not None and last_seen < started
 
     def _taken_over(self) -> datetime | None:
         """Return since when nothing has been handled, if the agent has just moved here or goes on after a pause."""
@@ -278,9 +273,11 @@ class Agent(Generic[Spec]):
             since=self._wall(),
             random=self._random,
             policy=self._policy,
+            was_down=self._was_down(),
             recorded={one.set for one in self._reporter.points.sources.values() if one.set and one.accepts},
         )
         author = f"{self.kind.kind}/{self.name}"
+        seat = self._seat
         taken_over = self._taken_over()
         if taken_over is not None:
             self._writer.echo_presses(author)
@@ -288,7 +285,7 @@ class Agent(Generic[Spec]):
             self._kv,
             self._reporter,
             agent=author,
-            is_void=None if self._seat is None else self._seat.is_void,
+            is_void=None if seat is None else lambda author, node: not seat.listens(),
             missed_since=None if taken_over is None else SYSTEM.steady() - (self._wall() - taken_over).total_seconds(),
         )
         return Services(

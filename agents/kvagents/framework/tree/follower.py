@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import math
 from collections import deque
-from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -21,12 +21,17 @@ import anyio.lowlevel
 from anyio.abc import TaskGroup
 
 from kvagents.framework.supervision.supervise import Watcher, first_error
+from kvagents.framework.tree.fence import Fence
 from kvagents.framework.tree.kv import WatchItem
-from kvagents.framework.tree.takeover import HOLD_S, STARTING_S, MissedEvents, VoidChanges, VoidEvents
+from kvagents.framework.tree.takeover import STARTING_S, MissedEvents
 from kvnode.client import Change, Client, EventItem, Gap, KvError, Refused, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
-from kvnode.data.hosts import agent_of
+from kvnode.data.errors import ERRORS
+from kvnode.data.holds import is_automatic
+from kvnode.data.hosts import HOSTS, SILENCE_S, Meeting, Standing, agent_of
+from kvnode.data.points import describe
+from kvnode.data.sources import STATUS, Source, source_of
 
 log = logging.getLogger(__name__)
 
@@ -38,12 +43,14 @@ MANY: Final = 10_000
 """Above this backlog, a reader of :meth:`Follower.follow` gets only the newest change of each path."""
 
 Hear = Callable[[WatchItem], None]
+Merge = Callable[[Mapping[str, Meeting]], Awaitable[None]]
 
 
 @dataclass(eq=False)
 class _Subscription:
     hear: Hear
     config: Path
+    on_void: Callable[[Change], None] | None = None
     scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
     """Ends the subscription's own stream, if it has one."""
 
@@ -70,8 +77,8 @@ class _Place:
 class Follower:
     """An agent's subscriptions to the tree. Refusals by the node are reported to `watcher`.
 
-    Subscribers do not get the changes and events of other agents that are void. After a takeover, they get the events
-    since `missed_since`, on the steady clock.
+    Subscribers do not get the changes and events of other agents for whose author and node `is_void` returns True.
+    After a takeover, they get the events since `missed_since`, on the steady clock.
     """
 
     def __init__(
@@ -84,11 +91,14 @@ class Follower:
         missed_since: float | None = None,
     ) -> None:
         self._agent: Final = agent
-        self._is_deposed: Final = is_void
+        self._is_ignored: Final = is_void
         self._started_at: Final = SYSTEM.steady()
-        self._void: Final = VoidChanges(self._is_void)
-        self._void_events: Final = VoidEvents(self._is_void)
-        self._void_callbacks: Final[set[Callable[[Change], None]]] = set()
+        self._fence = Fence(agent, "", Standing())
+        self._merge: Merge | None = None
+        self._meetings = 0
+        """The number of merges that are under way."""
+        self._void: Final[dict[Path, Change]] = {}
+        """The cached entries that are void."""
         self._missed_since: Final = missed_since
         self._missed = None if missed_since is None else MissedEvents()
         self._kv: Final = kv
@@ -127,29 +137,83 @@ class Follower:
 
     # -- changes of host ---------------------------------------------------------------------------------------
 
-    def _is_void(self, author: str, node: str) -> bool:
-        return self._is_deposed is not None and self._is_deposed(author, node) and agent_of(author) != self._agent
+    def follow_hosts(self, fence: Fence, merge: Merge, config: Path) -> None:
+        """Hold back what `fence` says. When hosts have become current, await `merge`, and then deliver it."""
+        self._fence, self._merge = fence, merge
+        self.subscribe(HOSTS / (fence.node,), self._hear_standing, config=config)
 
     def is_void(self, event: EventItem) -> bool:
         """Judge an event that the node remembers. One from before this instance's turn may be an earlier lead's."""
-        return event.age <= SYSTEM.steady() - self._started_at and self._is_void(event.author, event.node)
+        is_recent = event.age <= SYSTEM.steady() - self._started_at
+        return is_recent and (self._ignores(event) or self._fence.is_void(event))
 
-    def reconsider(self) -> None:
-        """Deliver the changes and events that are no longer void."""
-        now = SYSTEM.steady()
-        for item in (*self._void.release(now), *self._void_events.release(now)):
-            self._dispatch(item)
+    def _ignores(self, item: Change | EventItem) -> bool:
+        if self._is_ignored is None or not self._is_ignored(item.author, item.node):
+            return False
+        return not self._is_own(item)
 
-    def on_void(self, tell: Callable[[Change], None]) -> Callable[[], None]:
-        """Call `tell` with each change that subscribers will never get. Return a function to unsubscribe."""
-        self._void_callbacks.add(tell)
-        return lambda: self._void_callbacks.discard(tell)
+    def _is_own(self, item: Change | EventItem) -> bool:
+        """The broker names an MQTT login ``house`` as the agent ``mqtt/house`` names itself, but has its own login."""
+        if agent_of(item.author) != self._agent:
+            return False
+        return item.principal is None or item.principal == self._kv.user or is_automatic(item.author)
 
-    async def _drop_void(self, change: Change) -> None:
-        await anyio.sleep(HOLD_S)
-        if self._void.drop(change):
-            for tell in list(self._void_callbacks):
-                tell(change)
+    def _hear_standing(self, item: WatchItem) -> None:
+        standing = Standing.from_value(item.value) if isinstance(item, Change) else None
+        if standing is None or self._tasks is None or self._kv.node != self._fence.node:
+            return
+        met = self._fence.take_standing(standing)
+        if met:
+            self._tasks.start_soon(self._meet, list(met))
+        for host in self._fence.elected():
+            if host not in met and not self._meetings:
+                self._release(host)
+
+    def _holds(self, item: Change | EventItem) -> bool:
+        is_first = item.node not in self._fence.backlogs
+        if self._tasks is None or not self._fence.hold(item):
+            return False
+        backlog = self._fence.backlogs[item.node]
+        if is_first:
+            self._tasks.start_soon(self._meet_without_verdict, item.node, backlog)
+        elif len(backlog) >= MANY:
+            self._release(item.node)
+        return True
+
+    async def _meet_without_verdict(self, host: str, backlog: object) -> None:
+        """No verdict comes for a host that stays silent, whose last writes a third one has passed on."""
+        while self._fence.backlogs.get(host) is backlog:
+            await anyio.sleep(SILENCE_S)
+            if self._fence.backlogs.get(host) is backlog and host not in self._fence.standing.catching_up:
+                await self._meet([host])
+
+    async def _meet(self, hosts: list[str]) -> None:
+        self._meetings += 1
+        try:
+            if self._merge is not None:
+                await self._merge(self._fence.standing.current)
+        except KvError as error:
+            log.warning("cannot merge with %s: %s", ", ".join(hosts), error)
+        finally:
+            self._meetings -= 1
+        for host in hosts:
+            self._release(host)
+
+    def _release(self, host: str) -> None:
+        for item in self._fence.backlogs.pop(host, ()):
+            is_void = self._fence.is_void(item)
+            if isinstance(item, Change):
+                self._deliver_change(item, is_void=is_void)
+            elif not is_void:
+                self._deliver_event(item)
+
+    def _is_foreign_press(self, change: Change) -> bool:
+        """Return True for a press that a deposed instance has reported. The rules of its side have handled it."""
+        if not self._fence.is_deposed(change.author, change.node):
+            return False
+        declared = self._cache.get(source_of(change.path))
+        source = None if declared is None else Source.from_value(declared.value)
+        return source is not None and source.agent == agent_of(change.author) and describe(change.path, source).is_event
 
     async def _catch_up(self, since: float) -> None:
         """Collect the events that the node remembers, and those that come while the bindings start."""
@@ -158,7 +222,7 @@ class Follower:
                 async for item in items:
                     if self.is_void(item):
                         continue
-                    if self._missed and agent_of(item.author) != self._agent:
+                    if self._missed and not self._is_own(item):
                         self._missed.events.append(item)
                         for place in list(self._places_of(item.path)):
                             self._give(place, item)
@@ -216,13 +280,22 @@ class Follower:
 
     # -- subscriptions -----------------------------------------------------------------------------------------
 
-    def subscribe(self, path: Path, hear: Hear, *, config: Path, below: bool = False) -> Callable[[], None]:
+    def subscribe(
+        self,
+        path: Path,
+        hear: Hear,
+        *,
+        config: Path,
+        below: bool = False,
+        on_void: Callable[[Change], None] | None = None,
+    ) -> Callable[[], None]:
         """Call `hear` with a snapshot of `path`, a marker, then each change and event.
 
         Return a function to unsubscribe. `below` includes the subtree. A refusal by the node is reported as an error of
-        the entry `config`.
+        the entry `config`. `on_void` gets the writes of a deposed lead in the place of `hear`, for a subscriber that
+        would carry them out.
         """
-        new = _Subscription(hear, config)
+        new = _Subscription(hear, config, on_void)
         index = self._subtrees if below else self._exact
         place = index.get(path)
         if place is None:
@@ -232,7 +305,10 @@ class Follower:
             self._watch_one(place, new)
         else:
             for held in self._cached_at(place):
-                hear(held)
+                if on_void is not None and self._void.get(held.path) is held:
+                    on_void(held)
+                else:
+                    hear(held)
             if place.is_complete:
                 hear(Uptodate())
                 self._give_missed([place])
@@ -306,6 +382,7 @@ class Follower:
             for held in self._cached_at(place):
                 if next(self._subscribers_of(held.path), None) is None:
                     del self._cache[held.path]
+                    self._void.pop(held.path, None)
 
     async def _follow_all(self) -> None:
         """One stream for all subscriptions."""
@@ -360,28 +437,40 @@ class Follower:
 
     def dispatch_event(self, event: EventItem) -> None:
         """Give an event to its subscribers, unless it is void."""
-        if not self._void_events.is_valid(event, SYSTEM.steady()):
-            return
+        if not self._ignores(event) and not self._holds(event):
+            self._deliver_event(event)
+
+    def _deliver_event(self, event: EventItem) -> None:
         for one in list(self._subscribers_of(event.path)):
             if self._missed is None or self._missed.is_new_to(one, one.config, event):
                 one.hear(event)
 
-    def _dispatch_change(self, arrived: Change) -> None:
-        places = list(self._places_of(arrived.path))
-        change: Change | None = arrived
-        is_snapshot = self._had_gap or self._lags or not all(place.is_complete for place in places)
-        if not is_snapshot:  # which also has what earlier leads wrote rightly
-            change = self._void.valid(arrived, self._cache.get(arrived.path), SYSTEM.steady())
-        if self._tasks is not None and self._void.holds(arrived):
-            self._tasks.start_soon(self._drop_void, arrived)
-        if change is None:
+    def _dispatch_change(self, change: Change) -> None:
+        is_snapshot = self._had_gap or self._lags or not all(one.is_complete for one in self._places_of(change.path))
+        if is_snapshot:  # which also has what earlier leads wrote rightly
+            self._fence.drop_overtaken(change)
+            self._deliver_change(change)
+        elif not self._ignores(change) and not self._is_foreign_press(change) and not self._holds(change):
+            self._deliver_change(change)
+
+    def _deliver_change(self, change: Change, *, is_void: bool = False) -> None:
+        """Subscribers see what the tree shows, except for a void status or error, which its agent is replacing."""
+        if is_void and (change.path.is_below(STATUS) or change.path.is_below(ERRORS)):
             return
+        before = self._cache.get(change.path)
         if change.deleted:
             self._cache.pop(change.path, None)
         else:
             self._cache[change.path] = change
-        for one in [one for place in places for one in place.subscribers]:
-            one.hear(change)
+        if is_void:
+            self._void[change.path] = change
+        for one in list(self._subscribers_of(change.path)):
+            if not is_void or one.on_void is None:
+                one.hear(change)
+                continue
+            if (valid := self._fence.valid_sibling(change, before)) is not None:
+                one.hear(valid)
+            one.on_void(change)
 
     def _report_refusal(self, subscribers: list[_Subscription], error: KvError) -> None:
         for config in dict.fromkeys(one.config for one in subscribers):

@@ -99,6 +99,8 @@ class Reporter(Watcher):
         """Events to send before those values, with their authors."""
         self.facts: Mapping[str, Any] = {}
         """Extra fields of the status entry."""
+        self.last_seen_running: datetime | None = None
+        """The time of the earlier run's last status, unless that run has stopped in order."""
 
     def failed(self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
         """Count a failure, and log it if it is new. The count of a long outage is written with the next status."""
@@ -316,7 +318,9 @@ class Reporter(Watcher):
                 self.book.adopt(row.path, row.value)
         await load_sources(self._kv, self.book.subsystem, self.points)
         status = await visible(self._kv, self._status_path)
-        if status is not None and state_of(status.value, self._wall()) == "lost":
+        state = None if status is None else state_of(status.value, self._wall())
+        self.last_seen_running = status.time if status is not None and state != "stopped" else None
+        if state == "lost":
             self._since = self._wall()  # as after a start, the old readings need confirming
         self._held_back = {}
 

@@ -40,10 +40,6 @@ class Unsynced:
         """Note that a newer value is on its way."""
         self._readings.pop(path, None)
 
-    def values(self) -> dict[Path, Any]:
-        """Return the last lazy write to each path, unless a newer value is on its way."""
-        return {path: reading.value for path, reading in self._readings.items()}
-
     async def restore(self, kv: Client, is_fed: Callable[[Path], bool]) -> None:
         """After each reconnect, restore the lost readings of the points that the agent still feeds."""
         last_node = ""

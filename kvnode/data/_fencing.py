@@ -1,0 +1,24 @@
+"""Separates an agent's decisions from the facts that it reports. Pure.
+
+During a split, two hosts can both run an agent. When they meet, the facts of both count: readings, and a person's
+commands, choices and holds. The decisions of the instance that steps down are void.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kvnode.core.path import Path
+from kvnode.data.errors import ERRORS
+from kvnode.data.holds import is_automatic
+from kvnode.data.outcomes import COMMANDS
+from kvnode.data.sources import STATUS
+
+_RECORDS: Final = (STATUS, ERRORS, COMMANDS)
+
+
+def is_decision(path: Path, author: str) -> bool:
+    """Return True for what a program commands or sends, and for an agent's status, errors and outcomes."""
+    if path[0] == "@":
+        return any(path.is_below(top) for top in _RECORDS)
+    return is_automatic(author)
