@@ -23,7 +23,7 @@ from unittest.mock import patch
 
 from kvnode.testing.console import add_seed_options, command_parser, each_seed, say, seed_range
 
-from . import generate_gateways, generate_standbys
+from . import generate_gateways, generate_meetings, generate_standbys
 from .generate import generate
 from .laws import Broken
 from .network import OWNER
@@ -32,12 +32,17 @@ from .search import Trial, breaches, judge, shrink
 
 _GC_EVERY = 100_000
 """The allocations between two garbage collections. The default costs a twentieth of the time."""
-_FAMILIES: Final = {"plain": generate, "gateways": generate_gateways.generate, "standbys": generate_standbys.generate}
+_FAMILIES: Final = {
+    "plain": generate,
+    "gateways": generate_gateways.generate,
+    "standbys": generate_standbys.generate,
+    "meetings": generate_meetings.generate,
+}
 
 
 def generate_any(seed: int) -> str:
-    """Return a house. Of five seeds, one is plain, two are behind a gateway, and two have standbys."""
-    family = ("plain", "gateways", "standbys", "standbys", "gateways")[seed % 5]
+    """Return a house. Of six seeds, one is plain, two are behind a gateway, two have standbys, and one has meetings."""
+    family = ("plain", "gateways", "standbys", "standbys", "gateways", "meetings")[seed % 6]
     return _FAMILIES[family](seed)
 
 

@@ -354,6 +354,7 @@ class House:
         """End all faults, set all clocks right, and start all programs."""
         self.network.heal()
         self.network.delay_s.clear()
+        self.network.bytes_per_s.clear()
         for device in self.devices.values():
             device.refuses = device.garbles = False
             device.habit = ""

@@ -49,6 +49,7 @@ class Look(NamedTuple):
     fresh: frozenset[str]
     errors: dict[str, str]
     findings: tuple[str, ...] = ()
+    lead: str = ""
 
 
 @dataclass(slots=True)
@@ -82,6 +83,13 @@ class Journal:
     recorded: dict[str, list[tuple[float, Any]]] | None = None
     """The times and values that the series agent has for each contact at the end, if the house has that agent."""
     looks: list[Look] = field(default_factory=list)
+    last_looks: list[Look] = field(default_factory=list)
+    """A look from each host, at the end."""
+    active_rules: dict[str, bool] = field(default_factory=dict)
+    """The state of each rule at the end, by its name."""
+    taken: list[tuple[float, str, str]] = field(default_factory=list)
+    """The time, path and host of each report of an alarm that was seen in that host's tree."""
+    acknowledged_holds: list[Command] = field(default_factory=list)
     faults: list[Fault] = field(default_factory=list)
     cards: list[tuple[float, str]] = field(default_factory=list)
     """When a host lost all that it had stored."""

@@ -195,7 +195,9 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
     def _make_socket_transport(self, sock: socket.socket, *args: Any, **options: Any) -> Any:
         self.network.add(sock)
-        return super()._make_socket_transport(sock, *args, **options)  # type: ignore[misc]  # not in the stubs
+        transport = super()._make_socket_transport(sock, *args, **options)  # type: ignore[misc]  # not in the stubs
+        self.network.attach(sock, transport)
+        return transport
 
     def _make_datagram_transport(self, sock: socket.socket, *args: Any, **options: Any) -> Any:
         self.network.add(sock)

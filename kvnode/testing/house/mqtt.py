@@ -48,11 +48,11 @@ class Mqtt(Device):
     its agent's first host. In a house with an address, it dials that, and each host of its agent has a broker.
 
     A relay of the kind ``lock`` is slow. A setpoint of the kind ``brightness`` switches on the relay above it, and is
-    reported one step off.
+    reported one step off. An alarm sends each change once, without retaining it, and not at all while it is offline.
     """
 
     kind = "mqtt"
-    roles = ("relay", "action", "setpoint", "contact", "sensor")
+    roles = ("relay", "action", "setpoint", "contact", "sensor", "alarm")
     is_witness = False
 
     def __init__(self, place: Place) -> None:
@@ -85,6 +85,8 @@ class Mqtt(Device):
             return write | {"state": channel.path, "action": True}
         if channel.role == "sensor":
             return read | {"kind": "temperature", "stale_after": STALE_AFTER_S}
+        if channel.role == "alarm":
+            return {"topic": topic, "kind": "leak", "dest": channel.path}
         return read if channel.role == "contact" else read | write
 
     def wire(self, path: str, role: Role, attributes: Mapping[str, Any]) -> Channel:
@@ -144,12 +146,12 @@ class Mqtt(Device):
                 is_garbled = self.garbles and channel.role == "sensor"
                 value = channel.value + 1 if channel.attributes.get("kind") == "brightness" else channel.value
                 payload = b"nan" if is_garbled else json.dumps(value).encode()
-                await client.publish(Publish(f"{self.name}/{channel.number}", payload, retain=True))
+                await client.publish(Publish(f"{self.name}/{channel.number}", payload, retain=channel.role != "alarm"))
 
         with suppress(ClientError):
             await client.subscribe([Subscription(f"{self.name}/+/set", qos=1)])
             self._unsent = []
-            await publish(self.channels)
+            await publish([channel for channel in self.channels if channel.role != "alarm"])
             await client.publish(Publish(self._online, b"online", retain=True))
             while True:
                 with anyio.move_on_after(POLL_S):

@@ -17,7 +17,7 @@ from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
 from ipaddress import ip_address
-from typing import Final
+from typing import Any, Final
 
 import anyio
 
@@ -27,6 +27,7 @@ DIAL_TIMEOUT_S: Final = 127
 """Linux gives up a connection attempt after this time."""
 _BURST_S: Final = 0.001
 _CHUNK: Final = 1 << 16
+_NARROW_STEP_S: Final = 0.25
 
 
 @dataclass(eq=False, slots=True)
@@ -58,6 +59,7 @@ class _End:
     was_held: bool = False
     is_reset: bool = False
     due: float | None = None
+    transport: Any = None
 
     def shut(self) -> None:
         if self.ports[1]:
@@ -81,6 +83,8 @@ class Network:
         """The suspended places, each with the time at which it fell asleep."""
         self.delay_s: Final[dict[str, float]] = {}
         """The extra time that data from each slow place takes."""
+        self.bytes_per_s: Final[dict[str, int]] = {}
+        """The rate at which each host with a narrow link receives over TCP, on each connection."""
         self.unplugged: Final[set[str]] = set()
         """The hosts whose cable is out."""
         self.witnesses: Final[set[str]] = set()
@@ -200,6 +204,11 @@ class Network:
             if owner.is_dead:
                 end.shut()
 
+    def attach(self, sock: socket.socket, transport: Any) -> None:
+        """Note the transport of a connection. A narrow link limits how much it reads at a time."""
+        if (end := self._by_fd.get(sock.fileno())) is not None:
+            end.transport = transport
+
     async def dial(self, host: str, port: int) -> int:
         """Wait until the running task can reach an address, and return the port that stands for it.
 
@@ -242,7 +251,20 @@ class Network:
         if end.was_held and (peer.owner.is_dead or peer.sock.fileno() < 0):
             end.drain()
         end.was_held = False
+        if end.transport is not None:
+            rate = self.bytes_per_s.get(here)
+            end.transport.max_size = _CHUNK * 4 if rate is None else int(rate * _NARROW_STEP_S)
+            if rate is not None:
+                return self._has_its_turn(end, now)
         return self._has_waited(end, self.delay_s.get(there, 0.0), now)
+
+    def _has_its_turn(self, end: _End, now: float) -> bool:
+        """Let a connection on a narrow link read once in each step."""
+        if end.due is not None and now < end.due:
+            return False
+        end.due = now + _NARROW_STEP_S
+        self._delayed.add(end)
+        return True
 
     def next_delivery(self, now: float) -> float:
         """Return the time at which delayed data arrives next, or infinity."""

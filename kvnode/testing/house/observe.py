@@ -17,6 +17,7 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import name_of
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.data.hosts import HOSTS, Standing
 from kvnode.data.points import Points
 from kvnode.data.sources import Quality
 from kvnode.node.diagnosis.findings import of_status
@@ -34,6 +35,7 @@ def faults_of(house: House) -> set[tuple[str, frozenset[str]]]:
         "asleep": network.asleep,
         "unplugged": network.unplugged,
         "slow": network.delay_s,
+        "narrow": network.bytes_per_s,
         "killed": [one.place.name for one in down if one.was_killed],
         "stopped": [one.place.name for one in down if not one.was_killed],
         "clock": [name for name, place in house.places.items() if place.clock_error_s],
@@ -86,6 +88,12 @@ async def recorded(house: House) -> dict[str, list[tuple[float, Any]]]:
     return found
 
 
+async def active_rules(house: House) -> dict[str, bool]:
+    """Return for each rule whether it is active, by its name. Raises KvError."""
+    async with house.client() as kv, kv.tree("@.rules.house") as rows:
+        return {str(row.path[-1]): bool(row.value.get("active")) async for row in rows}
+
+
 async def look_at(house: House, host: str) -> Look:
     """Read all wired points and the errors at a host. Raises KvError."""
     async with house.client(host) as kv, kv.tree() as rows:
@@ -100,6 +108,8 @@ async def look_at(house: House, host: str) -> Look:
     declared = {text: path for text, path in paths.items() if path in points.sources}  # an empty card knows none
     verdicts = {text: points.judge(path, readings.get(path), now) for text, path in declared.items()}
     errors = _open_errors(reading for path, reading in readings.items() if path.is_below(ERRORS))
+    own = readings.get(HOSTS / (host,))
+    standing = None if own is None else Standing.from_value(own.value)
     return Look(
         house.age_s,
         host,
@@ -107,4 +117,5 @@ async def look_at(house: House, host: str) -> Look:
         frozenset(text for text, verdict in verdicts.items() if verdict.quality is Quality.FRESH),
         {path: f"{record.code}: {record.message}" for path, record in errors.items()},
         tuple(findings),
+        "" if standing is None else standing.lead,
     )

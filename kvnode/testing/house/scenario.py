@@ -14,20 +14,21 @@ from typing import Any, Final, TypeVar, cast
 import anyio
 
 from kvagents.framework.kind import AgentKind
-from kvnode.client import Client, EventItem, KvError
+from kvnode.client import Client, EventItem, KvError, Put
 from kvnode.client.points import visible
 from kvnode.core.path import Path
+from kvnode.data.outcomes import Outcome
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.yaml_text import native_documents
 
-from . import device_laws, failover_laws, silence_laws
+from . import device_laws, failover_laws, merge_laws, silence_laws
 from .controller import Controller
 from .devices import Device
 from .house import NOON, House, run_house
 from .journal import Command, Form, Journal, Rule
 from .laws import COMMAND_AGE_S, Broken, broken_laws
 from .network import ROUTER
-from .observe import faults_of, hosts_of, look_at, open_errors, recorded
+from .observe import active_rules, faults_of, hosts_of, look_at, open_errors, recorded
 from .programs import Program
 from .wiring import Role
 
@@ -40,7 +41,7 @@ QUIET_S: Final = 25.0
 """The time for which a house is watched after it has recovered."""
 CHECK: Final = "check laws"
 RULES: Final = "agent.rules.house"
-MORE_LAWS: Final = (*failover_laws.LAWS, *device_laws.LAWS, *silence_laws.LAWS)
+MORE_LAWS: Final = (*failover_laws.LAWS, *device_laws.LAWS, *silence_laws.LAWS, *merge_laws.LAWS)
 
 _PARTS: Final = {
     "NAME": r"(\S+)",
@@ -193,7 +194,7 @@ class _Player:
         await self._house.add_device(name, self._devices.get(kind, kind), host, self._kinds.get(kind))
         self.journal.kinds[name] = kind
 
-    @_step("(relay|action|setpoint|contact|sensor|counter|inbox) NAME on NAME[ TEXT]")
+    @_step("(relay|action|setpoint|contact|sensor|counter|alarm|inbox) NAME on NAME[ TEXT]")
     async def _wire(self, role: str, path: str, device: str, attributes: str | None) -> None:
         await self._house.wire(cast("Role", role), path, device, _value(attributes or "{}"))
 
@@ -282,17 +283,29 @@ class _Player:
         if self._watches:
             await self._look()
 
+    def _awake_hosts(self) -> list[str]:
+        running = [host for host, node in self._house.nodes.items() if node.is_running]
+        return [host for host in running if host not in self._house.network.asleep]
+
     async def _look(self) -> None:
         """Look from each running host in turn."""
-        hosts = [host for host, node in self._house.nodes.items() if node.is_running]
-        hosts = [host for host in hosts if host not in self._house.network.asleep]
-        if hosts:
+        if hosts := self._awake_hosts():
             with suppress(KvError):
                 self.journal.looks.append(await look_at(self._house, hosts[len(self.journal.looks) % len(hosts)]))
 
     @_step("turn NAME TEXT")
     async def _turn(self, path: str, value: str) -> None:
         await self._house.turn(path, _value(value))
+        if self._watches and self._house.channel(path).role == "alarm":
+            await self._note_takers(path)
+
+    async def _note_takers(self, path: str) -> None:
+        """Note the hosts whose tree has got an alarm's report."""
+        await anyio.sleep(1)
+        for host in self._awake_hosts():
+            with suppress(KvError):
+                if (await look_at(self._house, host)).values.get(path) == self._house.channel(path).value:
+                    self.journal.taken.append((self._house.age_s, path, host))
 
     @_step("press NAME")
     async def _press(self, path: str) -> None:
@@ -322,7 +335,9 @@ class _Player:
         value, seconds = _value(text), parse_duration(length)
         async with self._house.client(host) as kv:
             self._note_command(kv, "hold", path, value, seconds)
-            await kv.hold(path, value, seconds)
+            hold = self.journal.commands[-1]
+            if (await kv.hold(path, value, seconds)).outcome is Outcome.DONE:
+                self.journal.acknowledged_holds.append(hold)
 
     @_step("release NAME[ on NAME]")
     async def _release(self, path: str, host: str | None) -> None:
@@ -367,6 +382,15 @@ class _Player:
     @_step("slow NAME by TIME")
     async def _slow(self, name: str, delay: str) -> None:
         self._house.network.delay_s[self._house.place(name).name] = parse_duration(delay)
+
+    @_step("narrow NAME to COUNT bytes/s")
+    async def _narrow(self, host: str, rate: str) -> None:
+        self._house.network.bytes_per_s[self._house.place(host).name] = int(rate)
+
+    @_step("store COUNT kB[ on NAME]")
+    async def _store(self, size: str, host: str | None) -> None:
+        async with self._house.client(host) as kv:
+            await kv.batch([Put(f"bulk.{number}", f"{self._house.age_s:1000}") for number in range(int(size))])
 
     @_step("NAME (refuses|garbles)")
     async def _misbehave(self, name: str, how: str) -> None:
@@ -510,6 +534,8 @@ class _Player:
             ]
         if any(name.startswith("series/") for name in self._house.programs):
             journal.recorded = await recorded(self._house)
+        journal.last_looks = [await look_at(self._house, host) for host in self._house.nodes]
+        journal.active_rules = await active_rules(self._house)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
         if broken := broken_laws(journal, MORE_LAWS):
             raise LawsBroken(broken, journal)

@@ -68,5 +68,7 @@ def _wrong_since(journal: Journal, look: Look, since: float) -> Iterator[tuple[s
         wanted, real = set(source.between(since, look.time)), set(output.between(since, look.time))
         is_overruled = _is_touched(journal, output, 0) or _is_locked(journal, output, since, look.time)
         has_dropped = any(move.cause == "power" for move in output.moves[1:])  # that can look like a wall switch
-        if len(wanted) == 1 and wanted.isdisjoint(real) and not is_overruled and not has_dropped:
+        is_wrong = len(wanted) == 1 and wanted.isdisjoint(real)
+        is_known = output.path in look.values  # a new card may not have got the house yet
+        if is_wrong and is_known and not is_overruled and not has_dropped:
             yield output.path, f"{output.path} has not followed its rule for a minute"

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-Role = Literal["relay", "action", "setpoint", "contact", "sensor", "counter", "inbox"]
+Role = Literal["relay", "action", "setpoint", "contact", "sensor", "counter", "alarm", "inbox"]
 """Outputs are a `relay`, an `action` such as a door opener, or a numeric `setpoint`. An `inbox` gets messages.
 
-The others are inputs.
+The others are inputs. An `alarm` is a contact that speaks once at each change, and answers no question.
 """
 Cause = Literal["agent", "hand", "power"]
 

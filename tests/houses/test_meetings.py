@@ -1,0 +1,128 @@
+"""Each law for hosts that meet catches a bug, and only the decisions of a deposed instance are fenced."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import anyio
+import pytest
+
+from kvnode.client import Refused
+from kvnode.testing.house import merge_laws, run_house
+from kvnode.testing.house.generate_meetings import generate
+from kvnode.testing.house.search import breaches
+from tests.houses.test_planted_bugs import MACHINE, Bug, plant, returns
+
+pytestmark = pytest.mark.slow
+SCENARIOS = Path(__file__).with_name("scenarios")
+
+
+def story(name: str, until: str, more: str = "") -> str:
+    """Return the steps of a scenario up to a line, without its expectations, and then those in `more`."""
+    lines = (SCENARIOS / f"{name}.txt").read_text().partition(f"\n{until}\n")[0].splitlines()
+    return "\n".join([*(line for line in lines if "expect " not in line), until, more, "check laws"])
+
+
+def writes_own_reading_again(original):
+    async def merge_readings(kv, agent, points, feeds, hosts):
+        for path, feed in list(feeds.items()):
+            if feed._written is not None:
+                await kv.set(path, feed._written.value)
+
+    return merge_readings
+
+
+def hides_readings_of_a_deposed_host(original):
+    def dispatch(self, change):
+        if change.path[0] == "@" or not self._fence.is_deposed(change.author, change.node):
+            original(self, change)
+
+    return dispatch
+
+
+LEAK = story("leak-on-the-other-side-of-a-split", "heal")
+BUGS = {
+    "the lead writes its older reading again": (
+        LEAK,
+        Bug(0, "readings_survive", {"kvagents.framework.running.agent.merge_readings": writes_own_reading_again}),
+    ),
+    "the readings of a deposed instance are void": (
+        LEAK,
+        Bug(
+            0,
+            "rules_see_the_tree",
+            {"kvagents.framework.tree.follower.Follower._dispatch_change": hides_readings_of_a_deposed_host},
+        ),
+    ),
+    "a hold belongs to one instance": (
+        story("hold-and-a-standby-that-starts-first", "power on attic", "recover\npress home.motion"),
+        Bug(0, "holds_last", {f"{MACHINE}.merge": returns(None)}),
+    ),
+    "data is not a sign of life": (
+        story("standby-on-a-narrow-link", "run 120 s"),
+        Bug(0, "slow_is_not_dead", {"kvnode.node.lead.election.Election.note_traffic": returns(None)}),
+    ),
+}
+
+
+def test_each_law_has_a_bug() -> None:
+    assert {bug.law for _, bug in BUGS.values()} == {law.__name__ for law in merge_laws.LAWS}
+
+
+def test_the_laws_hold() -> None:
+    assert breaches(generate(1), 1) == []
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize(("text", "bug"), BUGS.values(), ids=BUGS)
+def test_a_law_catches_the_bug(text: str, bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert breaches(text) == []
+    plant(bug, monkeypatch)
+    assert bug.law in [broken.law for broken in breaches(text)]
+
+
+async def two_hosts(house):
+    """The device's agent is ``mqtt/house``. Return the lamp that a rule sets from a helper and from a topic."""
+    for host in ("attic", "cellar"):
+        await house.add_host(host)
+    house.add_router()
+    await house.add_device("house", "mqtt", "attic")
+    await house.add_device("bus", "modbus", "cellar")
+    lamp = await house.wire("setpoint", "home.lamp", "bus")
+    await house.load(
+        {
+            "home.wanted": 0,
+            "agent.mqtt.house.dial": {"topic": "dial", "dest": "home.wanted"},
+            "agent.rules.house.lamp": {"when": "home.wanted", "do": {"home.lamp": {"expr": "value"}}},
+        }
+    )
+    await house.add_agent("mqtt", "house", "cellar")
+    for host in ("attic", "cellar"):
+        await house.add_agent("rules", "house", host)
+    await anyio.sleep(15)
+    return lamp
+
+
+def test_an_mqtt_login_with_the_name_of_the_agent_counts_on_a_standby_and_during_a_takeover() -> None:
+    async def live(house):
+        lamp = await two_hosts(house)
+        async with house.client("cellar") as broker:
+            await broker.set("home.wanted", 1, author="mqtt/house")
+            await anyio.sleep(1)
+            house.power_off("attic")
+            await anyio.sleep(1)
+            await broker.send("mqtt.dial", "2", author="mqtt/house")
+        await anyio.sleep(9)
+        return [move.value for move in lamp.writes]
+
+    assert run_house(live) == [1, 2]
+
+
+def test_a_standby_refuses_the_decisions_of_an_agent_that_is_active_elsewhere() -> None:
+    async def live(house):
+        await two_hosts(house)
+        async with house.client("cellar") as kv:
+            with pytest.raises(Refused, match="rules/house is active on another host"):
+                await kv.set("home.lamp.set", 5, author="rules/house.lamp")
+
+    run_house(live)
