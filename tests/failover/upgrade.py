@@ -1,4 +1,4 @@
-"""Upgrades a running two-host house of release 0.3.0, host by host: ``python -m tests.failover.upgrade``."""
+"""Upgrades a running two-host house, host by host: ``python -m tests.failover.upgrade RELEASE``."""
 
 from __future__ import annotations
 
@@ -38,14 +38,15 @@ rules:
 class Upgrade:
     """A house whose hosts both run the agents of a KNX bus."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, release: str) -> None:
         make_switch()
+        self.release = release
         self.router = Machine("router", ROUTER)
         self.bus = Knxd(folder)
         files = {"house.yaml": HOUSE}
         self.hosts = [Host(name, f"10.77.0.{n}", folder / name, files) for n, name in ((1, "attic"), (2, "cellar"))]
         for host in self.hosts:
-            host.release = environment_of(unpacked("0.3.0", folder))
+            host.release = environment_of(unpacked(release, folder))
 
     def expect_one_press(self, what: str) -> None:
         """Wait until the house works, and check that a press then opens the door once."""
@@ -63,8 +64,8 @@ class Upgrade:
         assert attic.up(), attic.log
         attic.kv("cluster", "invite", "cellar", "--file", cellar.card / "invitation")
         assert cellar.up("--invitation", "invitation"), cellar.log
-        assert "0.3.0" in attic.kv("--version")
-        self.expect_one_press("both hosts run 0.3.0")
+        assert self.release in attic.kv("--version")
+        self.expect_one_press(f"both hosts run {self.release}")
         attic.kv("hold", "home.lamp", "true", "--for", "1h")
         attic.kv("set", "home.note", "1", "--ack", "all")
         until(lambda: "home.note" in attic.kv("series", "list"), "the first record")
@@ -78,6 +79,8 @@ class Upgrade:
             assert host.up(), host.log
             until(lambda host=host, note=note: host.kv("get", "home.note") == str(note), "the note")
             self.expect_one_press(f"{host.name} is upgraded")
+            if other.release and self.release != "0.3.0":  # which holds no elections
+                self.pull_cables()
 
         for host in self.hosts:
             assert "home.lamp" in host.kv("holds")
@@ -103,9 +106,9 @@ class Upgrade:
             assert self.bus.writes["1/0/1"] == before, "the door has opened again"
 
 
-def main() -> None:
+def main(release: str) -> None:
     with tempfile.TemporaryDirectory(prefix="kv-") as folder:
-        upgrade = Upgrade(Path(folder))
+        upgrade = Upgrade(Path(folder), release)
         try:
             upgrade.go()
         except BaseException:
@@ -119,4 +122,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    main(sys.argv[1])

@@ -12,6 +12,7 @@ import yaml
 from kvnode.client import sync
 from tests.failover.devices import Phone
 from tests.failover.lan import DEVICES, ROUTER, Host, Machine, make_switch, until
+from tests.failover.tour import standing_of
 from tests.family.devices import GROUP, Garage, Knx, Truth, Zigbee
 from tests.family.oracle import Oracle
 from tests.family.views import AppleHome, Page, Tree, Why, kv
@@ -81,6 +82,10 @@ class Family:
         done = kv(self.admin, *words)
         assert done.returncode == code, f"kv {words} ended with {done.returncode}: {done.stdout}{done.stderr}"
         return done.stdout if code == 0 else done.stdout + done.stderr
+
+    def lead_and_standby(self) -> list[Host]:
+        lead = standing_of(self.admin).lead
+        return sorted(self.hosts, key=lambda host: host.name != lead)
 
     def signal_agent(self, kind: str, number: int) -> None:
         """Send a signal to the active instance of an agent."""

@@ -21,6 +21,7 @@ __all__ = ["real_house"]
 pytestmark = pytest.mark.integration
 
 STORIES = ("morning", "leaving", "leak", "evening", "stopped_gateway", "hung_program")
+ON_TWO_HOSTS = ("power_cut",)
 IN_THE_FAMILYS_HOUSE = [
     NEEDS,
     pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium", "g++", "micromamba"),
@@ -51,7 +52,8 @@ def live(hosts: int, *stories: str, **environment: str) -> subprocess.CompletedP
     [pytest.param(1, marks=IN_THE_FAMILYS_HOUSE), pytest.param(2, marks=[*IN_THE_FAMILYS_HOUSE, pytest.mark.proof])],
 )
 def test_the_stories(hosts: int, capfd: pytest.CaptureFixture[str]) -> None:
-    done = live(hosts, *STORIES)
+    stories = STORIES if hosts == 1 else STORIES + ON_TWO_HOSTS
+    done = live(hosts, *stories)
     with capfd.disabled():
         sys.stdout.write(f"\n{done.stdout}")
     assert done.returncode == 0, done.stderr

@@ -10,6 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from typing import Any
 
+from aiohomekit.exceptions import HomeKitException
+
 from kvnode.client import KvError, sync
 from tests.agents.homekit.phone import NO_RESPONSE, pair_patiently, phone
 from tests.agents.homekit.test_failover import browse, discovered
@@ -172,9 +174,12 @@ class AppleHome:
         assert not failures, f"Apple Home could not set {name}: {failures}"
 
     def look(self, truths: list[Truth]) -> list[Any]:
-        if not all(self._accessory(truth.name, self._SHOWN[truth.sort][0]) for truth in truths):
-            self._phone.look()
-        return [self._shown(truth) for truth in truths]
+        try:
+            if not all(self._accessory(truth.name, self._SHOWN[truth.sort][0]) for truth in truths):
+                self._phone.look()
+            return [self._shown(truth) for truth in truths]
+        except HomeKitException:  # the bridge is moving to another host
+            return [UNSURE] * len(truths)
 
     def _shown(self, truth: Truth) -> Any:
         characteristic, convert = self._SHOWN[truth.sort]
