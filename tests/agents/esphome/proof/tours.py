@@ -8,6 +8,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -95,7 +96,8 @@ def life_of_a_board(folder: Path) -> None:
     until(lambda: not house.values("@.esphome.discovered"), "the end of the offer")
     kv("rename", "home.porch_000001", "home.porch", "--dir", "house", "--yes")
     house.has("home.porch.shed_temperature", 4.2)
-    assert kv("plan", "house") == "no changes"
+    plan = kv("plan", "house")
+    assert plan.endswith("no changes"), plan
     use_all_platforms(house, OtherClient(board))
 
     board.pull_plug()
@@ -147,6 +149,11 @@ def use_all_platforms(house: House, other: OtherClient) -> None:
     first = house.kv.get("home.porch.bell").dot
     other.send("button", "Ring")
     until(lambda: house.kv.get("home.porch.bell").dot != first, "the same event again")
+    assert str(house.kv.command("home.porch.gate", True).outcome) == "sent"
+    time.sleep(15)  # a second pulse would come within this time
+    assert house.kv.command("home.porch.water", 30).is_carried_out
+    events = [(event.path[-1], event.value) for event in islice(house.kv.events("home.porch.events", back=60), 2)]
+    assert events == [("pulsed", {}), ("watered", {"seconds": "30"})], events
     house.has_errors()
 
 

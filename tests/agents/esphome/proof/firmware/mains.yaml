@@ -3,6 +3,12 @@ packages: [!include common.yaml]
 esphome:
   devices: [{id: shed, name: Shed}]
 demo:
+api:
+  actions:
+    - action: water
+      variables: {seconds: int}
+      then:
+        - homeassistant.event: {event: esphome.watered, data: {seconds: !lambda return to_string(seconds);}}
 sensor:
   - {platform: template, name: Temperature, device_class: temperature, unit_of_measurement: "°F", accuracy_decimals: 1,
      lambda: return 70.7;, update_interval: 1s}
@@ -14,6 +20,7 @@ binary_sensor:
 switch:
   - {platform: template, name: Relay, optimistic: true}
   - {platform: template, name: Heater, optimistic: true}
+  - {platform: template, name: Gate, turn_on_action: [homeassistant.event: {event: esphome.pulsed}]}
 event:
   - {platform: template, name: Bell, id: bell, device_class: doorbell, event_types: [single, double]}
 number:
