@@ -90,6 +90,8 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
         for part, function in _functions(points, device, spec.doors):
             if not named.isdisjoint(function.paths):
                 functions.append(function)
+            elif _repeats_the_main_event(device, part) and function.number not in shown:
+                continue
             elif _is_everyday(device, part) and _is_selected(spec, {device.path, *function.paths}):
                 if device.is_entrance and function.service.name in _OPENERS:
                     unnamed.append(device.path if device.path in function.paths else part.path)
@@ -117,6 +119,14 @@ def _was_renamed(thing: Thing) -> bool:
 
 def _is_everyday(device: Device, part: Part) -> bool:
     return device.is_everyday and part.role in (PartRole.CONTROL, PartRole.READING)
+
+
+def _repeats_the_main_event(device: Device, part: Part) -> bool:
+    """Return True for a press such as ``action_hold``, if the remote's event ``action`` has that gesture too."""
+    main = device.main
+    if main is None or not main.point.is_event or not part.point.is_event:
+        return False
+    return any(part.name == f"{main.name}_{option}".lower().replace("-", "_") for option in main.point.options)
 
 
 def _is_selected(spec: Spec, paths: Collection[Path]) -> bool:

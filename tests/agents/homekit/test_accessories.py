@@ -336,6 +336,12 @@ def hardware(name: str, model: str | None = None, **parts: dict[str, Any]) -> di
     return {f"home.x.{part}": fields | {"device": whole} for part, fields in parts.items()}
 
 
+def test_the_presses_of_a_zigbee_remote_do_not_double_its_keys():
+    press, action = {"kind": "button", "event": True}, {"kind": "text", "event": True, "options": ("single", "hold")}
+    (remote,) = things(hardware("Remote", action=action, action_single=press, action_hold=press))
+    assert [point.path[-1] for point in remote.points] == ["action"]
+
+
 SENSOR = hardware(
     "Hall sensor",
     motion={"kind": "motion"},
