@@ -12,8 +12,8 @@ from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.catalogue import is_selection
-from kvagents.rules.names import Names
-from kvagents.rules.rule import TIME_NAMES, Earlier, Send, Step, Write
+from kvagents.rules.names import Names, as_list
+from kvagents.rules.rule import TIME_NAMES, Case, Earlier, Send, Step, Write
 from kvagents.rules.values import expressions_in, read_value
 from kvnode.client import Refused
 from kvnode.client.points import command_path
@@ -49,12 +49,19 @@ class Actions:
         return (Step(0.0, tuple(writes)),)
 
     def steps(self, given: Any) -> tuple[Step, ...]:
-        """Parse a map of actions, or a list of such maps and delays."""
+        """Parse a map of actions, or a list of such maps, branches and delays."""
+        steps = self._sequence(given)
+        if len(steps) > MAX_STEPS:
+            raise AttributeProblem(self._key, f"the list has {len(steps)} steps, the limit is {MAX_STEPS}")
+        return tuple(replace(step, number=number) for number, step in enumerate(steps))
+
+    def _sequence(self, given: Any) -> list[Step]:
         steps: list[Step] = []
         waiting = Step()
-        for one in given if isinstance(given, list) else [given]:
+        for one in as_list(given):
             if isinstance(one, dict):
-                steps.append(replace(waiting, acts=tuple(self._acts(one))))
+                cases = self._cases(one)
+                steps += self._branch(waiting, cases) if cases else [replace(waiting, acts=tuple(self._acts(one)))]
                 waiting = Step()
                 continue
             wait = self._wait(one)
@@ -63,11 +70,39 @@ class Actions:
             elif waiting != Step():
                 steps.append(waiting)
             waiting = wait
-        if len(steps) > MAX_STEPS:
-            raise AttributeProblem(self._key, f"the list has {len(steps)} steps, the limit is {MAX_STEPS}")
         if waiting != Step():
             raise AttributeProblem(self._key, "the list must not end with a delay")
-        return tuple(steps)
+        return steps
+
+    def _cases(self, step: Mapping[Any, Any]) -> list[Mapping[Any, Any]]:
+        """Return the cases of a step with ``if`` or ``choose``, and none for a map of actions."""
+        listed = step.get("choose")
+        if isinstance(listed, list) and listed and all(isinstance(case, dict) for case in listed):
+            cases: list[Mapping[Any, Any]] = listed
+            others = step.keys() - {"choose", "else"}
+        elif "if" in step or isinstance(step.get("then"), (dict, list)):
+            cases = [{key: step[key] for key in ("if", "then") if key in step}]
+            others = step.keys() - {"if", "then", "else"}
+        else:
+            return []
+        if others:
+            raise AttributeProblem(self._key, f"{min(map(str, others))} is beside a branch: give it a step of its own")
+        cases = [*cases, {"else": step["else"]}] if "else" in step else cases
+        for case in cases:
+            if case.keys() != {"if", "then"} and (case is not cases[-1] or case.keys() != {"else"}):
+                raise AttributeProblem(self._key, "each case needs if and then; the last one may have else instead")
+        return cases
+
+    def _branch(self, waiting: Step, cases: list[Mapping[Any, Any]]) -> list[Step]:
+        """Return the step that chooses, followed by the steps of all cases."""
+        parsed: list[Case] = []
+        steps: list[Step] = []
+        for case in cases:
+            condition = self._names.expression(self._key, case["if"]) if "if" in case else None
+            own = self._sequence(case["then" if "if" in case else "else"])
+            parsed.append(Case(condition, len(own)))
+            steps += own
+        return [replace(waiting, cases=tuple(parsed)), *steps]
 
     def _wait(self, given: Any) -> Step:
         """Parse ``20 min``, ``{{ n }} min``, ``until full`` or ``20 min or until full``, as a step without actions."""
@@ -94,7 +129,7 @@ class Actions:
             if name == "event":
                 yield from self._events(value)
             elif name == "restore" and self._names_devices(value):
-                for device in value if isinstance(value, list) else [value]:
+                for device in as_list(value):
                     yield from self._restore(device)
             elif value is None and str(name).isdigit():
                 self._names.report(self._key, f"YAML ends a value at the comma before {name}: write a decimal point")

@@ -67,8 +67,7 @@ class Rules(AgentKind[Rule]):
                 yield Use(path, READS, one, is_needed=True, name=name)
             else:
                 yield Use(path, READS, one.pattern)
-        if spec.when is not None:
-            yield Use(path, READS, spec.when, is_needed=True, name="when")
+        yield from (Use(path, READS, one, is_needed=True, name="when") for one in spec.when.values())
         for step in (*spec.do, *spec.otherwise):
             yield from (Use(path, WRITES, act.path) for act in step.acts if isinstance(act, Send))
         for write in spec.writes:

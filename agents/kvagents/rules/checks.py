@@ -70,7 +70,7 @@ def _loops(rules: Mapping[Path, Rule]) -> Iterator[tuple[Path, str]]:
             continue  # it works towards its own end, as when it dims a lamp
         written = {write.path for rule in members for write in rule.writes}
         sent = {act.path for rule in members for step in rule.do for act in step.acts if isinstance(act, Send)}
-        echoes = all(rule.when in sent and rule.only_if is None for rule in members)
+        echoes = all(sent & {*rule.when.values()} and rule.only_if is None and not rule.branches for rule in members)
         if echoes or any(_can_oscillate(path, members) for path in written):
             names = " -> ".join(rule.name for rule in (*members, members[0]))
             yield cycle[-1], f"the rule is part of a loop: {names}"

@@ -113,6 +113,7 @@ def _status_lines(view: Mapping[str, Any] | None) -> Iterator[str]:
 def _run_lines(run: TracedRun) -> Iterator[str]:
     yield f"{_clock(run.time)}  {run.did}, {run.why}"
     yield from _input_lines(run.inputs)
+    yield from (f"  chose {case}" for case in run.chose)
     for path, value in run.wrote.items():
         yield f"  set   {path} = {_plain(value)}"
     for path, value in run.sent.items():

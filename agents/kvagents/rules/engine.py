@@ -19,7 +19,7 @@ from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
-from kvagents.rules.state import State
+from kvagents.rules.state import Heard, State
 from kvagents.rules.steps import Act, Steps
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
@@ -223,16 +223,15 @@ class Engine:
         """Trigger the rules that wait for events at `path`."""
         self._trigger(path, Trigger(value, None), now, author)
 
-    def hear_missed(self, path: Path, seen: Any, now: datetime) -> None:
-        """Trigger one rule if the value of its ``when`` differs from the last one that another host has `seen`."""
-        running = self._rules[path]
-        if running.rule.when is None:
-            return
-        fact = self.facts[running.rule.when]
-        if fact.trouble:
-            self._last_values[running.rule.when] = seen  # it is compared once it can be trusted
-        elif fact.time is not None and fact.value != seen and _has_fields(fact.value, running.rule.match):
-            running.triggers.append(Trigger(fact.value, seen, (now - fact.time).total_seconds()))
+    def hear_missed(self, rule: Path, seen: Mapping[Path, Any], now: datetime) -> None:
+        """Trigger one rule for each value of its ``when`` that differs from the last one that another host has seen."""
+        running = self._rules[rule]
+        for path in (path for path in running.rule.when.values() if path in seen):
+            fact = self.facts[path]
+            if fact.trouble:
+                self._last_values[path] = seen[path]  # it is compared once it can be trusted
+            elif fact.time is not None and fact.value != seen[path] and running.rule.matches(fact.value):
+                running.triggers.append(Trigger(fact.value, seen[path], (now - fact.time).total_seconds(), path=path))
 
     def last_value(self, path: Path) -> Any:
         """Return the value with which the next one at a path is compared, or None."""
@@ -248,9 +247,11 @@ class Engine:
 
     def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
         chain = self._outputs.chain_to(path, now, trigger.value)
-        trigger = trigger._replace(is_foreign=not chain and author.startswith(AUTHOR))
+        trigger = trigger._replace(path=path, is_foreign=not chain and author.startswith(AUTHOR))
         dependents = (self._rules[dependent] for dependent in self._dependents.get(path, ()))
-        rules = [one for one in dependents if one.rule.when == path and _has_fields(trigger.value, one.rule.match)]
+        rules = [one for one in dependents if path in one.rule.when.values() and one.rule.matches(trigger.value)]
+        for running in (one for one in rules if one.rule.takes_first):
+            running.state.heard.setdefault(path, Heard(trigger.value, now))
         if rules:
             self._triggers.append(_Firing(trigger, rules, chain))
 
@@ -330,14 +331,4 @@ def _followed_inputs(rule: Rule) -> tuple[Path | Aggregate, ...]:
         return tuple(rule.inputs.values())
     tests = (*rule.waits, rule.until, rule.only_if if rule.at else None)
     awaited = [rule.inputs[name] for test in tests if test is not None for name in test.used if name in rule.inputs]
-    return (*awaited, *rule.time_inputs) if rule.when is None else (rule.when, *awaited)
-
-
-def _has_fields(value: Any, wanted: Mapping[str, Any]) -> bool:
-    """Return True if a map has these fields. A map inside it may have further ones, too."""
-    return all(
-        isinstance(value, dict)
-        and key in value
-        and (_has_fields(value[key], one) if isinstance(one, dict) else value[key] == one)
-        for key, one in wanted.items()
-    )
+    return (*rule.when.values(), *awaited, *rule.time_inputs)

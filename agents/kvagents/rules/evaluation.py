@@ -11,7 +11,7 @@ from kvagents.rules.facts import INPUT_CODES, NOT_SET, Explained, Facts, Undecid
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import Send, Write
 from kvagents.rules.running import Running, Trigger, Trouble
-from kvagents.rules.state import PendingSteps
+from kvagents.rules.state import Heard, PendingSteps
 from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
 from kvnode.data.clock import CLOCK
@@ -64,7 +64,7 @@ class Evaluator:
             self._evaluate_time(running, now)
         elif rule.computes:
             self._compute(running, now)
-        for trigger in triggers:
+        for trigger in (*self._first_values(running, now), *triggers):
             if not running.suspended_until(now):  # an earlier trigger may have hit a loop limit
                 self._evaluate_change(running, trigger, now)
         self._steps.advance(running, now)
@@ -145,11 +145,12 @@ class Evaluator:
     def _wanted(self, running: Running, now: datetime) -> bool:
         """Return whether the rule should be active. Raises Unknown."""
         rule, state = running.rule, running.state
-        if rule.during is not None:
+        if rule.during:
             if now < self._facts.first_date:
                 raise Unknown(NOT_SET)
-            is_inside, running.schedule_at = rule.during.look(now, rule.place)
-            if not is_inside:
+            looks = [span.look(now, rule.place) for span in rule.during]
+            running.schedule_at = min((edge for _, edge in looks if edge is not None), default=None)
+            if not any(is_inside for is_inside, _ in looks):
                 running.reason, running.cause = f"it is not {rule.during_text}", f"during {rule.during_text}"
                 return False
         running.watch_clock(now)
@@ -224,10 +225,21 @@ class Evaluator:
 
     # -- changes and times -------------------------------------------------------------------------------------
 
+    def _first_values(self, running: Running, now: datetime) -> list[Trigger]:
+        """Return a trigger for each path of ``when`` that has its first value, if the rule asks for those."""
+        triggers = []
+        for path in running.rule.when.values() if running.rule.takes_first else ():
+            fact = self._facts[path]
+            if path not in running.state.heard and not fact.trouble and fact.at_rest is None:
+                running.state.heard[path] = Heard(fact.value, now)
+                triggers.append(Trigger(fact.value, None, path=path))
+        return [trigger for trigger in triggers if running.rule.matches(trigger.value)]
+
     def _evaluate_change(self, running: Running, trigger: Trigger, now: datetime) -> None:
-        given = {"value": trigger.value, "old": trigger.old}
-        running.cause = f"when {running.rule.when}"
-        if self._is_late(running, trigger, now) or not self._holds(running, given, now):
+        name = next(name for name, path in running.rule.when.items() if path == trigger.path)
+        given = {"value": trigger.value, "old": trigger.old, **running.rule.naming(name)}
+        running.cause = f"when {trigger.path}"
+        if self._is_late(running, trigger, given, now) or not self._holds(running, given, now):
             return
         if self._may_run(running, now, is_counted=trigger.is_foreign):
             running.caused_at = now - timedelta(seconds=trigger.age_s)
@@ -235,19 +247,19 @@ class Evaluator:
             done = self._outputs.done_elsewhere(running.rule, trigger.written_elsewhere)
             self._steps.start(running, "do", running.cause, now, given, done)
 
-    def _is_late(self, running: Running, trigger: Trigger, now: datetime) -> bool:
+    def _is_late(self, running: Running, trigger: Trigger, given: Mapping[str, Any], now: datetime) -> bool:
         """A cut makes one change late. If the next is late too, a clock is probably wrong."""
-        if trigger.age_s <= max(running.rule.late_s, ON_TIME_S):
+        if trigger.age_s <= max(running.rule.fresh_s, ON_TIME_S):
             running.resolve("late")
             running.late_changes = 0
             return False
-        running.reason = f"the change of {running.rule.when} was {trigger.age_s:.0f} s old when it arrived"
-        running.skipped = running.record("skipped", running.reason, self._facts, now, {"value": trigger.value})
+        running.reason = f"the change of {trigger.path} was {trigger.age_s:.0f} s old when it arrived"
+        running.skipped = running.record("skipped", running.reason, self._facts, now, given)
         running.late_changes += 1
         if running.late_changes > 1:
             running.trouble = Trouble(
                 "late",
-                f"changes of {running.rule.when} arrive too late to act on: check links and clocks",
+                f"changes of {trigger.path} arrive too late to act on: check links and clocks",
             )
         return True
 
@@ -265,7 +277,8 @@ class Evaluator:
         time, text = max(times, default=(None, ""))
         if time is not None and state.done is not None and time > state.done:
             running.cause = f"at {text}"
-            self._run_at(running, time, now)
+            written = next(one for one, _ in rule.at if text == one or text.startswith(f"{one} ("))
+            self._run_at(running, time, rule.naming(written), now)
         running.schedule_at = running.next_time(now)
 
     def _follow_time_inputs(self, running: Running, now: datetime) -> None:
@@ -276,20 +289,20 @@ class Evaluator:
             if time_of_day(value) is None and aware_time(value) is None:
                 running.trouble = Trouble("no_time", f"{path} has no time, such as 06:30")
 
-    def _run_at(self, running: Running, time: datetime, now: datetime) -> None:
+    def _run_at(self, running: Running, time: datetime, given: Mapping[str, Any], now: datetime) -> None:
         """Handle a time that has come. While ``if`` is unknown, the time stays due."""
         rule, state = running.rule, running.state
         if now - time > timedelta(seconds=max(rule.late_s, ON_TIME_S)):
             local = rule.place.local(time).strftime("%Y-%m-%d %H:%M")
             running.trouble = Trouble("missed", f"the run at {local} was missed")
-        elif (holds := self._holds(running, {}, now)) is None:
+        elif (holds := self._holds(running, given, now)) is None:
             running.is_in_doubt = True
             return
         elif holds and self._may_run(running, now):
             running.trouble = None
             running.caused_at = now
-            self._prepare(running, now, {})
-            self._steps.start(running, "do", running.cause, now, {})
+            self._prepare(running, now, given)
+            self._steps.start(running, "do", running.cause, now, given)
         state.done = now
 
     def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool | None:

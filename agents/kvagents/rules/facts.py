@@ -11,7 +11,7 @@ from kvagents.framework.planning.expression import Expression, ExpressionError, 
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.catalogue import label_of
 from kvagents.rules.own_writes import OwnWrites
-from kvagents.rules.rule import CONSTANTS, FIELD, TIME_NAMES, Aggregate, Rule
+from kvagents.rules.rule import CAUSE, CONSTANTS, FIELD, TIME_NAMES, Aggregate, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.kinds import weighted_mean
@@ -164,8 +164,9 @@ class Facts:
         if now < self.first_date and TIME_NAMES.intersection(expression.used) - rule.inputs.keys():
             raise Unknown(NOT_SET)
         values: dict[str, Any] = {**CONSTANTS, **given}
-        if rule.when is not None and rule.when in rule.domains:
-            values |= {name: _fitted(Fact(value), rule.domains[rule.when]).value for name, value in given.items()}
+        if (source := rule.source(given)) is not None and source in rule.domains:
+            domain = rule.domains[source]
+            values |= {name: _fitted(Fact(value), domain).value for name, value in given.items() if name != CAUSE}
         if "hour" in expression.used:
             values["hour"] = rule.place.hour(now)
         if "day_of_week" in expression.used:
@@ -193,7 +194,7 @@ class Facts:
     ) -> bool:
         """Evaluate an ``until``, which sees no event from before `since`, except the rule's cause. Raises Unknown."""
         named = () if rule.condition is None else rule.condition.used
-        causes = {rule.when, *(rule.inputs[name] for name in named if name in rule.inputs)}
+        causes = {rule.source(given), *(rule.inputs[name] for name in named if name in rule.inputs)}
         others = {name: since for name in until.used if name in rule.inputs and rule.inputs[name] not in causes}
         return is_true(self.evaluate(rule, until, now, given, events_since=others))
 

@@ -7,7 +7,7 @@ import math
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Hashable, Mapping
 from contextlib import AsyncExitStack
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -64,8 +64,8 @@ class _Member:
     """When time alone may next change an input. None if something has happened since the last check."""
     is_checking: bool = False
     reported: Trouble | None = _NOT_REPORTED
-    seen: Any = None
-    """The value of ``when`` that its stored state has, for the next lead."""
+    seen: dict[Path, Any] = field(default_factory=dict)
+    """The values of ``when`` that its stored state has, for the next lead."""
 
 
 class _Occurrence(NamedTuple):
@@ -108,15 +108,15 @@ class House:
         self._session = self._session or int(link.random() * 2**53) + 1
         self._starting.add(rule.path)
         state_path = state_of(rule.path)
-        paths = {path for path in (*rule.inputs.values(), rule.when) if isinstance(path, Path)}
+        paths = {path for path in (*rule.inputs.values(), *rule.when.values()) if isinstance(path, Path)}
         paths |= {place for write in rule.writes for place in (write.path, write.command)}
         try:
             async with AsyncExitStack() as stack:
                 reports = self._follow_reports(link)
                 names = {str(path): path for path in (*paths, state_path)}
                 inputs = await stack.enter_async_context(link.inputs(names))
-                if rule.when is not None:
-                    stack.callback(self._listen(rule.when, inputs, link))
+                for path in set(rule.when.values()):
+                    stack.callback(self._listen(path, inputs, link))
                 for one in rule.inputs.values():
                     if isinstance(one, Aggregate):
                         await self._follow_pattern(one, inputs, link, stack)
@@ -128,8 +128,8 @@ class House:
                 member = _Member(rule, link, inputs, self._outbox.open(rule, link), known, str(state_path))
                 self._members[rule.path] = member
                 self._engine.add(rule, state, self._now(link), goes_on=self._takes_over(link))
-                if self._takes_over(link) and state is not None and "seen" in stored:
-                    self._engine.hear_missed(rule.path, stored["seen"], self._now(link))
+                if self._takes_over(link) and state is not None:
+                    self._engine.hear_missed(rule.path, _seen_in(stored, rule), self._now(link))
                 stack.push_async_callback(self._leave, rule, link)
                 self._starting.discard(rule.path)
                 self._wake.set()
@@ -412,7 +412,7 @@ class House:
             changed += self._note_seen(set(changed))
         for path in changed:
             member = self._members[path]
-            seen = {"seen": member.seen} if member.link.roams and member.seen is not None else {}
+            seen = _seen_entry(member) if member.link.roams else {}
             self._outbox.add_state(member.rule, self._value_of(member.rule, self._engine.saved(path)) | seen)
             member.check_at = None
         for path, trouble in self._engine.troubles().items():
@@ -431,12 +431,15 @@ class House:
         """
         outdated = []
         for path, member in self._members.items():
-            when = member.rule.when
-            value = None if when is None else self._engine.last_value(when)
-            if value == member.seen or member.inputs.point(str(when)).is_event:
-                continue
-            before = member.seen
-            member.seen = value if path in saving or isinstance(value, (bool, str)) else None
+            before = dict(member.seen)
+            for when in member.rule.when.values():
+                value = self._engine.last_value(when)
+                if value == before.get(when) or member.inputs.point(str(when)).is_event:
+                    continue
+                if value is not None and (path in saving or isinstance(value, (bool, str))):
+                    member.seen[when] = value
+                else:
+                    member.seen.pop(when, None)
             if path not in saving and member.seen != before:
                 outdated.append(path)
         return outdated
@@ -454,6 +457,24 @@ class House:
         member = self._members.get(pending.rule.path)
         if member is not None and member.pending is pending:
             _report(member, pending.refusal)
+
+
+def _seen_entry(member: _Member) -> dict[str, Any]:
+    """Return the part of a stored state that has the values of ``when``."""
+    if not member.seen:
+        return {}
+    if len(member.rule.when) == 1:
+        return {"seen": next(iter(member.seen.values()))}
+    return {"seen_at": {str(path): value for path, value in member.seen.items()}}
+
+
+def _seen_in(stored: Mapping[str, Any], rule: Rule) -> dict[Path, Any]:
+    """Read what :func:`_seen_entry` wrote."""
+    paths = rule.when.values()
+    if len(paths) == 1:
+        return {path: stored["seen"] for path in paths if "seen" in stored}
+    seen = stored.get("seen_at")
+    return {path: seen[str(path)] for path in paths if isinstance(seen, dict) and str(path) in seen}
 
 
 def _follow_declarations(act: Act, inputs: Inputs) -> None:

@@ -10,13 +10,13 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework import AttributeProblem, Config
+from kvagents.framework import AttributeProblem, Config, attribute_errors
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.moments import Moment, Span, split_days
-from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_span
+from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.rules.actions import Actions
 from kvagents.rules.every import Every, read_schedule
-from kvagents.rules.names import Names
+from kvagents.rules.names import Names, as_list
 from kvagents.rules.rule import DEFAULT_LATE_S, TIME_NAMES, Aggregate, Rule, Step, Write
 from kvagents.rules.rule import Send as Send
 from kvagents.rules.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
@@ -63,17 +63,16 @@ class _Reader:
         self._check_cause()
         is_safety = own.get("level") == "safety"
         spread_s = self._spread()
-        late_s = (
-            read_seconds(own, "late", FRESH_S) if "when" in own else read_seconds(self._shared, "late", DEFAULT_LATE_S)
-        )
+        fresh_s = read_seconds(own, "late", FRESH_S)
+        late_s = fresh_s if "when" in own and "at" not in own else read_seconds(self._shared, "late", DEFAULT_LATE_S)
         rule = Rule(
             path=self._path,
             name=".".join(map(str, self._path[len(self._config.root) :])),
             condition=self._expression("while"),
             until=self._expression("until"),
             only_if=self._expression("if"),
-            during=self._span(spread_s),
-            during_text=str(own.get("during", "")),
+            during=self._spans(spread_s),
+            during_text=" or ".join(as_list(own.get("during", []))),
             when=self._names.when,
             at=self._times(spread_s),
             for_s=read_seconds(own, "for"),
@@ -83,9 +82,11 @@ class _Reader:
             rank=own.get("rank", 0),
             hands_s=read_seconds(self._shared, "hands"),
             late_s=late_s,
+            fresh_s=fresh_s,
             keeps_when_stale=(own.get("stale", "keep") if is_safety else self._shared.get("stale")) == "keep",
             alone=self._shared.get("alone", False),
             waits_for_change=own.get("initially") == "wait",
+            takes_first="when" in own and own.get("initially") == "act",
             restarts=own.get("again") != "ignore",
             paused_until=self._pause(),
             place=read_place(self._shared),
@@ -106,11 +107,9 @@ class _Reader:
         found = [key for key in CAUSES if key in self._own]
         if not found:
             raise AttributeProblem("do", "the rule has no cause: add while, during, when or at")
-        if len(found) > 1 and set(found) != {"while", "during"}:
-            raise AttributeProblem(
-                found[-1], f"a rule can have only one cause, not {' and '.join(found)}: write two rules"
-            )
-        if "match" in self._own and found != ["when"]:
+        if len(found) > 1 and set(found) not in ({"while", "during"}, {"when", "at"}):
+            raise AttributeProblem(found[-1], f"a rule cannot have both {found[0]} and {found[-1]}: write two rules")
+        if "match" in self._own and "when" not in found:
             raise AttributeProblem("match", "allowed only with when")
         if found == ["compute"]:
             if others := sorted(self._own.keys() & {"do", "else", "if", "until", "for", "linger", "repeat"}):
@@ -135,10 +134,10 @@ class _Reader:
 
     def _check_place(self, rule: Rule) -> None:
         used = {name for one in rule.expressions for name in one.used if name not in rule.inputs}
-        moments = [rule.during, *(moment for _, moment in rule.at)]
-        if (rule.during is not None or rule.at or used & TIME_NAMES - {"sun"}) and "zone" not in self._shared:
+        moments = [*rule.during, *(moment for _, moment in rule.at)]
+        if (rule.during or rule.at or used & TIME_NAMES - {"sun"}) and "zone" not in self._shared:
             raise AttributeProblem("zone", f"times are local: give {self._config.root} a zone, such as Europe/Berlin")
-        needs_sun = "sun" in used or any(one is not None and one.needs_sun for one in moments)
+        needs_sun = "sun" in used or any(one.needs_sun for one in moments)
         if needs_sun and rule.place.latitude is None:
             here = f"give {self._config.root} a place, such as [52.5, 13.4]"
             raise AttributeProblem("place", f"the sun needs latitude and longitude: {here}")
@@ -150,7 +149,7 @@ class _Reader:
         return Actions(self._names, key).steps(self._own.get(key, []))
 
     def _domains(self) -> dict[Path | Aggregate, Domain]:
-        paths = [one for one in (*self._names.inputs.values(), self._names.when) if isinstance(one, Path)]
+        paths = [one for one in (*self._names.inputs.values(), *self._names.when.values()) if isinstance(one, Path)]
         return {path: domain for path in paths if (domain := self._names.domain(path)) != ANYTHING}
 
     # -- times -------------------------------------------------------------------------------------------------
@@ -176,16 +175,17 @@ class _Reader:
             raise AttributeProblem("random", "allowed only with at or during")
         return spread_s
 
-    def _span(self, spread_s: float) -> Span | None:
-        span = read_span(self._own, "during")
-        return scattered_span(span, spread_s, self._path) if span is not None and spread_s else span
+    def _spans(self, spread_s: float) -> tuple[Span, ...]:
+        with attribute_errors("during"):
+            spans = tuple(map(Span.parse, as_list(self._own.get("during", []))))
+        return tuple(scattered_span(span, spread_s, self._path) for span in spans) if spread_s else spans
 
     def _times(self, spread_s: float) -> tuple[tuple[str, Moment | Every | FromValue], ...]:
         given = self._own.get("at")
         if not isinstance(given, (list, str, Path)) or not given:
             return read_schedule(self._own, "at")
         times: list[tuple[str, Moment | Every | FromValue]] = []
-        for one in given if isinstance(given, list) else [given]:
+        for one in as_list(given):
             named = self._time_from_value(str(one))
             for text, time in read_schedule({"at": one}, "at") if named is None else [(str(one), named)]:
                 if not spread_s:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from kvagents.framework.planning.expression import Expression, with_names
-from kvagents.rules.rule import Earlier, Rule, Send, Write
+from kvagents.rules.rule import Earlier, Rule, Send, Step, Write
 from kvnode.data.literals import literal_text
 
 
@@ -22,12 +22,20 @@ def meaning_of(rule: Rule) -> Iterator[str]:
         value = spelled(act.value) if isinstance(act.value, Expression) else literal_text(act.value)
         return f"send {value} to {act.path}" if isinstance(act, Send) else f"{act.path} = {value}"
 
-    if rule.when is not None:
-        yield f"when {rule.when}"
-    if rule.at:
-        yield f"at {', '.join(text for text, _ in rule.at)}"
-    if rule.during is not None:
-        yield f"during {rule.during_text}"
+    def sequence(steps: Sequence[Step]) -> Iterator[str]:
+        while steps:
+            step, steps = steps[0], steps[1:]
+            if step.length is not None:
+                yield f"wait {'at most ' if step.until else ''}{spelled(step.length)} s"
+            if step.until is not None or (step.wait_s and step.length is None):
+                yield "wait " + (f"{step.wait_s:g} s" if step.until is None else f"until {spelled(step.until)}")
+            yield from map(action, step.acts)
+            for number, case in enumerate(step.cases):
+                yield "else" if case.condition is None else f"{'else ' if number else ''}if {spelled(case.condition)}"
+                yield from (f"  {line}" for line in sequence(steps[: case.size]))
+                steps = steps[case.size :]
+
+    yield from _causes(rule)
     for key, condition in (("while", rule.condition), ("if", rule.only_if), ("until", rule.until)):
         if condition is not None:
             yield f"{key} {spelled(condition)}"
@@ -35,10 +43,15 @@ def meaning_of(rule: Rule) -> Iterator[str]:
         if seconds:
             yield f"{key} {seconds:g} s"
     for key, steps in (("compute" if rule.computes else "do", rule.do), ("else", rule.otherwise)):
-        for step in steps:
-            if step.length is not None:
-                yield f"{key}: wait {'at most ' if step.until else ''}{spelled(step.length)} s"
-            if step.until is not None or (step.wait_s and step.length is None):
-                yield f"{key}: wait " + (f"{step.wait_s:g} s" if step.until is None else f"until {spelled(step.until)}")
-            yield from (f"{key}: {action(act)}" for act in step.acts)
+        yield from (f"{key}: {line}" for line in sequence(steps))
     yield from map(str, rule.orders)
+
+
+def _causes(rule: Rule) -> Iterator[str]:
+    if rule.when:
+        first = ", from the first value on" if rule.takes_first else ""
+        yield f"when {', '.join(map(str, rule.when.values()))}{first}"
+    if rule.at:
+        yield f"at {', '.join(text for text, _ in rule.at)}"
+    if rule.during:
+        yield f"during {rule.during_text}"

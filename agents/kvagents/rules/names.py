@@ -10,7 +10,7 @@ from kvagents.framework.planning.expression import Expression, names_in
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.catalogue import PARTS, Catalogue, Selection, pattern_of
 from kvagents.rules.rooms import HOME, Match
-from kvagents.rules.rule import AGGREGATES, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
+from kvagents.rules.rule import AGGREGATES, CAUSE, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
 from kvnode.core.path import Path
 from kvnode.data._devices.lookup import commanded_part
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
@@ -18,6 +18,11 @@ from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 _OWN_DOMAINS: Final = {"hour": Domain(unit="h"), "sun": Domain(unit="°"), "day_of_week": Domain(options=DAYS)}
 _DATE_NAMES: Final = ("day_of_month", "month_of_year")
 """A declared value of such a name takes precedence."""
+
+
+def as_list(given: Any) -> list[Any]:
+    """Return the items of an attribute that takes one item or a list."""
+    return given if isinstance(given, list) else [given]
 
 
 class Names:
@@ -33,7 +38,8 @@ class Names:
         self._room: Final = self.catalogue.room(place) if isinstance(place, str) else None
         self._base: Final = read_path(config, path, "in") if self._room is None else self._room.path
         self.use: Final = {str(name): self._used(str(name), text) for name, text in own.get("use", {}).items()}
-        self.when: Final = self.reading("when", own["when"]) if "when" in own else None
+        self.when: Final = {str(name): self.reading("when", name) for name in as_list(own.get("when", []))}
+        self._causes: Final = (*self.when, *map(str, as_list(own.get("at", []))))
 
     def report(self, key: str, message: str, code: str = MISFIT) -> None:
         """Note a problem below the rule's entry, because one at the entry would mean that the rule does not run."""
@@ -200,15 +206,17 @@ class Names:
         domains = {name: domain for name in names if (domain := self._domain_of(key, name)) is not None}
         found = self._parsed(key, text, names, domains)
         for name in sorted(found.used):
-            if name.startswith(FIELD) and self.when is not None:
+            if name.startswith(FIELD) and self.when:
                 continue
             if self._is_input(name):
                 self.inputs[name] = self._find(key, name)
-            elif name in ("value", "old") and self.when is None:
+            elif name in ("value", "old") and not self.when:
                 raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
         return found
 
     def _is_input(self, name: str) -> bool:
+        if name == CAUSE and len(self._causes) > 1:
+            return self.is_known(name)
         return name in self.use or name not in OWN_NAMES or (name in _DATE_NAMES and self.is_known(name))
 
     def _domain_of(self, key: str, name: str) -> Domain | None:
@@ -216,7 +224,10 @@ class Names:
         if self._is_input(name):
             found = self._find(key, name) if "." in name or self.is_known(name) else None
         elif name in ("value", "old"):
-            found = self.when
+            paths = list(self.when.values())
+            found = paths[0] if len(set(map(self.domain, paths))) == 1 else None
+        elif name == CAUSE:
+            return Domain(options=self._causes)
         else:
             return _OWN_DOMAINS.get(name)
         if found is None:

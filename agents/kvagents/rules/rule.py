@@ -25,6 +25,8 @@ CONSTANTS: Final = {"true": True, "false": False, "null": None}
 TIME_NAMES: Final = frozenset({"hour", "day_of_week", "day_of_month", "month_of_year", "sun"})
 OWN_NAMES: Final = ("value", "old", *sorted(TIME_NAMES), *CONSTANTS)
 """Names that an expression may use without ``in`` or ``use``."""
+CAUSE: Final = "cause"
+"""In a rule with several causes, this name is the item of ``when`` or ``at`` that has triggered it, as written."""
 FIELD: Final = "value."
 """In a rule with ``when``, a name with this prefix is a field of the event."""
 AGGREGATES: Final = ("any", "all", "count", "min", "max", "mean", "names")
@@ -83,16 +85,28 @@ class Send:
 
 
 @dataclass(frozen=True, slots=True)
+class Case:
+    """One way through a branch, which has `size` steps. The last one may have no condition."""
+
+    condition: Expression | None
+    size: int
+
+
+@dataclass(frozen=True, slots=True)
 class Step:
     """Actions that run together, `wait_s` seconds after the previous step, or as soon as `until` holds.
 
     A computed delay has its seconds in `length`, and `wait_s` is their upper limit.
+    A branch has `cases` in place of actions. Their steps follow it in the same sequence, case after case.
     """
 
     wait_s: float = 0.0
     acts: tuple[Write | Send, ...] = ()
     until: Expression | None = None
     length: Expression | None = None
+    cases: tuple[Case, ...] = ()
+    number: int = field(default=0, compare=False)
+    """Its position in ``do`` or ``else``."""
 
 
 def restored_by(steps: Iterable[Step]) -> frozenset[Path]:
@@ -116,7 +130,7 @@ class Order:
 
 @dataclass(frozen=True)
 class Rule:
-    """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at`.
+    """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at` or both.
 
     A rule that `computes` has one step in `do`, whose values it keeps current.
     """
@@ -127,9 +141,10 @@ class Rule:
     condition: Expression | None = None
     until: Expression | None = None
     only_if: Expression | None = None
-    during: Span | None = None
+    during: tuple[Span, ...] = ()
     during_text: str = ""
-    when: Path | None = None
+    when: Mapping[str, Path] = field(default_factory=dict)
+    """The paths that trigger it, by the names that it gives them."""
     at: tuple[tuple[str, Moment | Every | FromValue], ...] = ()
     for_s: float = 0.0
     linger_s: float = 0.0
@@ -138,10 +153,14 @@ class Rule:
     rank: int = 0
     hands_s: float = 0.0
     late_s: float = DEFAULT_LATE_S
+    fresh_s: float = DEFAULT_LATE_S
+    """A change that is older than this when it arrives triggers nothing."""
     keeps_when_stale: bool = False
     alone: bool = False
     waits_for_change: bool = False
     """If True, a new rule ignores a condition that already holds."""
+    takes_first: bool = False
+    """If True, the first value that the rule sees at a path of `when` triggers it too."""
     restarts: bool = True
     """If True, a trigger restarts steps that are in progress; otherwise it is ignored."""
     paused_until: datetime | None = None
@@ -181,7 +200,25 @@ class Rule:
     @property
     def is_state(self) -> bool:
         """True for a rule that stays active for a period, false for one that acts on a trigger."""
-        return self.when is None and not self.at and not self.computes
+        return not self.when and not self.at and not self.computes
+
+    def matches(self, value: Any) -> bool:
+        """Return True if a value or an event has the fields that ``match`` asks for."""
+        return _has_fields(value, self.match)
+
+    def naming(self, cause: str) -> dict[str, str]:
+        """Return what tells a run which cause it has, if there are several."""
+        return {CAUSE: cause} if len(self.when) + len(self.at) > 1 else {}
+
+    def source(self, given: Mapping[str, Any]) -> Path | None:
+        """Return the path of `when` that has triggered a run, if one has."""
+        return self.when.get(given[CAUSE]) if CAUSE in given else next(iter(self.when.values()), None)
+
+    @cached_property
+    def branches(self) -> tuple[Expression, ...]:
+        """The conditions by which its steps branch."""
+        cases = (case for step in (*self.do, *self.otherwise) for case in step.cases)
+        return tuple(case.condition for case in cases if case.condition is not None)
 
     @cached_property
     def writes(self) -> tuple[Write, ...]:
@@ -203,7 +240,7 @@ class Rule:
         """The expressions in the rule's conditions and actions."""
         values = [act.value for step in (*self.do, *self.otherwise) for act in step.acts]
         values += [step.length for step in (*self.do, *self.otherwise)]
-        return tuple(expressions_in([self.condition, self.until, self.only_if, *self.waits, *values]))
+        return tuple(expressions_in([self.condition, self.until, self.only_if, *self.waits, *self.branches, *values]))
 
     @cached_property
     def waits(self) -> tuple[Expression, ...]:
@@ -218,9 +255,19 @@ class Rule:
         used = {name for one in (self.condition, self.until) if one is not None for name in one.used}
         if self.is_state:
             return frozenset(self.inputs[name] for name in used if name in self.inputs)
-        return frozenset(() if self.when is None else (self.when,))
+        return frozenset(self.when.values())
 
     @cached_property
     def time_inputs(self) -> tuple[Path, ...]:
         """The values from which ``at`` takes its times."""
         return tuple(time.path for _, time in self.at if isinstance(time, FromValue))
+
+
+def _has_fields(value: Any, wanted: Mapping[str, Any]) -> bool:
+    """Return True if a map has these fields. A map inside it may have further ones, too."""
+    return all(
+        isinstance(value, dict)
+        and key in value
+        and (_has_fields(value[key], one) if isinstance(one, dict) else value[key] == one)
+        for key, one in wanted.items()
+    )

@@ -37,6 +37,7 @@ class Trigger(NamedTuple):
     """True if a rule of another agent has caused it."""
     written_elsewhere: datetime | None = None
     """The time of a change that comes from another host, by that host's clock."""
+    path: Path | None = None
 
 
 @dataclass(slots=True, eq=False)
@@ -132,7 +133,9 @@ class Running:
     @property
     def awaits_inputs(self) -> bool:
         """True if a rule with ``when`` or ``at`` has to notice a change of its other inputs."""
-        return bool(self.steps or self.state.repeat or self.is_in_doubt or self.rule.time_inputs)
+        return bool(
+            self.steps or self.state.repeat or self.is_in_doubt or self.rule.time_inputs or self.rule.takes_first
+        )
 
     def began_at(self, now: datetime) -> datetime:
         """Return the time from which events count for the ``until`` of a triggered run."""
@@ -194,8 +197,8 @@ class Running:
         """A line of the trace, with the current inputs."""
         rule = self.rule
         inputs = {name: input_of(rule.inputs[name], fact) for name, fact in facts.of_names(rule, self.names()).items()}
-        if given:
-            inputs["value"] = {"of": str(rule.when), "value": given["value"], "time": now}
+        if "value" in given:
+            inputs["value"] = {"of": str(rule.source(given)), "value": given["value"], "time": now}
         return TracedRun(now, did, why, inputs)
 
     def watch_clock(self, now: datetime) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property, lru_cache
-from typing import Any, Final, Self
+from typing import Any, Final, NamedTuple, Self
 
 from kvagents.rules.facts import Fact
 from kvnode.core.path import Path, PathError
@@ -65,15 +65,19 @@ class PendingSteps:
     waits: tuple[float, ...]
     due: datetime
     given: Mapping[str, Any] = field(default_factory=dict)
+    numbers: tuple[int, ...] = ()
+    """The positions of the steps, if the rule has branches. Otherwise they are its last ones."""
 
     def entry(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
-        return {"did": self.did, "waits": list(self.waits), "due": self.due, "given": dict(self.given)}
+        numbers = {"numbers": list(self.numbers)} if self.numbers else {}
+        return {"did": self.did, "waits": list(self.waits), "due": self.due, "given": dict(self.given), **numbers}
 
     @classmethod
     def from_entry(cls, entry: Any) -> Self:
         """Read what :meth:`entry` wrote."""
-        return cls(str(entry["did"]), tuple(entry["waits"]), _time(entry["due"]), dict(entry["given"]))
+        numbers = tuple(map(int, entry.get("numbers", ())))
+        return cls(str(entry["did"]), tuple(entry["waits"]), _time(entry["due"]), dict(entry["given"]), numbers)
 
 
 @dataclass
@@ -86,12 +90,14 @@ class TracedRun:
     inputs: dict[str, dict[str, Any]] = field(default_factory=dict)
     wrote: dict[Path, Any] = field(default_factory=dict)
     sent: dict[Path, Any] = field(default_factory=dict)
+    chose: list[str] = field(default_factory=list)
+    """The case that it took at each branch."""
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
         wrote = {str(path): value for path, value in self.wrote.items()}
         sent = {str(path): value for path, value in self.sent.items()}
-        more = {key: value for key, value in (("wrote", wrote), ("sent", sent)) if value}
+        more = {key: value for key, value in (("wrote", wrote), ("sent", sent), ("chose", list(self.chose))) if value}
         return {"time": self.time, "did": self.did, "why": self.why, "inputs": self.inputs, **more}
 
     @cached_property
@@ -103,13 +109,21 @@ class TracedRun:
     def from_value(cls, value: Any) -> Self:
         """Read what :meth:`value` wrote."""
         wrote, sent = (_paths(value.get(key)) for key in ("wrote", "sent"))
-        return cls(value["time"], str(value["did"]), str(value["why"]), dict(value["inputs"]), wrote, sent)
+        chose = list(value.get("chose", ()))
+        return cls(value["time"], str(value["did"]), str(value["why"]), dict(value["inputs"]), wrote, sent, chose)
 
 
 def input_of(what: object, fact: Fact) -> dict[str, Any]:
     """Describe an input for the trace."""
     found = {"of": str(what), "value": fact.value, "time": fact.time, "author": fact.author, "trouble": fact.trouble}
     return {key: value for key, value in found.items() if value not in (None, "") or key == "value"}
+
+
+class Heard(NamedTuple):
+    """A value that has triggered a rule, and when it did."""
+
+    value: Any
+    time: datetime
 
 
 @dataclass(slots=True)
@@ -141,6 +155,8 @@ class State:
     """The next repetition of ``do``."""
     earlier: dict[Path, Any] = field(default_factory=dict)
     """The values that ``restore`` puts back."""
+    heard: dict[Path, Heard] = field(default_factory=dict)
+    """The paths of ``when`` whose first value has triggered the rule."""
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
@@ -154,6 +170,7 @@ class State:
             "lapsed": self.lapsed,
             "repeat": self.repeat and self.repeat.entry(),
             "earlier": {str(path): value for path, value in self.earlier.items()},
+            "heard": {str(path): one._asdict() for path, one in self.heard.items()},
         }
         return {
             "active": self.active,
@@ -176,6 +193,9 @@ class State:
                 lapsed=bool(value.get("lapsed")),
                 repeat=PendingSteps.from_entry(value["repeat"]) if "repeat" in value else None,
                 earlier=_paths(value.get("earlier")),
+                heard={
+                    path: Heard(one["value"], _time(one["time"])) for path, one in _paths(value.get("heard")).items()
+                },
                 **times,
             )
         except (KeyError, TypeError, ValueError, AttributeError, PathError):

@@ -6,7 +6,8 @@ steps keep their times.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping, Sequence
+from collections import deque
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -79,7 +80,8 @@ class Steps:
         steps = rule.do if did == "do" else rule.otherwise
         if only is not None:
             steps = tuple(replace(step, acts=tuple(filter(only, step.acts))) for step in steps)
-        own = {act.command for step in steps for act in step.acts if isinstance(act, Write)}
+        certain = self._certain(rule, steps, given, now)
+        own = {act.command for step in certain for act in step.acts if isinstance(act, Write)}
         before = {path: value for path, value in running.before.items() if running.steps}
         undone = dict(state.wants)
         running.resolve(MISFIT)
@@ -94,6 +96,40 @@ class Steps:
         }
         self._schedule(running, now, now)
         self.advance(running, now)
+
+    def _certain(self, rule: Rule, steps: Sequence[Step], given: Mapping[str, Any], now: datetime) -> Iterator[Step]:
+        """Yield the steps that a new run is sure to take. Only a branch at its very start is decided by now."""
+        rest = list(steps)
+        with suppress(Unknown):
+            while rest and rest[0].cases and not rest[0].wait_s:
+                _, rest = self._choose(rule, rest[0], rest[1:], given, now)
+            while rest:
+                yield rest[0]
+                rest = rest[1 + sum(case.size for case in rest[0].cases) :]
+
+    def _choose(
+        self, rule: Rule, branch: Step, following: Sequence[Step], given: Mapping[str, Any], now: datetime
+    ) -> tuple[str, list[Step]]:
+        """Return the first case that holds, and the following steps without those of other cases. Raises Unknown."""
+        after = following[sum(case.size for case in branch.cases) :]
+        start = 0
+        for case in branch.cases:
+            if case.condition is None or self._facts.holds(rule, case.condition, now, given):
+                text = "else" if case.condition is None else f"if {case.condition.text}"
+                return text, [*following[start : start + case.size], *after]
+            start += case.size
+        return "no case", list(after)
+
+    def _branch(self, running: Running, step: Step, now: datetime) -> None:
+        """Go on with one case. A condition without a result cancels the run."""
+        try:
+            text, steps = self._choose(running.rule, step, list(running.steps), running.given, now)
+        except Unknown as error:
+            running.trouble = Trouble(error.code, f"the run is cancelled, because a branch is unknown: {error}")
+            self.interrupt(running, now)
+        else:
+            running.steps = deque(steps)
+            running.state.runs[0].chose.append(text)
 
     def remember(self, running: Running) -> None:
         """Note the values that ``restore`` puts back. A run in progress has changed them, so its notes stay."""
@@ -113,8 +149,10 @@ class Steps:
                 if not self._is_over(running, running.steps[0], running.step_at, now):
                     return
                 running.step_at = now
-            step = running.steps.popleft()
+            step, since = running.steps.popleft(), running.step_at
             running.is_delayed |= step.wait_s > 0
+            if step.cases:
+                self._branch(running, step, now)
             for act in step.acts:
                 try:
                     self._carry_out(running, act, now)
@@ -124,7 +162,7 @@ class Steps:
                     running.trouble = Trouble(MISFIT, f"{act.path} is not set: {error}")
             if running.steps and running in self._acts:
                 self._facts.own_writes.note(running.rule, self.commands(running), now)
-            self._schedule(running, running.step_at, now)
+            self._schedule(running, since, now)
 
     def _schedule(self, running: Running, since: datetime, now: datetime) -> None:
         """Set the time of the next step. A computed delay without a result cancels the run."""
@@ -239,9 +277,9 @@ class Steps:
         if running.step_at is None:
             return
         if did is not None:
-            state.progress = PendingSteps(
-                did, tuple(step.wait_s for step in running.steps), running.step_at, running.given
-            )
+            waits = tuple(step.wait_s for step in running.steps)
+            numbers = tuple(step.number for step in running.steps if running.rule.branches)
+            state.progress = PendingSteps(did, waits, running.step_at, running.given, numbers)
         for act in (act for step in running.steps for act in step.acts):
             if isinstance(act, Write) and not act.is_action and act.path in running.before:
                 with suppress(Unknown, Misfit):
@@ -263,7 +301,10 @@ class Steps:
 
 def _remaining(rule: Rule, progress: PendingSteps) -> Sequence[Step]:
     """Return the steps that a stored run has yet to take, or none if their delays have been edited."""
-    steps = (rule.do if progress.did == "do" else rule.otherwise)[-len(progress.waits) :]
+    steps = rule.do if progress.did == "do" else rule.otherwise
+    if bool(progress.numbers) != bool(rule.branches):
+        return ()
+    steps = tuple(step for step in steps if step.number in progress.numbers) or steps[-len(progress.waits) :]
     return steps if tuple(step.wait_s for step in steps) == progress.waits else ()
 
 

@@ -70,6 +70,11 @@ def test_a_rule_is_traced_paused_and_resumed(tab: Tab, web: WebProcess):
         "fade lamp to 80 over 30 s, wait up to 20 min until level is above 90, "
         "send “Filled to [level]”, call vacuum.start in Home Assistant."
     )
+    cases = [{"if": "cause == 'door'", "then": ["5 s", {"lamp": True}]}, {"else": {"lamp": False}}]
+    web.write({"agent.rules.house.gate": {"in": "home.gate", "when": ["door", "key"], "do": {"choose": cases}}})
+    expect(page.get_by_role("article", name="house.gate")).to_contain_text(
+        "When door changes or when key changes: if cause is 'door' (wait 5 s, turn lamp on), otherwise (turn lamp off)."
+    )
     page.get_by_role("searchbox", name="Filter rules").fill("kitchen")
     expect(page.get_by_role("article")).to_have_count(1)
 

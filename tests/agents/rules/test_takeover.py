@@ -58,6 +58,28 @@ async def test_the_next_lead_reads_the_stored_state(roaming, monkeypatch, is_ope
         assert tree.written("home.chime") == rings
 
 
+async def test_each_of_several_causes_is_kept(roaming):
+    tree = VirtualNode({RULE: CHIME | {"when": ["door", "window"]}, "home.window": True, "home.door": False})
+    async with running(Rules(), tree):
+        tree.put("home.window", False)
+        await anyio.sleep(1)
+    assert tree.at(STATE)["seen_at"] == {"home.door": False, "home.window": False}
+
+
+@pytest.mark.parametrize(("is_open", "rings"), [(True, [True]), (False, [False])])
+async def test_the_next_lead_goes_on_in_a_case_unless_one_of_the_causes_has_changed(
+    roaming, monkeypatch, is_open, rings
+):
+    monkeypatch.setattr(Agent, "_taken_over", lambda self: T0)
+    stored = parse_json(FIXTURE.with_name("rule-branches.jsonl").read_text())["value"]
+    steps = {"if": "cause == 'door'", "then": ["1 min", {"chime": False}], "else": {"chime": True}}
+    rule = {"in": "home", "when": ["door", "window"], "initially": "act", "do": steps}
+    tree = VirtualNode({RULE: rule, STATE: stored, "home.window": is_open, "home.door": True})
+    async with running(Rules(), tree):
+        await anyio.sleep(90)
+        assert tree.written("home.chime") == rings
+
+
 @pytest.mark.parametrize(
     ("taken_over", "availability", "after_s", "rings"),
     [(T0, "online", 20, [True]), (T0, "online", 100, []), (T0, "offline", 20, []), (None, "online", 20, [])],

@@ -1,4 +1,4 @@
-"""Whole automations. A rule has one cause and no branches, so one automation may become several rules."""
+"""Whole automations. Each rule gets one cause and no branches, so one automation may become several rules."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ class Usage:
             sent = {act.path for step in rule.do for act in step.acts if isinstance(act, Send)}
             usage.fed |= written | sent
             if rule.name in imported:
-                usage.read |= {path for path in (*rule.inputs.values(), rule.when) if isinstance(path, Path)}
+                usage.read |= {path for path in (*rule.inputs.values(), *rule.when.values()) if isinstance(path, Path)}
                 usage.written |= written
                 usage.sent |= sent
         return usage

@@ -43,7 +43,8 @@ function stepsOf(lines) {
       continue;
     }
     const last = steps.at(-1);
-    if (isFirst || !isMap(last) || Object.hasOwn((type === "event" ? last.event : last) ?? {}, target)) steps.push({});
+    const followsBranch = isMap(last) && ("then" in last || "choose" in last) && !["if", "else"].includes(target);
+    if (isFirst || followsBranch || !isMap(last) || Object.hasOwn((type === "event" ? last.event : last) ?? {}, target)) steps.push({});
     (type === "event" ? (steps.at(-1).event ??= {}) : steps.at(-1))[target] = value;
   }
   if (steps.length && !isMap(steps.at(-1))) steps.push({}); // a last delay needs a step to wait for

@@ -112,7 +112,7 @@ export default function rules(kv) {
   /** @param {any} run */
   function drawRun(run) {
     return html`<li class="small">
-      <p><strong>${values.when(values.plain(run.time))}</strong> ${run.did === "else" ? t("ended") : t("ran")}: ${run.why}</p>
+      <p><strong>${values.when(values.plain(run.time))}</strong> ${run.did === "else" ? t("ended") : t("ran")}: ${[run.why, ...(run.chose ?? [])].join("; ")}</p>
       ${Object.values(run.inputs ?? {}).map((one) => html`<p class="quiet">${link(one.of)} ${t("was {value}", { value: one.trouble ?? valueAt(one.of, one.value) })}</p>`)}
       ${Object.entries(run.wrote ?? {}).map(([path, value]) => html`<p>${link(path)} ${t("was set to {value}", { value: valueAt(path, value) })}</p>`)}
       ${Object.entries(run.sent ?? {}).map(([path, value]) => html`<p>${t("sent to {name}: {message}", { name: path, message: valueAt(path, value) })}</p>`)}

@@ -9,7 +9,7 @@ const CLAUSE = new RegExp(
   String.raw`(?<=(?:^|\band|\bor|\bnot)[\s(]*)(?<![\p{L}\p{N}_.])(not\s+)?(?!not\b)(${NAME})(?:\s*([<>!=]=|[<>])\s*(${OPERAND}))?(?=[\s)]*(?:$|(?<=[\s)])(?:and|or)\b))|${TOKEN.source}`,
   "gu",
 );
-const BUILT_IN = ["value", "old", "hour", "day_of_week", "day_of_month", "month_of_year", "sun", "true", "false", "next", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
+const BUILT_IN = ["value", "old", "cause", "hour", "day_of_week", "day_of_month", "month_of_year", "sun", "true", "false", "next", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
 const COMPARISONS = { "<": "{a} is below {b}", ">": "{a} is above {b}", "<=": "{a} is at most {b}", ">=": "{a} is at least {b}", "==": "{a} is {b}", "!=": "{a} is not {b}" };
 const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
@@ -96,9 +96,17 @@ export function explain({ t, values, locale }, rule, pointAt, resolve) {
     return value ? t("fade {name} to {value} over {time}", { ...gaps, value }) : t("fade {name} in over {time}", gaps);
   }
 
+  /** @param {any[]} cases */
+  function branch(cases) {
+    const done = (/** @type {any} */ steps) => `(${[steps].flat().flatMap(action).join(", ")})`;
+    const text = (/** @type {any} */ one) => (one?.if === undefined ? done(one?.else) : `${t("if {condition}", { condition: condition(one.if) })} ${done(one.then)}`);
+    return cases.map(text).join(`, ${t("otherwise")} `);
+  }
+
   /** @param {any} step */
   function action(step) {
     if (step === null || typeof step !== "object") return [wait(step)];
+    if ("then" in step || Array.isArray(step.choose)) return [branch([...(step.choose ?? [{ if: step.if, then: step.then }]), ...("else" in step ? [{ else: step.else }] : [])])];
     return Object.entries(step).flatMap(([name, value]) => {
       if (name === "event") return Object.entries(value ?? {}).map(sent);
       if (name === "restore" && typeof value !== "boolean") return [t("restore {name}", { name: listed(value).map(called).join(", ") })];
@@ -129,9 +137,12 @@ export function explain({ t, values, locale }, rule, pointAt, resolve) {
     return text.charAt(0).toUpperCase() + text.slice(1);
   };
 
-  const start = [
+  const triggers = [
     ...clause("at", (one) => (/^every\b/.test(one) ? time(one) : /^\d/.test(one) ? t("at {time}", { time: time(one) }) : t("at {daylight}", { daylight: time(one) }))),
     ...clause("when", trigger),
+  ];
+  const start = [
+    ...(triggers.length ? [triggers.join(` ${WORDS.or} `)] : []),
     ...clause("during", (one) => t("during {time}", { time: time(one) })),
     ...clause("while", (one) => t("while {condition}", { condition: condition(one) })),
     ...clause("for", (one) => t("for at least {time}", { time: duration(one) })),
@@ -147,6 +158,7 @@ export function explain({ t, values, locale }, rule, pointAt, resolve) {
     ...("else" in rule ? [sentence(end, actions("else"))] : []),
     ...(rule.repeat ? [sentence([t("repeat every {time}", { time: duration(rule.repeat) }), ...clause("until", (one) => t("until {condition}", { condition: condition(one) }))], "")] : []),
     ...(rule.random ? [t("The times vary by up to {time}.", { time: duration(rule.random) })] : []),
+    ...(rule.when && rule.initially === "act" ? [t("A first value counts too.")] : []),
     ...(rule.hands ? [t("A change by hand stays for {time}.", { time: duration(rule.hands) })] : []),
     ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it.")] : []),
   ];

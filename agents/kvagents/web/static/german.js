@@ -158,6 +158,8 @@ export const GERMAN = {
   "whichever of {names} began last": "der zuletzt begonnenen von {names}",
   "{name} follows {rules}.": "{name} folgt {rules}.",
   "then": "dann",
+  "otherwise": "sonst",
+  "A first value counts too.": "Auch ein erster Wert zählt.",
   "If that is wrong, let one rule outrank the others.": "Falls das nicht stimmt, einer Regel Vorrang geben.",
   "It outranks other rules for the same device": "Sie hat Vorrang vor anderen Regeln für dasselbe Gerät",
   "New rule": "Neue Regel", "Recipe": "Vorlage", "Try on last week": "An der letzten Woche testen", "The house has no such device.": "Ein solches Gerät gibt es im Haus nicht.",
