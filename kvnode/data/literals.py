@@ -20,6 +20,7 @@ from kvnode.data.checking.bounded_schema import shown as summary
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.times import DurationError, parse_duration
 
+from ._weeks import WEEK, Slot, read_week
 from .kinds import Kind
 from .points import Point
 from .units import conversion
@@ -110,6 +111,8 @@ class Domain:
         """Return the value in the form that the point stores. Raises :class:`Misfit`."""
         if value is None:
             return None
+        if self.kind is not None and self.kind.name == WEEK:
+            return _week(value, self)[0]
         if self.options:
             return self._option(value)
         if self.type == "boolean":
@@ -193,6 +196,26 @@ def as_written(point: Point, value: Any) -> Any:
         except Misfit:
             return value
     return domain.fit(value)
+
+
+def slots_of(week: Any, domain: Domain) -> tuple[Slot, ...]:
+    """Return the slots of a value of the kind ``week``. Raises :class:`Misfit`."""
+    return _week(week, domain)[1]
+
+
+def _week(given: Any, domain: Domain) -> tuple[str, tuple[Slot, ...]]:
+    of_slots = replace(domain, kind=None)
+
+    def fit(text: str) -> Any:
+        if of_slots.type is not None:
+            return of_slots.fit(text)
+        number, unit = quantity(text) or (None, "")
+        return number if unit is None else WORDS.get(text.lower(), text)
+
+    try:
+        return read_week(given, fit)
+    except ValueError as error:
+        raise Misfit(str(error)) from None
 
 
 def _misfit(expected: str, value: Any, hint: str = "") -> Misfit:

@@ -226,7 +226,7 @@ class Engine:
     def hear_missed(self, rule: Path, seen: Mapping[Path, Any], now: datetime) -> None:
         """Trigger one rule for each value of its ``when`` that differs from the last one that another host has seen."""
         running = self._rules[rule]
-        for path in (path for path in running.rule.when.values() if path in seen):
+        for path in (path for path in running.rule.when.values() if path in seen and path not in running.rule.weeks):
             fact = self.facts[path]
             if fact.trouble:
                 self._last_values[path] = seen[path]  # it is compared once it can be trusted
@@ -249,7 +249,11 @@ class Engine:
         chain = self._outputs.chain_to(path, now, trigger.value)
         trigger = trigger._replace(path=path, is_foreign=not chain and author.startswith(AUTHOR))
         dependents = (self._rules[dependent] for dependent in self._dependents.get(path, ()))
-        rules = [one for one in dependents if path in one.rule.when.values() and one.rule.matches(trigger.value)]
+        rules = [
+            one
+            for one in dependents
+            if path in one.rule.when.values() and path not in one.rule.weeks and one.rule.matches(trigger.value)
+        ]
         for running in (one for one in rules if one.rule.takes_first):
             running.state.heard.setdefault(path, Heard(trigger.value, now))
         if rules:

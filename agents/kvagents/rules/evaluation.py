@@ -47,7 +47,7 @@ class Evaluator:
         if suspended_until := running.suspended_until(now):
             # Wake at each time of `at` to skip it. Otherwise it would count as missed when the pause ends.
             running.schedule_at = min(suspended_until, running.next_time(now) or suspended_until)
-            running.delay_ends_at = running.clock_at = running.repeat_at = None
+            running.delay_ends_at = running.clock_at = running.repeat_at = running.inputs_at = None
             running.reason = "it is paused"
             if state.done is not None:
                 state.done = now
@@ -64,7 +64,7 @@ class Evaluator:
             self._evaluate_time(running, now)
         elif rule.computes:
             self._compute(running, now)
-        for trigger in (*self._first_values(running, now), *triggers):
+        for trigger in (*self._follow_weeks(running, now), *self._first_values(running, now), *triggers):
             if not running.suspended_until(now):  # an earlier trigger may have hit a loop limit
                 self._evaluate_change(running, trigger, now)
         self._steps.advance(running, now)
@@ -86,7 +86,7 @@ class Evaluator:
             return
         state.lost = None
         if running.trouble is None or running.trouble.code in INPUT_CODES:
-            running.trouble = self._dead_inputs(running)
+            running.trouble = self._dead_inputs(running, now)
         if rule.waits_for_change and state.since is None:
             state.active, state.since = wanted, now
         if state.lapsed:
@@ -121,13 +121,13 @@ class Evaluator:
             state.lapsed = True
             self.flip(running, False, running.reason, now, lambda act: isinstance(act, Write))
 
-    def _dead_inputs(self, running: Running) -> Trouble | None:
+    def _dead_inputs(self, running: Running, now: datetime) -> Trouble | None:
         """Report the inputs that a condition has had to do without."""
         rule = running.rule
         condition = rule.until if running.state.active and rule.until is not None else rule.condition
         if condition is None or running.cause.startswith("during"):
             return None
-        doubt = self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used)))
+        doubt = self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used), now))
         return None if doubt is None or isinstance(doubt, Undecided) else Trouble(doubt.code, str(doubt))
 
     def _return(self, running: Running, wanted: bool, now: datetime) -> None:
@@ -225,12 +225,33 @@ class Evaluator:
 
     # -- changes and times -------------------------------------------------------------------------------------
 
+    def _follow_weeks(self, running: Running, now: datetime) -> list[Trigger]:
+        """Wake at the next slot. Return a trigger for each week of ``when`` that has a new slot or value."""
+        rule, state = running.rule, running.state
+        triggers, ends = [], []
+        running.resolve("week")
+        for path in rule.weeks:
+            fact, slot = self._facts.week(rule, path, now)
+            if slot is not None:
+                ends.append(slot.until)
+            if path not in rule.when.values():
+                continue
+            heard = state.heard.get(path)
+            if slot is None:
+                running.trouble = Trouble("week", f"{path} is {fact.complaint}")
+            elif heard is None or heard.value != slot.value or not slot.since <= heard.time < slot.until:
+                state.heard[path] = Heard(slot.value, now)
+                triggers.append(Trigger(slot.value, None if heard is None else heard.value, path=path))
+        running.inputs_at = min(ends, default=None)
+        return triggers
+
     def _first_values(self, running: Running, now: datetime) -> list[Trigger]:
         """Return a trigger for each path of ``when`` that has its first value, if the rule asks for those."""
         triggers = []
         for path in running.rule.when.values() if running.rule.takes_first else ():
             fact = self._facts[path]
-            if path not in running.state.heard and not fact.trouble and fact.at_rest is None:
+            is_first = path not in running.state.heard and path not in running.rule.weeks
+            if is_first and not fact.trouble and fact.at_rest is None:
                 running.state.heard[path] = Heard(fact.value, now)
                 triggers.append(Trigger(fact.value, None, path=path))
         return [trigger for trigger in triggers if running.rule.matches(trigger.value)]

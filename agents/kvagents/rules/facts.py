@@ -12,10 +12,11 @@ from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.catalogue import label_of
 from kvagents.rules.own_writes import OwnWrites
 from kvagents.rules.rule import CAUSE, CONSTANTS, FIELD, TIME_NAMES, Aggregate, Rule
+from kvagents.rules.weeks import InForce, in_force
 from kvnode.core.path import Path
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.kinds import weighted_mean
-from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true
+from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true, slots_of
 from kvnode.data.sources import Quality
 
 NOT_SET: Final = "the clock has not been set"
@@ -113,10 +114,28 @@ class Facts:
         bad = [fact for fact in (present or members).values() if fact.trouble]
         return replace(combined, is_explained=bool(bad) and all(fact.is_explained for fact in bad))
 
-    def of_names(self, rule: Rule, names: Iterable[str]) -> dict[str, Fact]:
+    def of_names(self, rule: Rule, names: Iterable[str], now: datetime) -> dict[str, Fact]:
         """The inputs of a rule that have these names."""
-        inputs = ((name, rule.inputs[name]) for name in names if name in rule.inputs)
-        return {name: _fitted(self._seen_by(rule, what), rule.domains.get(what, ANYTHING)) for name, what in inputs}
+        return {name: self._input(rule, name, now) for name in names if name in rule.inputs}
+
+    def _input(self, rule: Rule, name: str, now: datetime) -> Fact:
+        what = rule.inputs[name]
+        if isinstance(what, Path) and what in rule.weeks:
+            return self.week(rule, what, now)[0]
+        return _fitted(self._seen_by(rule, what), rule.domains.get(what, ANYTHING))
+
+    def week(self, rule: Rule, path: Path, now: datetime) -> tuple[Fact, InForce | None]:
+        """Return what a week reads as, and its present slot if it has one."""
+        fact = self[path]
+        if fact.trouble:
+            return fact, None
+        if now < self.first_date:
+            return Fact(trouble=Quality.FAULT, reason=NOT_SET), None
+        try:
+            slot = in_force(slots_of(fact.value, rule.weeks[path]), now, rule.place)
+        except Misfit as error:
+            return replace(fact, trouble=Quality.FAULT, reason=str(error)), None
+        return replace(fact, value=slot.value, time=max(slot.since, fact.time or slot.since)), slot
 
     def _seen_by(self, rule: Rule, what: Path | Aggregate) -> Fact:
         """Prefer what rules have just written, except for the rule's cause, which only the node may change."""
@@ -149,7 +168,7 @@ class Facts:
         In an action, a device that the rule sets and that has no value yet counts as having taken its last command.
         The inputs that are named in `events_since` show only the events from that time on.
         """
-        facts = self.of_names(rule, sorted(expression.used))
+        facts = self.of_names(rule, sorted(expression.used), now)
         for name, since in (events_since or {}).items():
             facts[name] = self._since(rule.inputs[name], facts[name], since)
         if is_action:
@@ -200,7 +219,9 @@ class Facts:
 
     def begins_again(self, rule: Rule, condition: Expression, since: datetime, now: datetime) -> bool:
         """Evaluate a ``while`` whose ``until`` has ended the rule at `since`. An earlier press does not start it."""
-        presses = {name: since for name, fact in self.of_names(rule, condition.used).items() if fact.at_rest is False}
+        presses = {
+            name: since for name, fact in self.of_names(rule, condition.used, now).items() if fact.at_rest is False
+        }
         return is_true(self.evaluate(rule, condition, now, {}, events_since=presses))
 
     def doubt(self, rule: Rule, facts: Mapping[str, Fact]) -> Unknown | None:

@@ -96,6 +96,7 @@ class _Reader:
             computes="compute" in own,
             repeat_s=self._repeat(),
             domains=self._domains(),
+            weeks=self._names.weeks(),
             problems=tuple(self._names.problems),
         )
         if is_safety:
@@ -135,7 +136,7 @@ class _Reader:
     def _check_place(self, rule: Rule) -> None:
         used = {name for one in rule.expressions for name in one.used if name not in rule.inputs}
         moments = [*rule.during, *(moment for _, moment in rule.at)]
-        if (rule.during or rule.at or used & TIME_NAMES - {"sun"}) and "zone" not in self._shared:
+        if (rule.during or rule.weeks or rule.at or used & TIME_NAMES - {"sun"}) and "zone" not in self._shared:
             raise AttributeProblem("zone", f"times are local: give {self._config.root} a zone, such as Europe/Berlin")
         needs_sun = "sun" in used or any(one.needs_sun for one in moments)
         if needs_sun and rule.place.latitude is None:

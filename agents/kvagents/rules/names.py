@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
@@ -13,6 +14,7 @@ from kvagents.rules.rooms import HOME, Match
 from kvagents.rules.rule import AGGREGATES, CAUSE, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
 from kvnode.core.path import Path
 from kvnode.data._devices.lookup import commanded_part
+from kvnode.data._weeks import WEEK
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 
 _OWN_DOMAINS: Final = {"hour": Domain(unit="h"), "sun": Domain(unit="°"), "day_of_week": Domain(options=DAYS)}
@@ -49,8 +51,14 @@ class Names:
     def domain(self, what: Path | Aggregate) -> Domain:
         """Return the values that an input or output can have."""
         if isinstance(what, Path):
-            return Domain.of(self.catalogue.point(what))
+            point = self.catalogue.point(what)
+            return replace(Domain.of(point), kind=None) if point.kind_name == WEEK else Domain.of(point)
         return what.domain if what.how in ("min", "max", "mean") else ANYTHING
+
+    def weeks(self) -> dict[Path, Domain]:
+        """Return the weeks among the values that the rule reads."""
+        paths = (one for one in (*self.inputs.values(), *self.when.values()) if isinstance(one, Path))
+        return {path: self.domain(path) for path in paths if self.catalogue.point(path).kind_name == WEEK}
 
     def is_known(self, name: str) -> bool:
         """Return True if a name without dots is in ``use``, or is a declared point or a device of ``in``."""

@@ -173,6 +173,8 @@ class Rule:
     repeat_s: float = 0.0
     domains: Mapping[Path | Aggregate, Domain] = field(default_factory=dict)
     """The domains of its inputs."""
+    weeks: Mapping[Path, Domain] = field(default_factory=dict)
+    """Those of its inputs that are weeks. Each reads as the value that is in force."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
     orders: tuple[Order, ...] = field(default=(), compare=False)
@@ -185,7 +187,11 @@ class Rule:
     def standing(self, path: Path) -> tuple[bool, int, bool, bool]:
         """Orders the state rules that set `path`. At equal ranks, a borrower comes first, then a rule with a sensor."""
         is_ordinary = not self.is_safety
-        return *self.priority, is_ordinary and path in self.borrowed, is_ordinary and bool(self.triggers)
+        return (
+            *self.priority,
+            is_ordinary and path in self.borrowed,
+            is_ordinary and bool(self.triggers - self.weeks.keys()),
+        )
 
     @cached_property
     def borrowed(self) -> frozenset[Path]:

@@ -61,6 +61,8 @@ class Running:
     clock_at: datetime | None = None
     """When to reevaluate an expression that uses the clock or the sun."""
     repeat_at: datetime | None = None
+    inputs_at: datetime | None = None
+    """When time alone next changes one of its inputs."""
     is_in_doubt: bool = False
     """True if a condition had no result in the last evaluation."""
     times: list[tuple[str, Moment | Every | Once]] = field(default_factory=list)
@@ -121,7 +123,7 @@ class Running:
         """Return when the rule must be evaluated next."""
         if self.is_dirty:
             return now
-        times = [self.schedule_at, self.step_at, self.clock_at, self.repeat_at]
+        times = [self.schedule_at, self.step_at, self.clock_at, self.repeat_at, self.inputs_at]
         if self.state.waits is not None or self.state.lost is not None:
             times.append(self.delay_ends_at)
         return min((time for time in times if time is not None), default=None)
@@ -133,9 +135,9 @@ class Running:
     @property
     def awaits_inputs(self) -> bool:
         """True if a rule with ``when`` or ``at`` has to notice a change of its other inputs."""
-        return bool(
-            self.steps or self.state.repeat or self.is_in_doubt or self.rule.time_inputs or self.rule.takes_first
-        )
+        rule = self.rule
+        is_under_way = self.steps or self.state.repeat or self.is_in_doubt
+        return bool(is_under_way or rule.time_inputs or rule.takes_first or rule.weeks)
 
     def began_at(self, now: datetime) -> datetime:
         """Return the time from which events count for the ``until`` of a triggered run."""
@@ -196,7 +198,9 @@ class Running:
     def record(self, did: str, why: str, facts: Facts, now: datetime, given: Mapping[str, Any]) -> TracedRun:
         """A line of the trace, with the current inputs."""
         rule = self.rule
-        inputs = {name: input_of(rule.inputs[name], fact) for name, fact in facts.of_names(rule, self.names()).items()}
+        inputs = {
+            name: input_of(rule.inputs[name], fact) for name, fact in facts.of_names(rule, self.names(), now).items()
+        }
         if "value" in given:
             inputs["value"] = {"of": str(rule.source(given)), "value": given["value"], "time": now}
         return TracedRun(now, did, why, inputs)
@@ -213,7 +217,7 @@ class Running:
         """Return when the condition changed: now, or after a restart, the time of the newest input."""
         if self.is_new or not self.is_first_evaluation:
             return now
-        times = [fact.time for fact in facts.of_names(self.rule, self.names()).values() if fact.time is not None]
+        times = [fact.time for fact in facts.of_names(self.rule, self.names(), now).values() if fact.time is not None]
         return min(max(times, default=now), now)
 
     def begin(self, steps: Sequence[Step], now: datetime, given: Mapping[str, Any], returned: frozenset[Path]) -> None:

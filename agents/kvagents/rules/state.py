@@ -156,7 +156,7 @@ class State:
     earlier: dict[Path, Any] = field(default_factory=dict)
     """The values that ``restore`` puts back."""
     heard: dict[Path, Heard] = field(default_factory=dict)
-    """The paths of ``when`` whose first value has triggered the rule."""
+    """The paths of ``when`` whose first value has triggered the rule, and the last slot of each week."""
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""

@@ -142,7 +142,7 @@ export function card(device, isLoaded) {
   const note = isWaiting ? t("waiting") : row?.conflict ? t("conflict") : state === "fresh" ? "" : trouble(state, row);
   const isList = !SHOWN[device.type] && isHelper(main) && others.length > 0; // the card's name is that of none of them
   const look = lookOf(device.type === "remote" ? "button" : main.kind);
-  const hasValue = !isAction(what) && !(what.writes && (what.options.length || ["text", "time", "time_of_day"].includes(main.kind) || (!row && isHelper(main))));
+  const hasValue = !isAction(what) && !(what.writes && (what.options.length || ["text", "time", "time_of_day", "week"].includes(main.kind) || (!row && isHelper(main))));
   return html`<li class="tile device ${state} ${row?.value === true && !isList && !what.isEvent ? "on" : ""}" data-colour=${look.colour} data-device=${device.path} data-quality=${live.judged(main.path) || isLoaded && !live.preview.size ? state : nothing}>
     <div class="label">
       <span class="symbol">${icon(look.icon)}</span>

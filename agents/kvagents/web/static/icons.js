@@ -73,7 +73,7 @@ const LOOKS = new Map(
     ["person", "accent", "motion presence"],
     ["alert", "bad", "smoke problem"],
     ["text", "accent", "text choice"],
-    ["logbook", "accent", "time time_of_day duration"],
+    ["logbook", "accent", "time time_of_day week duration"],
     ["play", "accent", "button"],
   ].flatMap(([icon, colour, kinds]) => kinds.split(" ").map((kind) => [kind, { icon, colour }])),
 );

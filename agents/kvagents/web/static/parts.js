@@ -282,7 +282,7 @@ export function control(path, what, { isWide = false } = {}) {
     return html`<input type="checkbox" role="switch" class="switch" aria-label=${label} .checked=${bound(!!value)}
       @change=${(/** @type {any} */ event) => give(event.target.checked)} />`;
   }
-  if (what.options.length) {
+  if (what.options.length && what.kindName !== "week") {
     return html`<select aria-label=${label} @change=${(/** @type {any} */ event) => give(event.target.value)}>
       ${what.options.includes(value) ? nothing : html`<option selected disabled>${text(row)}</option>`}
       ${what.options.map((option) => html`<option .selected=${bound(option === value)} value=${option}>${option}</option>`)}
@@ -293,7 +293,7 @@ export function control(path, what, { isWide = false } = {}) {
   if (isColour(value) || (!row && what.part === "colour")) return field("color", hexOf(value), colourOf);
   if (what.kindName === "time_of_day") return field("time", value ?? "", String);
   if (what.kindName === "time") return field("datetime-local", localTime(value?.$time ?? value), (typed) => ({ $time: new Date(typed).toISOString() }));
-  if (what.kindName === "text") return field("text", value ?? "", String);
+  if (what.kindName === "text" || what.kindName === "week") return field("text", value ?? "", String);
   if (!row && !asked && what.kind?.type === "number") {
     if (isWide && what.kind.part_of === "light") return numberControl(what.min ?? what.kind.min ?? 0, what, label, give, true);
     return html`<input role="spinbutton" inputmode="decimal" class="first" aria-label=${label} placeholder=${what.unit} @change=${onNumber(give)} />`;

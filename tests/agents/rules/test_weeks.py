@@ -1,0 +1,112 @@
+"""A week is a value, which rules read as the value that is in force."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from pathlib import Path as FilePath
+from typing import Any
+
+import pytest
+
+from kvagents.framework.past import PastChange
+from kvagents.rules.replay import Replay
+from kvagents.rules.state import State
+from kvagents.rules.virtual import VirtualHouse
+from kvnode.core.path import Path
+from kvnode.data.kinds import kind
+from kvnode.data.literals import Domain, Misfit
+from kvnode.data.text.value_text import parse_json
+from tests.agents.rules.house import BERLIN, ROOT, House, at, plan
+
+FIXTURE = FilePath(__file__).parents[2] / "fixtures/house-entries/week.jsonl"
+WEEK, STATE = (parse_json(line)["value"] for line in FIXTURE.read_text().splitlines())
+ABOUT = {"home.heating": {"kind": "week", "unit": "°C"}}
+FOLLOW = {"it": {"in": "home", "when": "heating", "do": {"goal": {"expr": "value"}}}}
+HEATING, IT = Path.parse("home.heating"), ROOT / ("it",)
+
+
+@pytest.mark.parametrize(
+    ("unit", "given", "stored"),
+    [
+        (
+            "°C",
+            {"Mon-Fri": {"22:00": 17, "6:00": "21,5"}, "sat": {"08:00": "68 °F"}},
+            "mon-fri 06:00 21.5, 22:00 17; sat 08:00 20",
+        ),
+        ("°C", " saturday, sun 8:00 = 21,5 23:00 17;\n", "saturday, sun 08:00 21.5, 23:00 17"),
+        (None, {"fri-mon": {"06:00": True, "07:00": "No"}}, "fri-mon 06:00 on, 07:00 off"),
+    ],
+)
+def test_a_week_is_stored_as_text(unit: str | None, given: Any, stored: str) -> None:
+    domain = Domain(kind("week"), unit)
+    assert domain.fit(given) == domain.fit(stored) == stored
+
+
+@pytest.mark.parametrize(
+    ("given", "complaint"),
+    [
+        (21, "expected a week such as"),
+        ("", "expected a week such as"),
+        ("mon 06:00", "not 'mon 06:00'"),
+        ("mo 06:00 21", "expected days"),
+        ("mon 25:00 21", "25:00 is not a time"),
+        ("mon 06:00 warm", "expected a number in °C"),
+        ("mon-fri 06:00 21; fri 06:00 19", "friday has 06:00 twice"),
+        ({"mon": {"6 am": 21}}, "6 am is not a time"),
+        ({"mon": 21}, "mon: expected times and values"),
+    ],
+)
+def test_mistakes(given: Any, complaint: str) -> None:
+    with pytest.raises(Misfit, match=complaint):
+        Domain(kind("week"), "°C").fit(given)
+
+
+def test_a_change_by_hand_lasts_until_the_next_slot() -> None:
+    home = House(FOLLOW, "05:00", ABOUT, heating=WEEK)
+    home.set("07:00", "home.goal", 23)
+    home.restart(at("07:30"))
+    home.set("08:00", "home.heating", WEEK.replace("23:00", "23:30"))
+    home.set("09:00", "home.heating", WEEK.replace("17.5", "18"))
+    home.restart(at("23:30"))
+    assert home.log() == [
+        "05:00:00 home.goal = 17",
+        "06:00:00 home.goal = 21",
+        "08:30:00 home.goal = 17.5",
+        "09:00:00 home.goal = 18",
+        "23:30:00 home.goal = 17",
+    ]
+
+
+def test_a_stored_state_is_read() -> None:
+    home = VirtualHouse(at("07:00"), {HEATING: WEEK})
+    state = State.from_value(STATE)
+    assert state is not None
+    home.begin(plan(FOLLOW, about=ABOUT).bindings.values(), {IT: state})
+    home.advance(at("09:00"))
+    assert [done.value for done in home.done] == [17.5]
+
+
+def test_a_condition_reads_the_value_in_force() -> None:
+    rule = {"in": "home", "while": "heating > 20 °C", "do": {"pump": True}, "else": {"pump": False}}
+    home = House({"it": rule}, about=ABOUT, heating=WEEK)
+    home.until("12:00")
+    assert home.log() == ["06:00:00 home.pump = True", "08:30:00 home.pump = False"]
+
+
+def test_a_broken_week_is_an_error() -> None:
+    home = House(FOLLOW, about=ABOUT, heating="mon 06:00 warm")
+    assert "expected a number in °C" in str(home.engine.troubles()[IT])
+    home.set("01:00", "home.heating", WEEK)
+    assert (home.engine.troubles()[IT], home.log()) == (None, ["01:00:00 home.goal = 17"])
+
+
+@pytest.mark.parametrize(
+    ("day", "expected"),
+    [((3, 29), ["01:00 4", "03:00 2", "06:00 3"]), ((10, 25), ["02:00 4", "02:30 1", "03:00 2", "06:00 3"])],
+)
+def test_both_changes_of_the_clocks_in_a_replay(day: tuple[int, int], expected: list[str]) -> None:
+    start = datetime(2026, *day, tzinfo=UTC)
+    replay = Replay(list(plan(FOLLOW, about=ABOUT).bindings.values()), start)
+    replay.feed(PastChange(time=start, path=HEATING, value="sun 02:30 1, 03:00 2, 06:00 3, 22:00 4"))
+    lines = replay.finish(start.replace(hour=12))
+    assert [f"{line.time.astimezone(BERLIN):%H:%M} {line.value}" for line in lines] == expected
