@@ -117,7 +117,7 @@ class Actions:
         except AttributeProblem as error:
             raise AttributeProblem(key, f"expected a map such as {{lamp: true}}, or a delay: {error}") from None
         until = None if found is None else self._names.expression(key, found["test"])
-        if until is not None and (until.used & TIME_NAMES) - self._names.use.keys():
+        if until is not None and (until.used & TIME_NAMES) - self._names.inputs.keys():
             raise AttributeProblem(key, "a step cannot wait for the clock or the sun: write a rule with at")
         if computed is None:
             return Step(wait_s, until=until)

@@ -74,6 +74,8 @@ class Engine:
         for source in rule.inputs.values():
             if isinstance(source, Aggregate):
                 self.facts.track(source)
+        for recent in rule.recent.values():
+            self.facts.record(recent, now, running.state.past.get(recent.key))
         self._dirty[rule.path] = None
         self._outputs.begin(running)
         if state is not None:
@@ -93,6 +95,9 @@ class Engine:
         self.facts.explained.difference_update(write.path for write in running.rule.writes)
         for source in _followed_inputs(running.rule):
             self._dependents[source].pop(path, None)
+        for source in {recent.path for recent in running.rule.recent.values()}:
+            if not self._dependents.get(source):
+                self.facts.drop_records(source)
         self._dirty.pop(path, None)
         self._set_timer(path, None)
         return acts
@@ -182,7 +187,7 @@ class Engine:
         With `is_event`, it triggers rules even if it is unchanged. With `is_quiet`, it triggers none.
         """
         before = self.facts[path]
-        self.facts.take(path, fact)
+        self.facts.take(path, fact, now)
         if not fact.trouble:
             if not is_quiet and (is_event or self._last_values.get(path, fact.value) != fact.value):
                 age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
@@ -335,4 +340,4 @@ def _followed_inputs(rule: Rule) -> tuple[Path | Aggregate, ...]:
         return tuple(rule.inputs.values())
     tests = (*rule.waits, rule.until, rule.only_if if rule.at else None)
     awaited = [rule.inputs[name] for test in tests if test is not None for name in test.used if name in rule.inputs]
-    return (*rule.when.values(), *awaited, *rule.time_inputs)
+    return (*rule.when.values(), *awaited, *rule.time_inputs, *(recent.path for recent in rule.recent.values()))

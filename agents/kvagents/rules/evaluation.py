@@ -69,6 +69,7 @@ class Evaluator:
                 self._evaluate_change(running, trigger, now)
         self._steps.advance(running, now)
         self._repeat(running, now)
+        self._keep_past(running, now)
         if running.trouble == Trouble("input", NOT_SET):
             running.trouble = WAITS_FOR_CLOCK
         running.chain = ()
@@ -244,6 +245,13 @@ class Evaluator:
                 triggers.append(Trigger(slot.value, None if heard is None else heard.value, path=path))
         running.inputs_at = min(ends, default=None)
         return triggers
+
+    def _keep_past(self, running: Running, now: datetime) -> None:
+        """Store the records that the rule reads, and wake each minute, because their results change with the time."""
+        recents = running.rule.recent.values()
+        running.state.past = {recent.key: self._facts.record(recent, now).entry() for recent in recents}
+        if recents:
+            running.inputs_at = now.replace(second=0, microsecond=0) + MINUTE
 
     def _first_values(self, running: Running, now: datetime) -> list[Trigger]:
         """Return a trigger for each path of ``when`` that has its first value, if the rule asks for those."""

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, ClassVar, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
-from kvagents.framework.planning.moments import DAYS
+from kvagents.framework.planning.moments import DAYS, Place
 from kvagents.rules.catalogue import label_of
 from kvagents.rules.own_writes import OwnWrites
+from kvagents.rules.recent import Recent, Record
 from kvagents.rules.rule import CAUSE, CONSTANTS, FIELD, TIME_NAMES, Aggregate, Rule
 from kvagents.rules.weeks import InForce, in_force
 from kvnode.core.path import Path
@@ -20,6 +21,15 @@ from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true, slots_of
 from kvnode.data.sources import Quality
 
 NOT_SET: Final = "the clock has not been set"
+UNRECORDED: Final = "not recorded for the whole period yet"
+_TIME_VALUES: Final[Mapping[str, Callable[[Place, datetime], Any]]] = {
+    "hour": Place.hour,
+    "day_of_week": lambda place, now: DAYS[place.local(now).weekday()],
+    "day_of_month": lambda place, now: place.local(now).day,
+    "month_of_year": lambda place, now: place.local(now).month,
+    "sun": Place.height,
+    "azimuth": Place.azimuth,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,18 +90,23 @@ class Facts:
         self._events: Final[dict[Path, Fact]] = {}
         """The last event of each point that has events. A release does not count."""
         self._members: dict[Aggregate, dict[Path, None]] = {}
+        self._records: Final[dict[Path, dict[str, Record]]] = {}
+        """The recent past of each path that has been asked for, by the key of its period."""
         self.own_writes: Final = OwnWrites()
         self.explained: Final[set[Path]] = set()
         """The computed values that have no result for an :class:`Explained` cause."""
         self.first_date = datetime.fromtimestamp(SET_SINCE_S, UTC)
         """A clock that shows an earlier time was never set, so the time of day is unknown."""
 
-    def take(self, path: Path, fact: Fact) -> None:
+    def take(self, path: Path, fact: Fact, now: datetime) -> None:
         """Record the current value of a path."""
         if path not in self._held:
             for aggregate, members in self._members.items():
                 if aggregate.matches(path):
                     members[path] = None
+        for record in self._records.get(path, {}).values():
+            self._note(record, self[path], now)
+            self._note(record, fact, now)
         self._held[path] = fact
         if fact.at_rest is not None and fact.value not in (None, False):
             self._events[path] = fact
@@ -100,6 +115,22 @@ class Facts:
         """Start tracking the paths that match an aggregate's pattern."""
         if aggregate not in self._members:
             self._members[aggregate] = {path: None for path in self._held if aggregate.matches(path)}
+
+    def record(self, recent: Recent, now: datetime, stored: Mapping[str, Any] | None = None) -> Record:
+        """Return the record of a value up to now. A new one goes on from what a rule has `stored`."""
+        records = self._records.setdefault(recent.path, {})
+        if recent.key not in records:
+            records[recent.key] = Record.from_entry(recent, stored)
+        self._note(records[recent.key], self[recent.path], now)
+        return records[recent.key]
+
+    def _note(self, record: Record, fact: Fact, now: datetime) -> None:
+        if not fact.trouble and now >= self.first_date:
+            record.note(fact.value, fact.time, now, is_event=fact.at_rest is not None)
+
+    def drop_records(self, path: Path) -> None:
+        """Forget the past of a value that no rule follows any longer."""
+        self._records.pop(path, None)
 
     def aggregates(self, path: Path) -> Iterator[Aggregate]:
         """Yield the aggregates that include `path`."""
@@ -120,6 +151,12 @@ class Facts:
 
     def _input(self, rule: Rule, name: str, now: datetime) -> Fact:
         what = rule.inputs[name]
+        if (recent := rule.recent.get(name)) is not None:
+            fact = self[recent.path]
+            result = None if fact.trouble else self.record(recent, now).result(recent.how)
+            return replace(
+                fact, value=result, trouble=fact.trouble or (UNRECORDED if result is None else ""), at_rest=None
+            )
         if isinstance(what, Path) and what in rule.weeks:
             return self.week(rule, what, now)[0]
         return _fitted(self._seen_by(rule, what), rule.domains.get(what, ANYTHING))
@@ -186,16 +223,7 @@ class Facts:
         if (source := rule.source(given)) is not None and source in rule.domains:
             domain = rule.domains[source]
             values |= {name: _fitted(Fact(value), domain).value for name, value in given.items() if name != CAUSE}
-        if "hour" in expression.used:
-            values["hour"] = rule.place.hour(now)
-        if "day_of_week" in expression.used:
-            values["day_of_week"] = DAYS[rule.place.local(now).weekday()]
-        if "day_of_month" in expression.used:
-            values["day_of_month"] = rule.place.local(now).day
-        if "month_of_year" in expression.used:
-            values["month_of_year"] = rule.place.local(now).month
-        if "sun" in expression.used:
-            values["sun"] = rule.place.height(now)
+        values |= _time_values(rule.place, expression.used - rule.inputs.keys(), now)
         values.update(_fields(given.get("value"), expression.used))
         values.update((name, fact.value) for name, fact in facts.items())
         try:
@@ -236,6 +264,11 @@ class Facts:
         if all(fact.is_explained or rule.inputs[name] in self.explained for name, fact in decided.items()):
             return Explained(message)
         return Unknown(message)
+
+
+def _time_values(place: Place, names: Set[str], now: datetime) -> dict[str, Any]:
+    """Compute those of the names that depend on the time."""
+    return {name: _TIME_VALUES[name](place, now) for name in names & TIME_NAMES}
 
 
 def _fields(event: Any, names: Iterable[str]) -> Iterator[tuple[str, Any]]:

@@ -17,7 +17,7 @@ from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.rules.actions import Actions
 from kvagents.rules.every import Every, read_schedule
 from kvagents.rules.names import Names, as_list
-from kvagents.rules.rule import DEFAULT_LATE_S, TIME_NAMES, Aggregate, Rule, Step, Write
+from kvagents.rules.rule import DEFAULT_LATE_S, SUN_NAMES, TIME_NAMES, Aggregate, Rule, Step, Write
 from kvagents.rules.rule import Send as Send
 from kvagents.rules.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
 from kvnode.core.path import Path
@@ -97,6 +97,7 @@ class _Reader:
             repeat_s=self._repeat(),
             domains=self._domains(),
             weeks=self._names.weeks(),
+            recent=self._names.recent,
             problems=tuple(self._names.problems),
         )
         if is_safety:
@@ -136,9 +137,9 @@ class _Reader:
     def _check_place(self, rule: Rule) -> None:
         used = {name for one in rule.expressions for name in one.used if name not in rule.inputs}
         moments = [*rule.during, *(moment for _, moment in rule.at)]
-        if (rule.during or rule.weeks or rule.at or used & TIME_NAMES - {"sun"}) and "zone" not in self._shared:
+        if (rule.during or rule.weeks or rule.at or used & TIME_NAMES - SUN_NAMES) and "zone" not in self._shared:
             raise AttributeProblem("zone", f"times are local: give {self._config.root} a zone, such as Europe/Berlin")
-        needs_sun = "sun" in used or any(one.needs_sun for one in moments)
+        needs_sun = used & SUN_NAMES or any(one.needs_sun for one in moments)
         if needs_sun and rule.place.latitude is None:
             here = f"give {self._config.root} a place, such as [52.5, 13.4]"
             raise AttributeProblem("place", f"the sun needs latitude and longitude: {here}")

@@ -13,7 +13,10 @@ def meaning_of(rule: Rule) -> Iterator[str]:
     """Yield a line for each condition, duration and action, and for each value that other rules set too."""
 
     def spelled(expression: Expression) -> str:
-        paths = {name: str(what) for name, what in rule.inputs.items()} | {"True": "true", "False": "false"}
+        paths = {name: str(what) for name, what in {**rule.inputs, **rule.recent}.items()} | {
+            "True": "true",
+            "False": "false",
+        }
         return with_names(expression.meaning, lambda name: paths.get(name, name))
 
     def action(act: Write | Send) -> str:

@@ -2,24 +2,39 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
 from kvagents.framework.planning.expression import Expression, names_in
 from kvagents.framework.planning.moments import DAYS
+from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.catalogue import PARTS, Catalogue, Selection, pattern_of
+from kvagents.rules.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.rooms import HOME, Match
 from kvagents.rules.rule import AGGREGATES, CAUSE, FIELD, MAX_MEMBERS, OWN_NAMES, Aggregate
 from kvnode.core.path import Path
 from kvnode.data._devices.lookup import commanded_part
 from kvnode.data._weeks import WEEK
+from kvnode.data.kinds import COUNTER
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 
-_OWN_DOMAINS: Final = {"hour": Domain(unit="h"), "sun": Domain(unit="°"), "day_of_week": Domain(options=DAYS)}
-_DATE_NAMES: Final = ("day_of_month", "month_of_year")
+_OWN_DOMAINS: Final = {
+    "hour": Domain(unit="h"),
+    "sun": Domain(unit="°"),
+    "azimuth": Domain(unit="°"),
+    "day_of_week": Domain(options=DAYS),
+}
+_YIELDING: Final = ("day_of_month", "month_of_year", "azimuth")
 """A declared value of such a name takes precedence."""
+_RECENT: Final = re.compile(
+    rf"""'[^']*'|"[^"]*"|(?<![\w.])(?P<how>{"|".join(FUNCTIONS)})\s*\((?P<arguments>[^()]*)\)"""
+)
+"""A text in quotes, or a call of a function of the past."""
+_NAME: Final = re.compile(r"[^\W\d]\w*(?:\.\w+)*")
 
 
 def as_list(given: Any) -> list[Any]:
@@ -34,6 +49,7 @@ class Names:
         own = config.own(path)
         self.catalogue: Final = config.read_once(Catalogue, config.root)
         self.inputs: Final[dict[str, Path | Aggregate]] = {}
+        self.recent: Final[dict[str, Recent]] = {}
         self.problems: Final[list[Problem]] = []
         self._path: Final = path
         place = config.attribute(path, "in") if config.above(path, "in") is not None else None
@@ -210,10 +226,11 @@ class Names:
     def expression(self, key: str, given: Any) -> Expression:
         """Parse an expression, and add its names to `inputs`."""
         text = str(given).lower() if isinstance(given, bool) else str(given)
-        names = sorted(names_in(text)) or ["value"]
+        source = _RECENT.sub(partial(self._name_of_recent, key), text)
+        names = sorted(names_in(source)) or ["value"]
         domains = {name: domain for name in names if (domain := self._domain_of(key, name)) is not None}
-        found = self._parsed(key, text, names, domains)
-        for name in sorted(found.used):
+        found = self._parsed(key, text, names, domains, source)
+        for name in sorted(found.used - self.recent.keys()):
             if name.startswith(FIELD) and self.when:
                 continue
             if self._is_input(name):
@@ -222,13 +239,37 @@ class Names:
                 raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
         return found
 
+    def _name_of_recent(self, key: str, call: re.Match[str]) -> str:
+        """Make an input of a call such as ``mean_over(temp, 1 h)``, and return its name."""
+        how = call["how"]
+        if how is None:
+            return call[0]
+        name, comma, period = (part.strip() for part in call["arguments"].partition(","))
+        if not _NAME.fullmatch(name) or not self._is_input(name) or bool(comma) == (how == SINCE):
+            example = "since(door)" if how == SINCE else f"{how}(temp, 24 h)"
+            raise AttributeProblem(key, f"{call[0]}: write it as {example}, with the name of a value")
+        path = self.reading(key, name)
+        period_s = round(read_seconds({key: period}, key)) if comma else 0
+        if comma and period_s < MIN_PERIOD_S:
+            raise AttributeProblem(key, f"{call[0]}: the period must be at least a minute")
+        kind = self.catalogue.point(path).kind
+        if comma and kind is not None and kind.type not in ("number", "boolean"):
+            raise AttributeProblem(key, f"{call[0]}: {path} is not a number")
+        own = f"{how}_{period_s}s_{name}"
+        self.inputs[own] = path
+        self.recent[own] = Recent(how, path, period_s, is_counter=kind is not None and kind.record == COUNTER)
+        return own
+
     def _is_input(self, name: str) -> bool:
         if name == CAUSE and len(self._causes) > 1:
             return self.is_known(name)
-        return name in self.use or name not in OWN_NAMES or (name in _DATE_NAMES and self.is_known(name))
+        return name in self.use or name not in OWN_NAMES or (name in _YIELDING and self.is_known(name))
 
     def _domain_of(self, key: str, name: str) -> Domain | None:
         """Return None for a name that nothing declares."""
+        if (recent := self.recent.get(name)) is not None:
+            unit = "s" if recent.how == SINCE else self.domain(recent.path).unit
+            return None if unit is None else Domain(unit=unit)
         if self._is_input(name):
             found = self._find(key, name) if "." in name or self.is_known(name) else None
         elif name in ("value", "old"):
@@ -243,9 +284,11 @@ class Names:
         is_declared = found in self.catalogue if isinstance(found, Path) else found.domain != ANYTHING
         return self.domain(found) if is_declared or name in WORDS else None
 
-    def _parsed(self, key: str, text: str, names: Collection[str], domains: Mapping[str, Domain]) -> Expression:
+    def _parsed(
+        self, key: str, text: str, names: Collection[str], domains: Mapping[str, Domain], source: str | None = None
+    ) -> Expression:
         with attribute_errors(key):
-            found = Expression(text, names, domains)
+            found = Expression(text, names, domains, source)
         for misfit in found.misfits:
             self.report(key, misfit)
         return found

@@ -12,6 +12,7 @@ from kvagents.framework import Problem
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.moments import Moment, Place, Span
 from kvagents.rules.every import Every
+from kvagents.rules.recent import Recent
 from kvagents.rules.times import FromValue
 from kvagents.rules.values import expressions_in
 from kvnode.core.path import Path, Pattern
@@ -22,7 +23,8 @@ AUTHOR: Final = "rules/"
 DEFAULT_LATE_S: Final = 600.0
 CONSTANTS: Final = {"true": True, "false": False, "null": None}
 """Literals that Python spells differently."""
-TIME_NAMES: Final = frozenset({"hour", "day_of_week", "day_of_month", "month_of_year", "sun"})
+SUN_NAMES: Final = frozenset({"sun", "azimuth"})
+TIME_NAMES: Final = frozenset({"hour", "day_of_week", "day_of_month", "month_of_year", *SUN_NAMES})
 OWN_NAMES: Final = ("value", "old", *sorted(TIME_NAMES), *CONSTANTS)
 """Names that an expression may use without ``in`` or ``use``."""
 CAUSE: Final = "cause"
@@ -175,6 +177,8 @@ class Rule:
     """The domains of its inputs."""
     weeks: Mapping[Path, Domain] = field(default_factory=dict)
     """Those of its inputs that are weeks. Each reads as the value that is in force."""
+    recent: Mapping[str, Recent] = field(default_factory=dict)
+    """The names of those inputs that stand for a function of a value's past."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
     orders: tuple[Order, ...] = field(default=(), compare=False)

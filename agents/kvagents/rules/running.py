@@ -137,7 +137,7 @@ class Running:
         """True if a rule with ``when`` or ``at`` has to notice a change of its other inputs."""
         rule = self.rule
         is_under_way = self.steps or self.state.repeat or self.is_in_doubt
-        return bool(is_under_way or rule.time_inputs or rule.takes_first or rule.weeks)
+        return bool(is_under_way or rule.time_inputs or rule.takes_first or rule.weeks or rule.recent)
 
     def began_at(self, now: datetime) -> datetime:
         """Return the time from which events count for the ``until`` of a triggered run."""
@@ -199,7 +199,8 @@ class Running:
         """A line of the trace, with the current inputs."""
         rule = self.rule
         inputs = {
-            name: input_of(rule.inputs[name], fact) for name, fact in facts.of_names(rule, self.names(), now).items()
+            name: input_of(rule.recent.get(name, rule.inputs[name]), fact)
+            for name, fact in facts.of_names(rule, self.names(), now).items()
         }
         if "value" in given:
             inputs["value"] = {"of": str(rule.source(given)), "value": given["value"], "time": now}

@@ -157,6 +157,8 @@ class State:
     """The values that ``restore`` puts back."""
     heard: dict[Path, Heard] = field(default_factory=dict)
     """The paths of ``when`` whose first value has triggered the rule, and the last slot of each week."""
+    past: dict[str, Mapping[str, Any]] = field(default_factory=dict)
+    """The stored records of the values whose recent past the rule reads."""
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
@@ -171,6 +173,7 @@ class State:
             "repeat": self.repeat and self.repeat.entry(),
             "earlier": {str(path): value for path, value in self.earlier.items()},
             "heard": {str(path): one._asdict() for path, one in self.heard.items()},
+            "past": self.past,
         }
         return {
             "active": self.active,
@@ -196,6 +199,7 @@ class State:
                 heard={
                     path: Heard(one["value"], _time(one["time"])) for path, one in _paths(value.get("heard")).items()
                 },
+                past=dict(value.get("past", {})),
                 **times,
             )
         except (KeyError, TypeError, ValueError, AttributeError, PathError):

@@ -52,7 +52,7 @@ ROOMS = {
     "Study": {"East blind": BLIND, "West blind": BLIND},
     "Den": {
         "Spot": {"light": LIGHT},
-        "Knob": {f"action_{name}": press(name) for name in ("single", "hold", "release")},
+        "Knob": {f"action_{name}": press(name) for name in ("single", "double", "hold", "release")},
     },
     "Entrance": {"Doorbell": {"action_ring": press("ring")}, "Opener": {"switch": SWITCH}},
     "Kitchen": {"Fridge sensor": CONTACT},
@@ -97,6 +97,7 @@ def test_several_lamps_are_all_set_and_several_sensors_count_as_any():
         ("airing", ["while home.left_sash.door", "do: home.radiator.climate.setpoint = 12"]),
         ("airing", ["else: restore home.radiator.climate.setpoint"]),
         ("dim", ["when home.knob.action", "do: home.spot.light.brightness = max(home.spot.light.brightness - 5, 5)"]),
+        ("remote", ["when home.knob.action", "do:   home.spot.light = not home.spot.light"]),
         ("cosy", ["do: home.spot.light = true", "do: home.spot.light.brightness = 30"]),
         ("guest", ["do: home.opener.switch = true", "do: home.opener.switch = false"]),
         ("blinds", ["do: home.roller.cover = 100"]),

@@ -163,15 +163,20 @@ _TOLERANT: Final = ("holds", "known")
 class Expression:
     """A parsed expression in the variable ``value``, or in the given `names`. Raises :class:`ExpressionError`.
 
-    Its literals are fitted to the `domains` of its names. `misfits` describes those that do not fit.
+    Its literals are fitted to the `domains` of its names. `misfits` describes those that do not fit. If calls have been
+    replaced with names, `source` is parsed in place of the `text` that a person wrote.
     """
 
     def __init__(
-        self, text: str, names: Collection[str] = ("value",), domains: Mapping[str, Domain] | None = None
+        self,
+        text: str,
+        names: Collection[str] = ("value",),
+        domains: Mapping[str, Domain] | None = None,
+        source: str | None = None,
     ) -> None:
         self.text: Final = text
         self.names: Final = tuple(names)
-        self._node: Final = _parse(text, self.names)
+        self._node: Final = _parse(source or text, self.names)
         try:
             self.misfits: Final = fit_literals(self._node, domains or {})
         except Misfit as error:

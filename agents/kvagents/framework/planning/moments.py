@@ -56,6 +56,13 @@ class Place:
 
         return round(elevation(Observer(self.latitude or 0.0, self.longitude or 0.0), now), 2)
 
+    def azimuth(self, now: datetime) -> float:
+        """Return the sun's direction in degrees, clockwise from north."""
+        from astral import Observer
+        from astral.sun import azimuth
+
+        return round(azimuth(Observer(self.latitude or 0.0, self.longitude or 0.0), now), 2)
+
 
 @dataclass(frozen=True, slots=True)
 class Clock:

@@ -9,7 +9,7 @@ const CLAUSE = new RegExp(
   String.raw`(?<=(?:^|\band|\bor|\bnot)[\s(]*)(?<![\p{L}\p{N}_.])(not\s+)?(?!not\b)(${NAME})(?:\s*([<>!=]=|[<>])\s*(${OPERAND}))?(?=[\s)]*(?:$|(?<=[\s)])(?:and|or)\b))|${TOKEN.source}`,
   "gu",
 );
-const BUILT_IN = ["value", "old", "cause", "hour", "day_of_week", "day_of_month", "month_of_year", "sun", "true", "false", "next", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
+const BUILT_IN = ["value", "old", "cause", "hour", "day_of_week", "day_of_month", "month_of_year", "sun", "azimuth", "since", "sum_over", "mean_over", "min_over", "max_over", "change_over", "true", "false", "next", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
 const COMPARISONS = { "<": "{a} is below {b}", ">": "{a} is above {b}", "<=": "{a} is at most {b}", ">=": "{a} is at least {b}", "==": "{a} is {b}", "!=": "{a} is not {b}" };
 const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
