@@ -14,6 +14,7 @@ from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.tree.paths import path_of
 from kvagents.rules.agent import Rules
 from tests.agents.mqtt.test_lifecycle import entries_for
+from tests.agents.rules.test_examples import RULES
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
@@ -22,7 +23,7 @@ pytestmark = pytest.mark.anyio
 TRIGGER = {"type": "action", "topic": "z/knob/action", "device": {"identifiers": ["knob"], "name": "Knob"}}
 KNOB = {
     f"homeassistant/device_automation/knob/{name}/config": json.dumps(TRIGGER | {"subtype": name, "payload": name})
-    for name in ("hold", "release")
+    for name in ("single", "double", "hold", "release")
 }
 STEP = {"repeat": "1 s", "do": {"home.level": {"expr": "level + 1"}}}
 ON_OFF = {"do": {"home.level": 1}, "else": {"home.level": 0}}
@@ -81,3 +82,15 @@ async def test_a_state_or_a_wait_lasts_until_the_next_release(rule: dict[str, An
             assert tree.at("home.level") == 1
             await press(tree, "release", 0.5)
             assert tree.at("home.level") == 0
+
+
+async def test_the_recipe_for_a_remote_runs_on_an_adopted_one() -> None:
+    about = {"lamp": "light", "lamp.brightness": "brightness", "scene": "choice"}
+    den = {f"@.about.home.den.{name}": {"kind": kind} for name, kind in about.items()}
+    den |= {"@.about.home.knob": {"area": "Den"}, "home.den.lamp": False, "home.den.lamp.brightness": 100}
+    async with house(RULES["remote"], den) as tree:
+        for action, then_s in [("single", 2), ("hold", 1), ("release", 5), ("double", 2), ("single", 2), ("single", 2)]:
+            await press(tree, action, then_s)
+        assert tree.written("home.den.lamp") == [True, False, True]
+        assert tree.written("home.den.lamp.brightness") == [95, 90, 85, 80]
+        assert tree.written("home.den.scene") == ["cosy"]
