@@ -165,7 +165,7 @@ def test_equal_entries_give_equal_plans():
         ({"": {"dest": "h", "server": "a:99999"}}, "server: expected HOST, HOST:PORT or [IPV6]:PORT"),
         ({"": {"dest": ""}}, "dest: expected a path, such as home.attic.temp, not ''"),
         ({"": {"dest": "a..b"}}, "dest: empty element in 'a..b'"),
-        ({"": {"destination": "h"}}, "destination: unknown key; known are alarm, attr, category,"),
+        ({"": {"destination": "h"}}, "destination: unknown key; known are action, alarm, attr,"),
         ({"": "text"}, "agent.onewire.attic: expected a map of attributes, not 'text'"),
         ({"": None}, "agent.onewire.attic: expected a map of attributes, not None"),
         ({"": {}}, "dest: there is nothing to read"),
