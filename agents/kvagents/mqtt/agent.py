@@ -226,20 +226,13 @@ class _Listener:
             return
         self._is_offline = not is_available(payload)
         if self._is_offline:
-            outage = self._outages.describe([self._availability_topic], _label(self._spec))
+            topic = self._availability_topic
+            outage = self._outages.describe([topic], topic.rpartition("/")[0] or "the device")
             self._link.offline("offline", outage.message, cause=outage.cause)
             return
         self._link.online()
         if self._is_live and gateway_of(self._availability_topic):
             self._cached.expect_replay(self._link.wall().timestamp())
-
-
-def _label(spec: TopicValue) -> str:
-    """Name the device of a value by the value's path."""
-    if spec.input is not None:
-        return f"the device of {spec.input.dest}"
-    assert spec.output is not None
-    return f"the device of {spec.output.state or spec.output.src}"
 
 
 def _payload(item: WatchItem) -> Any:

@@ -181,7 +181,7 @@ async def test_a_value_bound_by_hand_stays_lost_until_zigbee2mqtt_calls_its_devi
     async with running(Mqtt(), tree):
         await say(tree, "z/bath/availability", "offline")
         await say(tree, "z/bath", {"t": 20})
-        assert tree.errors() == ["the device of home.t is offline, according to z/bath/availability"]
+        assert tree.errors() == ["z/bath is offline, according to z/bath/availability"]
         await say(tree, "z/bath/availability", "online")
         assert (await quality(tree, "home.t"), tree.errors()) == ("fresh", [])
 
