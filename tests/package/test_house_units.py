@@ -282,6 +282,29 @@ def test_the_years_of_a_house(new_host: Callable[[str], Host], dist: Path, tmp_p
     attic.until("home.note", "kept")
 
 
+def test_two_hosts_agree_and_one_makes_up_for_a_missed_backup(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+    """The cellar has a copy of the folder, which goes stale. A backup is first considered ten minutes after a start."""
+    hosts = {"attic": {"rules": {}, "gpio": {}}, "cellar": {"node": {"peer": f"{ADDRESSES['attic']}:27590"}}}
+    file, secrets = tmp_path / "house/hosts.yaml", tmp_path / "house/secrets.yaml"
+    file.write_text(json.dumps({"hosts": hosts, "agents": {"series": {}}}))
+    secrets.write_text("series: {db.lan: {password: first}}\n")
+    attic, cellar = new_host("attic"), new_host("cellar")
+    attic("kv up /mnt/house --install; kv cluster invite cellar --file /mnt/cellar.invitation")
+    cellar("cp -r /mnt/house /srv; kv up /srv/house --install --invitation /mnt/cellar.invitation")
+    check_rule(cellar, attic)
+
+    (tmp_path / "nas").mkdir()
+    hosts["cellar"]["web"] = {"listen": "127.0.0.1:27581"}
+    file.write_text(json.dumps({"hosts": hosts, "agents": {"series": {}}, "backup": "/mnt/nas"}))
+    secrets.write_text("series: {db.lan: {password: second}}\n")
+    cellar("touch --date='2 days ago' /var/lib/kvnode/cellar/key.pem")
+    attic("kv apply /mnt/house --yes")
+    eventually(attic, "kv doctor | grep 'cellar has other secrets for series/house'")
+    eventually(cellar, HEALTH.replace("27580", "27581"))
+    eventually(attic, "sleep 20; kv doctor | grep 'last good backup of cellar .* in /mnt/nas'", timeout_s=720)
+    cellar("tar --list --file /mnt/nas/cellar-*.tar | grep node/key.pem")
+
+
 def test_two_hosts_share_a_rule_and_reboot(new_host: Callable[[str], Host], tmp_path: Path) -> None:
     hosts = {"attic": {"rules": {}}, "cellar": {"node": {"peer": f"{ADDRESSES['attic']}:27590"}, "gpio": {}}}
     (tmp_path / "house/hosts.yaml").write_text(json.dumps({"hosts": hosts}))
