@@ -24,7 +24,7 @@ from typing import Final
 import msgspec
 
 from kvhouse import processes
-from kvhouse.lineup import BROKER, NODE, SHARED, Description, Lineup, Request, decoded
+from kvhouse.lineup import BROKER, NODE, SHARED, WATCHER, Description, Lineup, Request, decoded
 from kvhouse.supervisor import Program, Supervisor, reporting
 from kvnode.cli.address import is_served
 from kvnode.cli.errors import Exit
@@ -94,7 +94,7 @@ class _Programs:
                 main = partial(_run_shared, wanted.file) if name == shared else partial(_run_alone, description)
                 is_node = description.kind == NODE
                 program = Program(name, partial(reporting, main), description.stage)
-                program.watchdog_s = WATCHDOG_S if is_node and name != shared else PROGRAM_WATCHDOG_S
+                program.watchdog_s = WATCHDOG_S if name in (NODE, WATCHER) else PROGRAM_WATCHDOG_S
                 program.start_s = math.inf if is_node else PROGRAM_START_S
                 self._supervisor.start(program)
                 self._running[name] = description, program

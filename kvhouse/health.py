@@ -21,7 +21,9 @@ from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
 from kvnode.data.system.versions import version_on_disk
 
-LOOK_S: Final = 1.0
+LOOK_S: Final = 2.0
+LOOK_AT_SERVICES_S: Final = 1.0
+"""systemd shows why a service has failed only until it restarts it, two seconds later."""
 _BACKUP: Final = Path(("backup",))
 _SUBJECTS: Final = {
     NODE: "the node",
@@ -79,7 +81,7 @@ class HealthReporter:
                 await self._adopt_errors()
                 while True:
                     await self._report()
-                    await anyio.sleep(until_next(LOOK_S))
+                    await anyio.sleep(until_next(LOOK_S if self._services is None else LOOK_AT_SERVICES_S))
             except (KvError, OSError) as error:
                 log.debug("cannot report the health of this host: %s", error)
                 await anyio.sleep(LOOK_S)

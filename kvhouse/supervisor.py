@@ -37,7 +37,7 @@ LONGEST_PAUSE_S: Final = 30.0
 """The pause before a restart doubles up to this, and starts over once a program has run this long."""
 STOP_S: Final = 30.0
 POLL_S: Final = 0.05
-LOOK_S: Final = 1.0
+LOOK_S: Final = 2.0
 MAX_REASON_CHARS: Final = 300
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
 _FAILED: Final = "X_FAILED="

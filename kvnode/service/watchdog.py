@@ -22,7 +22,6 @@ import anyio.lowlevel
 
 from kvnode.service.manager import ServiceManager
 
-BEAT_S: Final = 2.0
 STARTING_TURNS: Final = 5
 STARTING_S: Final = 120.0
 """During its first turns, a program may compute for this long at a time: a small board plans a large house slowly."""
@@ -88,7 +87,7 @@ async def show_progress(
     """
     if manager.watchdog_s is None:
         return
-    watch = _Watch(manager, min(manager.watchdog_s, BEAT_S), max(2 * manager.watchdog_s, at_least_s))
+    watch = _Watch(manager, manager.watchdog_s / 2, max(2 * manager.watchdog_s, at_least_s))
     threading.Thread(target=watch.run, name="watchdog", daemon=True).start()
     try:
         while True:
