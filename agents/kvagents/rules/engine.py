@@ -116,8 +116,14 @@ class Engine:
             self._evaluator.flip(running, False, "this instance may no longer run it", now)
 
     def overrule(self, path: Path, void: State, now: datetime) -> None:
-        """Save a rule's state again, over that of a deposed instance. A run that only the latter knew is undone."""
+        """Save a rule's state again, over that of a deposed instance. A run that only the latter knew is undone.
+
+        A state rule that has never acted here goes on from an active state, so that its ``else`` follows.
+        """
         running = self._rules[path]
+        if running.rule.is_state and running.state.since is None and void.active:
+            self.add(running.rule, void, now)
+            running = self._rules[path]
         if not running.steps and not running.rule.is_state and void.runs[:1] != running.state.runs[:1]:
             running.state.finish = void.finish
             self._steps.undo(running, now)

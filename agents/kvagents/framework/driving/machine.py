@@ -213,6 +213,8 @@ class DeviceMachine:
         other = record.decision
         if other is None or (other.via is not None and other.safety is None):
             return
+        if part.is_unread and not has_executed_later:
+            part.elsewhere = other
         if self._gives_way(part, other):
             self._adopt_choice(part, other)
         elif other.safety is not None and not has_executed_later:
@@ -840,6 +842,12 @@ class DeviceMachine:
     def reported(self, part: Part, value: Any, delta: float) -> None:
         """The device reports a value. Changes up to `delta` are noise."""
         if part.traits.rules.is_action:
+            return
+        other, part.elsewhere = part.elsewhere, None
+        if other is not None and value != part.found and part.traits.habits.is_close(other.found, value):
+            self.reported_elsewhere(part, value)
+            if other.safety is not None:
+                self._adopt_goal(part, other)
             return
         before, is_first, part.is_unread = part.found, part.is_unread, False
         is_same = value == before or (is_number(value) and is_number(before) and abs(value - before) <= delta)

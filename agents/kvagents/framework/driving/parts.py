@@ -186,6 +186,8 @@ class Part:
     """True if the device has not reported since the binding started, or since it went away."""
     was_down: bool = False
     """True if the house may have lost its power before the binding started."""
+    elsewhere: Decision | None = None
+    """Another instance's record, if it has come before the first reading. It may explain that reading."""
     reads_until: float | None = None
     """Until then, wishes and retries wait for the first reading, because it may reveal a choice."""
     returned_at: float = -math.inf
