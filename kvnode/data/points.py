@@ -12,7 +12,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final, TypeVar
 
@@ -20,13 +20,15 @@ from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.text.spelling import did_you_mean
 
 from ._devices.lookup import DeviceLookup
+from ._point import Limits as Limits
+from ._point import Point as Point
+from ._point import describe as describe
 from .about import ABOUT, About
 from .errors import ERRORS, ErrorRecord
-from .kinds import DeviceType, Kind, kinds
-from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of, unmarked
+from .kinds import DeviceType
+from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
 from .quality import AgentStatus, Verdict, Version, down_of, judge, next_change
 from .sources import SOURCES, STATUS, Source, Withdrawn, agent_path, number_in, state_of
-from .units import unit_in_force
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -35,75 +37,8 @@ TYPES: Final = Path(("@", "types"))
 SUBTREES: Final = (SOURCES, ABOUT, STATUS, ERRORS)
 """The entries that meaning and quality depend on. Limits also depend on ``@.types``, outcomes on ``@.commands``."""
 
-Limits = tuple[float | None, float | None]
 _NO_ABOUT: Final = About()
 _LIGHT_EFFECTS: Final = ("effect", "fade")
-_PERCENT: Final[Limits] = (0, 100)
-
-
-@dataclass(frozen=True, slots=True)
-class Point:
-    """A value's meaning. `source` is None if no agent provides it. `min` and `max` limit its commands."""
-
-    path: Path
-    source: Source | None = None
-    about: About = _NO_ABOUT
-    kind: Kind | None = None
-    unit: str | None = None
-    min: float | None = None
-    max: float | None = None
-
-    @property
-    def kind_name(self) -> str | None:
-        """The name of its kind, even one that this version does not know."""
-        return self.about.kind or (self.source.kind if self.source else None)
-
-    @property
-    def command(self) -> Path | None:
-        """The path to write in order to set the value: its own if no agent provides it, None if it is read-only."""
-        return self.path if self.source is None else self.source.set
-
-    @property
-    def digits(self) -> int | None:
-        """The number of decimal places to show."""
-        return self.kind.digits if self.about.digits is None and self.kind else self.about.digits
-
-    @property
-    def step(self) -> float | None:
-        """The distance between the numbers that it takes, counted from `min`."""
-        return self.about.step
-
-    @property
-    def options(self) -> tuple[str, ...]:
-        """The allowed texts, if the value is a choice."""
-        return self.about.options or (self.source.options if self.source else ())
-
-    @property
-    def is_event(self) -> bool:
-        """True if each write is an occurrence, even if the value is unchanged; but see :meth:`is_release`."""
-        return bool(self.source and self.source.event) or bool(self.kind and self.kind.type == "event")
-
-    def is_release(self, value: Any) -> bool:
-        """Return True if `value` only says that a button is no longer pressed."""
-        return value is False and self.kind is not None and self.kind.type == "event"
-
-    def repeats_a_write(self, author: str) -> bool:
-        """Return True if an event by `author` duplicates a write. Some agents send both for each press."""
-        return self.is_event and self.source is not None and unmarked(author) == self.source.agent
-
-
-def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types: Iterable[Limits] = ()) -> Point:
-    """Join a source with a user's annotations, which take precedence, and with the limits of matching types."""
-    kind = kinds().get(about.kind or (source.kind if source else None) or "")
-    unit = unit_in_force(kind.unit if kind else None, about.unit or (source.unit if source else None))
-    limits = [*types, (about.min, about.max)]
-    if source is not None:
-        limits.append((source.min, source.max))
-    if kind is not None and (kind.min, kind.max) == _PERCENT and unit == "%":
-        limits.append(_PERCENT)
-    low = max((low for low, _ in limits if low is not None), default=None)
-    high = min((high for _, high in limits if high is not None), default=None)
-    return Point(path, source, about, kind, unit, low, high)
 
 
 class Points:

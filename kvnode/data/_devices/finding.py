@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.core.path import Path
+from kvnode.data._point import Descriptions, Point
 from kvnode.data.about import About
 
 from .grouping import Group, Grouping
@@ -15,20 +16,17 @@ from .naming import declaration_of, default_name, given_name, label_of, room_of
 from .roles import GATEWAY, PartRole, is_of_gateway, role_of
 from .types import Names, importance, main_of, may_let_in, part_names, surely_lets_in, type_of, words_of
 
-if TYPE_CHECKING:
-    from kvnode.data.points import Point, Points
-
 _NOTHING: Final = About()
 _ROLES: Final = tuple(PartRole)
 
 
-def find_devices(points: Points, others: Iterable[Path] = ()) -> Devices:
+def find_devices(points: Descriptions, others: Iterable[Path] = ()) -> Devices:
     """Return the devices among the described points, and the `others`. Each point is a part of one device."""
     described = (path for path, about in points.abouts.items() if about.describes_a_value)
     return devices_among(points, {*points.sources, *described, *others})
 
 
-def devices_among(points: Points, paths: Iterable[Path]) -> Devices:
+def devices_among(points: Descriptions, paths: Iterable[Path]) -> Devices:
     """Like :func:`find_devices`, but only for the points at these paths."""
     known = {path: points.point(path) for path in sorted(paths, key=lambda path: path.key) if path}
     roles = {path: role_of(point, points.abouts) for path, point in known.items()}

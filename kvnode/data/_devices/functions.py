@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.core.path import Path
+from kvnode.data._point import Point
 from kvnode.data.kinds import DeviceType, device_types
 from kvnode.data.sources import PartOf
-
-if TYPE_CHECKING:
-    from kvnode.data.points import Point
 
 FUNCTIONS: Final = frozenset({"light", "cover", "climate", "fan"})
 """The types that are also kinds of values, and platforms of Home Assistant. Such a value can have parts below it."""

@@ -11,18 +11,16 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.core.path import Path
+from kvnode.data._point import Point
 from kvnode.data.about import About
 from kvnode.data.kinds import DeviceType, device_types
 
 from .functions import coupled_type, named_parts, typed_paths
 from .model import room_key
 from .roles import PartRole
-
-if TYPE_CHECKING:
-    from kvnode.data.points import Point
 
 _UNNAMED: Final = re.compile(
     r"(main_)?switch|state|main|power|on_?off|relay|output|outlet|plug|socket|valve(_state)?|siren|alarm|trigger|"

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kvnode.core.path import Path
+from kvnode.data._point import Descriptions
 
 from .finding import devices_among
 from .functions import FUNCTIONS
 from .model import Device, Devices, Part
-
-if TYPE_CHECKING:
-    from kvnode.data.points import Points
 
 _NO_DEVICES: Final = Devices(())
 
@@ -19,7 +17,7 @@ _NO_DEVICES: Final = Devices(())
 class DeviceLookup:
     """Answers questions about single paths from the points below them. Tell it of each change with :meth:`note`."""
 
-    def __init__(self, points: Points) -> None:
+    def __init__(self, points: Descriptions) -> None:
         self._points: Final = points
         self._children: Final[dict[Path, set[Path]]] = {}
         """For each path, the children at or below which there is a source or an annotation."""

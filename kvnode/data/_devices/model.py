@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kvnode.core.path import Path
+from kvnode.data._point import Point
 from kvnode.data.kinds import DeviceType
 
 from .roles import PartRole
-
-if TYPE_CHECKING:
-    from kvnode.data.points import Point
 
 
 @dataclass(frozen=True, slots=True)

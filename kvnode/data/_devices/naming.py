@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.core.path import Element, Path
+from kvnode.data._point import Point
 from kvnode.data.about import About
 from kvnode.data.sources import PartOf
 
 from .grouping import Group
-
-if TYPE_CHECKING:
-    from kvnode.data.points import Point
 
 _NOTHING: Final = About()
 _CODE: Final = re.compile(r"[a-z]\d+|usb")

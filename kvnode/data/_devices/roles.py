@@ -5,13 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kvnode.core.path import Path
+from kvnode.data._point import Point
 from kvnode.data.about import About
-
-if TYPE_CHECKING:
-    from kvnode.data.points import Point
 
 GATEWAY: Final = "gateway"
 _GATEWAY_MODEL: Final = re.compile(r"(?i)(\w+ )?(bridge|coordinator)")

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from kvnode.core.path import Path
+from kvnode.data._point import Point
 from kvnode.data.kinds import DeviceType, device_types
 
 from .functions import named_parts, part_of_kind
 from .grouping import Group
 from .roles import PartRole
-
-if TYPE_CHECKING:
-    from kvnode.data.points import Point
 
 _DOOR: Final = re.compile(r"\b(gate|door|opener|(garagen|hof|schiebe|roll|garten|einfahrts?)?tor)\b|tür|tuer|öffner")
 _AT_A_DOOR: Final = re.compile(r"(\blight|\blamp|bell|\bchime|\bled|\bcamera|licht|lampe|leuchte|klingel|gong)$")
