@@ -41,7 +41,7 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
         more["guesses"] = {str(path): guess for path, guess in guesses.items()}
     if out.human:
         for path, guess in guesses.items():
-            out.line(printable(f"guess: by its name, {path} is {guess}"))
+            complain(f"guess: by its name, {path} is {guess}")
     show_plan(out, found, more)
     if replayed is not None and out.human:
         for line in replayed.lines():

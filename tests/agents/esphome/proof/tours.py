@@ -96,8 +96,7 @@ def life_of_a_board(folder: Path) -> None:
     until(lambda: not house.values("@.esphome.discovered"), "the end of the offer")
     kv("rename", "home.porch_000001", "home.porch", "--dir", "house", "--yes")
     house.has("home.porch.shed_temperature", 4.2)
-    plan = kv("plan", "house")
-    assert plan.endswith("no changes"), plan
+    assert kv("plan", "house") == "no changes"
     use_all_platforms(house, OtherClient(board))
 
     board.pull_plug()
