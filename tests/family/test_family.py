@@ -20,7 +20,7 @@ from tests.support.zigbee2mqtt import NEEDS
 __all__ = ["real_house"]
 pytestmark = pytest.mark.integration
 
-STORIES = ("morning", "leaving", "leak", "evening", "stopped_gateway", "hung_program")
+STORIES = ("morning", "leaving", "leak", "evening", "by_name", "stopped_gateway", "hung_program")
 ON_TWO_HOSTS = ("power_cut",)
 IN_THE_FAMILYS_HOUSE = [
     NEEDS,

@@ -21,6 +21,7 @@ from tests.support.browser import PHONE, Tab, launch
 
 UNSURE = "not to be trusted"
 ABSENT = "not there"
+BRIDGE_AID = 1
 
 
 def kv(host: Host, *words: object) -> subprocess.CompletedProcess[str]:
@@ -167,6 +168,10 @@ class AppleHome:
     def _accessory(self, name: str, characteristic: str) -> str | None:
         named = (one for one in self._phone.numbers if one.lower() == name.lower())
         return next((one for one in named if characteristic in self._phone.numbers[one]), None)
+
+    def accessories(self) -> set[str]:
+        """Return the names of all accessories behind the bridge."""
+        return {name for name, numbers in self._phone.look().items() if numbers["NAME"][0] != BRIDGE_AID}
 
     def say(self, name: str, **values: Any) -> None:
         """Give a command, as Siri does."""

@@ -7,16 +7,17 @@ rules:
     do: {home.stairs_lamp: true}
     else: {home.stairs_lamp: false}
   airing:
-    while: home.bath_window.door
-    do: {home.bath_radiator.climate.setpoint: 12}
-    else: {restore: home.bath_radiator.climate.setpoint}
+    in: Bath
+    while: window
+    do: {setpoint: 12}
+    else: {restore: setpoint}
   leave:
     when: home.leave_button
     do: {light in home: false, home.coffee_plug.switch: false, home.front_lock.lock: true}
   leak:
     level: safety
-    while: home.cellar_leak.moisture
-    do: {home.water_main.switch: false}
+    while: home.cellar_leak
+    do: {home.water_main: false}
   leak_message:
     while: home.cellar_leak.moisture
     do: {event: {home.notify: Water in the cellar}}
