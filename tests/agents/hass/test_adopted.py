@@ -139,6 +139,14 @@ def test_stored_entries_keep_their_meaning():
     assert (tree.titles, tree.registry) == ({"light.den_lamp": "Den lamp"}, {"e1": "light.den_lamp"})
 
 
+def test_a_stored_group_and_a_stored_class_keep_their_meaning():
+    lines = (FilePath(__file__).parents[2] / "fixtures/house-entries/hass-groups.jsonl").read_text().splitlines()
+    plan = read_plan(Config(ROOT, {P(row["path"]): row["value"] for row in map(json.loads, lines)}))
+    assert not plan.problems
+    assert plan.bindings[ROOT / ("switch", "all")].input.details.device.members == (P("home.kitchen.kettle"),)
+    assert plan.bindings[ROOT / ("switch", "kettle")].input.details.device_class == "outlet"
+
+
 def write_token(folder: FilePath, url: str, token: str) -> None:
     (folder / "secrets.yaml").touch(0o600)
     (folder / "secrets.yaml").write_text(f'"{url}": {{token: {token}}}')

@@ -135,6 +135,15 @@ def test_stored_marks_keep_their_meaning() -> None:
     assert points(reviewed(known, said(ADDRESS, "Oven"))).keys() == {"home.oven.energy", "home.gone.energy"}
 
 
+def test_a_stored_main_part_and_a_stored_action_keep_their_meaning() -> None:
+    lines = (FilePath(__file__).parents[2] / "fixtures/house-entries/mqtt-main-parts.jsonl").read_text().splitlines()
+    known = {Path.parse(row["path"]): row["value"] for row in map(json.loads, lines)}
+    bindings = Mqtt().plan(Config(ROOT, known)).bindings
+    assert bindings[ROOT / ("valve", "switch_l1")].input.details.main
+    action = bindings[ROOT / ("remote", "action")].input
+    assert (action.is_event, action.converter.pairs) == (True, (("off", "off"), ("on", "on")))
+
+
 def test_names_tell_phases_and_settings_apart() -> None:
     messages = said("0x1", "A/b", "energy_l1") | said("0x1", "A/b", "contact", "binary_sensor", device_class="door")
     messages |= said("0x1", "A/b", "external_temperature", "number", device_class="temperature")
