@@ -21,6 +21,8 @@ import anyio
 from anyio.abc import SocketAttribute, SocketStream
 from anyio.from_thread import BlockingPortal, start_blocking_portal
 
+from kvnode.data.system._streams import send_eof
+
 CHUNK_BYTES: Final = 65536
 _BROKEN: Final = (anyio.BrokenResourceError, anyio.ClosedResourceError, OSError)
 
@@ -151,7 +153,7 @@ class Proxy:
                 left -= len(data)
         except anyio.EndOfStream:
             await gate.passed()
-            await sink.send_eof()
+            await send_eof(sink)
         else:
             raise anyio.BrokenResourceError
 

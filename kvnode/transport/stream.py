@@ -7,6 +7,8 @@ from typing import Any, Final
 import anyio
 from anyio.abc import ByteStream
 
+from kvnode.data.system._streams import send_eof
+
 from .connection import BROKEN, MAX_QUEUED_BYTES, Connection, reason
 
 RECEIVE_BYTES: Final = 256 * 1024
@@ -66,7 +68,7 @@ class StreamConnection(Connection):
         return data if self._codec is None else plain
 
     async def _send_eof(self) -> None:
-        await self.stream.send_eof()
+        await send_eof(self.stream)
 
     def _shut(self) -> None:
         self._scope.cancel()

@@ -16,6 +16,7 @@ import anyio
 from kvagents.framework import AttributeProblem, Failed, Machine, attribute_errors, shown
 from kvagents.framework.past.track import Track
 from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
+from kvnode.data.system._streams import send_eof
 from kvnode.data.system.entry_points import complaint, installed
 
 if TYPE_CHECKING:
@@ -86,7 +87,7 @@ class Remote(ABC):
                 async with await anyio.connect_tcp(origin.host, origin.port) as stream:
                     if data:
                         await stream.send(data)
-                    await stream.send_eof()
+                    await send_eof(stream)
                     return await anext(stream, b"")
         except TimeoutError:
             raise Failed("timeout", f"{origin} did not answer within {TIMEOUT_S:g} s") from None
