@@ -20,7 +20,7 @@ rules:
   frost: {while: attic < 5, use: {attic: home.attic.temperature}, do: {home.lamp.light: true}}
   window: {in: home.window, while: door, rank: 1, do: {home.lamp.light: false}}
 """
-DOWN = "Zigbee2MQTT is down, according to zigbee2mqtt/bridge/state"
+DOWN = "Zigbee2MQTT is offline, according to zigbee2mqtt/bridge/state"
 
 
 def unread_valve(gateway: Zigbee2Mqtt, number: int) -> ZigbeeDevice:

@@ -42,10 +42,10 @@ class Outages:
             return Outage(device, f"{device} is disabled in its gateway")
         for topic in topics:
             if gateway := gateway_of(topic):
-                return Outage((gateway, _prefix(topic)), f"{gateway} is down, according to {topic}")
+                return Outage((gateway, _prefix(topic)), f"{gateway} is offline, according to {topic}")
         topic = max(topics, key=lambda topic: len(self._devices.get(topic, ())))
         count = len(self._devices.get(topic, ()))
-        subject = f"the gateway of {device} and {count - 1} more is down" if count > 1 else f"{device} is offline"
+        subject = f"the gateway of {device} and {count - 1} more is offline" if count > 1 else f"{device} is offline"
         return Outage(topic, f"{subject}, according to {topic}")
 
 

@@ -20,7 +20,7 @@ __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
 
 BRIDGE, STATUS = "z/bridge/state", "@.status.agent.mqtt.house"
-DOWN = "Zigbee2MQTT is down, according to z/bridge/state"
+DOWN = "Zigbee2MQTT is offline, according to z/bridge/state"
 
 
 def sensors(name: str, *keys: str, gateway: str = BRIDGE, is_watched: bool = True, **more: Any) -> dict[str, str]:
@@ -107,7 +107,7 @@ async def test_an_unknown_gateway_is_known_by_its_devices() -> None:
     tree = house(sensors("east", "p", gateway="dtu/status") | sensors("west", "p", gateway="dtu/status"))
     async with running(Mqtt(), tree):
         await say(tree, "dtu/status", "offline")
-        assert tree.errors() == ["the gateway of east (home.east) and 1 more is down, according to dtu/status"]
+        assert tree.errors() == ["the gateway of east (home.east) and 1 more is offline, according to dtu/status"]
 
 
 async def test_a_disabled_device_does_not_make_its_gateway_seem_down() -> None:
