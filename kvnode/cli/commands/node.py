@@ -124,7 +124,7 @@ def _limit_options(callback: Callable[..., Any]) -> Callable[..., Any]:
 @click.option(
     "--log-format",
     type=click.Choice(["auto", "text", "json"]),
-    help="Log format (default auto: text on a terminal, otherwise json).",
+    help="Log format (default auto: text on a terminal and in the journal, otherwise json).",
 )
 @_limit_options
 @click.option("--show-config", is_flag=True, help="Print each setting and where it comes from, and exit.")
