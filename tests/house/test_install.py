@@ -9,6 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from kvhouse import running
+from kvhouse.lineup import Lineup
+from kvhouse.steward import Steward
+from kvnode.client import Unavailable
 from kvnode.service import install
 from tests.support.commands import Result, fake, kv, kv_here
 
@@ -104,3 +108,26 @@ def test_the_unit_of_an_agent_can_be_read(kv: Kv, root: Path) -> None:
     assert kv("agent", "install", "rules", "house", "--system", "--no-start", "--node", "attic:1").code == 0
     assert mode(root / "SYSTEM_UNITS") == 0o755
     assert mode(root / "SYSTEM_UNITS/kvagent-rules-house.service") == 0o644
+
+
+def test_installing_goes_on_if_the_node_is_restarted_under_it(
+    kv_here: Kv, root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After an upgrade, the steward can have asked for the restart just before it was stopped."""
+    rounds = []
+
+    def settle(steward: Steward, _start: object) -> Lineup:
+        rounds.append(steward)
+        if len(rounds) == 1:
+            raise Unavailable("unavailable", "the connection was closed")
+        return steward.planned()
+
+    install.RUNNING.mkdir()
+    monkeypatch.setattr(install, "run", lambda _commands: None)
+    monkeypatch.setattr(Steward, "settle", settle)
+    monkeypatch.setattr(running, "is_served", lambda _socket: bool(rounds))
+    monkeypatch.setattr(running, "listens", lambda _address: True)
+    kv_here("init", str(root / "house"))
+    done = kv_here("up", str(root / "house"), "--install", "--user", "--free-ports")
+    assert "kvnode house up" in done.out, done.err
+    assert len(rounds) == 2
