@@ -125,7 +125,7 @@ def new_host(podman: Podman, dist: Path, tmp_path: Path) -> Iterator[Callable[[s
         return hosts[-1]
 
     podman("network", "rm", "--force", NETWORK)
-    podman("network", "create", "--internal", "--disable-dns", "--subnet=10.77.0.0/24", NETWORK)
+    podman("network", "create", "--disable-dns", "--subnet=10.77.0.0/24", NETWORK)  # its bridge is the router
     yield make
     for host in hosts:
         with suppress(BuildError):  # it is switched off
