@@ -43,7 +43,7 @@ from kvhouse.options import check_applied, check_here, check_installed, check_op
 from kvhouse.tree import Tree, read_tree
 from kvhouse.watcher import fingerprint
 from kvnode.cli.address import is_served
-from kvnode.cli.admin import Admin, is_admin, load_admin
+from kvnode.cli.admin import Admin, can_sign_unattended, load_admin
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.ports import free_port
 from kvnode.cli.session import CommandSession, open_session
@@ -227,7 +227,8 @@ class Steward:
                 )
             if self._house is not None:
                 await self._compare(link, self._house)
-            may_sign = not self._request.simulate and is_admin() and "view" not in self._settings.servers["node"]
+            has_all_data = "view" not in self._settings.servers["node"]
+            may_sign = not self._request.simulate and has_all_data and can_sign_unattended()
             admin = Admin(link, load_admin()) if may_sign else None
             async with nullcontext() if admin is None else admin.turn():
                 tree = await read_tree(link)

@@ -77,6 +77,11 @@ def is_admin() -> bool:
     return (admin_folder() / "key.pem").exists()
 
 
+def can_sign_unattended() -> bool:
+    """Return True if this user has an admin key on this host, and it has no passphrase."""
+    return is_admin() and b"ENCRYPTED PRIVATE KEY" not in (admin_folder() / "key.pem").read_bytes()
+
+
 def load_admin() -> Identity:
     """Load the admin key and its copy of the trust set. Raises CliError if it is missing or unreadable."""
     from kvnode.security.identity import Identity, IdentityError

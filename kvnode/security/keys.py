@@ -70,9 +70,10 @@ class PrivateKey:
             try:
                 found = load_pem_private_key(data, None)
             except TypeError:  # the key is encrypted
-                if password is None:
+                typed = b"" if password is None else password()
+                if not typed:
                     raise ValueError("a passphrase is needed") from None
-                found = load_pem_private_key(data, password())
+                found = load_pem_private_key(data, typed)
         except ValueError as error:
             needed = "a passphrase is needed"
             why = needed if str(error) == needed else "it holds no key, or the passphrase is wrong"

@@ -210,3 +210,18 @@ def test_a_host_without_the_admin_key_says_that_a_new_agent_waits(real_house: Re
             with attic.up("--host", "attic", "--compact"):
                 cellar.until("home.shed.heater", True)
                 cellar.until("@.errors.house.cellar.agent.rules.house", lambda error: error["resolved"])
+
+
+def test_a_house_starts_although_its_admin_key_has_a_passphrase(real_house: RealHouse) -> None:
+    def type_passphrase(*words: str) -> None:
+        subprocess.run([*KV, *words], cwd=real_house.folder, env=real_house.env, input=b"open sesame\n", check=True)
+
+    real_house.write(SHED)
+    with real_house.up("--compact"):
+        type_passphrase("cluster", "admin", "passphrase")
+    with real_house.up("--compact"), sync.connect(real_house.address) as client:
+        client.set("home.shed.temp", 1)
+        client.set("agent.rules.house.frost", {"in": "home.shed", "while": "temp < 4", "do": {"heater": True}})
+        assert "a passphrase is needed" in real_house.kv("apply", ".", "--yes", code=4)
+        type_passphrase("apply", ".", "--yes")
+        real_house.until("home.shed.heater", True)
