@@ -16,8 +16,8 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -25,6 +25,7 @@ from typing import Any, Final
 import anyio
 
 from bench import reaction
+from bench.calls import Calls
 from kvhouse.testing.loop import VirtualLoop
 from kvnode.cli.benchmark.kv import KvStore
 from kvnode.cli.benchmark.store import BATCH
@@ -47,28 +48,6 @@ PACE_S: Final = 0.05
 DEVICES: Final = 10
 SETTLE_S: Final = 0.2
 """Follow-up work counts for this long after the last operation."""
-
-
-class Calls:
-    """Counts function calls of this thread, those for which `is_wanted` returns True."""
-
-    def __init__(self, is_wanted: Callable[[], bool] = lambda: True) -> None:
-        self._is_wanted: Final = is_wanted
-        self.count = 0
-
-    @contextmanager
-    def counted(self) -> Iterator[None]:
-        """Count the calls in this block, then restore the hook for coverage tools and debuggers."""
-        before = sys.getprofile()
-        sys.setprofile(self._called)
-        try:
-            yield
-        finally:
-            sys.setprofile(before)
-
-    def _called(self, frame: object, event: str, arg: object) -> None:
-        if event in ("call", "c_call") and self._is_wanted():
-            self.count += 1
 
 
 @asynccontextmanager
@@ -177,7 +156,7 @@ async def _counts() -> dict[str, float]:
 def counts() -> dict[str, float]:
     """Calls for one operation, of all nodes, clients and agents together."""
     of_store = anyio.run(_counts, backend_options={"loop_factory": VirtualLoop})
-    return of_store | reaction.counts(Calls(reaction.is_of_a_program))
+    return of_store | reaction.counts()
 
 
 def on_record() -> dict[str, float]:

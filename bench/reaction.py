@@ -8,14 +8,12 @@ passes it on. They would delay the command even if each program had a core of it
 from __future__ import annotations
 
 import json
-import sys
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
 from types import FrameType
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple
 
 import anyio
 
+from bench.calls import Calls
 from bench.house.job import LAMP, Job, connected
 from bench.house.kv import RULES, mqtt_values
 from kvhouse.testing import House, run_house
@@ -29,15 +27,6 @@ WARM_UP: Final = 12
 PACE_S: Final = 0.05
 NEXT_WRITE: Final = "_next_write"
 """The method of a connection that returns the bytes for its socket, before they are encrypted."""
-
-
-class Counter(Protocol):
-    """Counts function calls."""
-
-    count: int
-
-    def counted(self) -> AbstractContextManager[None]:
-        """Count the calls in this block."""
 
 
 class Leg(NamedTuple):
@@ -56,22 +45,15 @@ LEGS: Final = (
 )
 
 
-class PathCalls:
+class PathCalls(Calls):
     """Counts the calls on the path of one message."""
 
     def __init__(self) -> None:
-        self.count = 0
+        super().__init__()
         self._legs: Final = list(LEGS)
 
-    @contextmanager
-    def counted(self) -> Iterator[None]:
-        """Count the calls in this block, in which the message must go all the way."""
-        before = sys.getprofile()
-        sys.setprofile(self._called)
-        try:
-            yield
-        finally:
-            sys.setprofile(before)
+    def check_arrived(self) -> None:
+        """Assert that the message has gone all the way."""
         assert not self._legs, f"the message was not seen to leave {self._legs[0]}"
 
     def _called(self, frame: FrameType, event: str, arg: Any) -> None:
@@ -89,8 +71,9 @@ def is_of_a_program() -> bool:
     return OWNER.get() is not None
 
 
-def counts(calls: Counter) -> dict[str, float]:
-    """Return the calls for each part of the job. `calls` counts only while :func:`is_of_a_program`."""
+def counts() -> dict[str, float]:
+    """Return the calls for each part of the job."""
+    calls = Calls(is_of_a_program)
 
     async def story(house: House) -> dict[str, float]:
         await house.add_host("attic")
@@ -119,6 +102,7 @@ def counts(calls: Counter) -> dict[str, float]:
                 path = PathCalls()
                 with path.counted():
                     await devices.command(moves=number % 2 == 0)
+                path.check_arrived()
                 on_path += path.count
                 await devices.confirm(moves=number % 2 == 0)
                 await anyio.sleep(PACE_S)
