@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path as FilePath
 from typing import Any
 
 import anyio
@@ -91,6 +92,18 @@ async def test_a_shelly_relay_that_switches_itself_off_at_once_gets_one_command(
         tree.put("home.s.switch.set", True)
         await anyio.sleep(100)
         assert (sum("Switch.Set" in str(payload) for _, payload in tree.sent) == 1) == is_once
+
+
+async def test_a_stored_shelly_relay_that_pulses_gets_one_command() -> None:
+    lines = (FilePath(__file__).parents[2] / "fixtures/house-entries/shelly-pulses.jsonl").read_text().splitlines()
+    stored = {Path.parse(row["path"]): row["value"] for row in map(json.loads, lines)}
+    description = {"kvnode-discovery/shelly/s": stored[path_of("kvnode-discovery/shelly/s")]}
+    states = {"s/online": "true", "s/status/switch:0": '{"output":false}'}
+    for tree in (house({}, states, stored), house(description, states)):  # adopted then, and adopted today
+        async with running(Mqtt(), tree):
+            tree.put("home.s.switch.set", True)
+            await anyio.sleep(100)
+            assert sum("Switch.Set" in str(payload) for _, payload in tree.sent) == 1
 
 
 @pytest.mark.parametrize("reports", [(), ("ON", "OFF")], ids=["in silence", "with PulseTime"])

@@ -1,6 +1,8 @@
 """The pages of a house that was adopted and not arranged, in Chromium."""
 
+import json
 import re
+from pathlib import Path as FilePath
 
 import pytest
 
@@ -114,6 +116,15 @@ def test_a_plug_is_not_taken_for_the_grid(tab, web):
     page.get_by_label("Which meter").select_option("home.cellar.meter.power")
     expect(page.locator(".flow")).to_contain_text(re.compile("Grid"))
     web.ask("POST", "batch", {"writes": [{"path": path, "delete": True} for path in washer]})
+
+
+def test_a_stored_choice_of_the_meter_keeps_its_meaning(tab, web):
+    lines = (FilePath(__file__).parents[2] / "fixtures/house-entries/energy-meter.jsonl").read_text().splitlines()
+    page = tab.open("#/energy")
+    for row, chosen in zip(map(json.loads, lines), ("none", "home.cellar.meter.power"), strict=True):
+        web.write({row["path"]: row["value"]})
+        expect(page.locator("#grid-meter option[selected]")).to_have_attribute("value", chosen)
+    expect(page.locator(".flow")).to_contain_text("Grid")
 
 
 def test_a_rule_is_made_from_a_recipe_after_a_replay(tab, web):
