@@ -17,6 +17,7 @@ from kvhouse.placing import HOUSE_RULES
 from kvhouse.renaming import Edit, edited, items_in
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data._weeks import WEEK
 from kvnode.data.about import ABOUT
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_flow
@@ -56,6 +57,23 @@ def sole_host(name: str, record: Mapping[str, Any]) -> str:
     lines = [f"address: {applied.address}"] if applied.address else []
     lines += [] if applied.backup is True else [f"backup: {_flow(applied.backup)}"]
     return "".join(f"{line}\n" for line in (*lines, "hosts:", f"  {_flow(name)}: {_flow(host)}"))
+
+
+def weeks_in(house: House) -> list[Path]:
+    """Return the paths of the helpers that are weeks."""
+    annotations = {path: about for path, about in house.entries.items() if path[:2] == ABOUT}
+    return [
+        Path(path[2:]) for path, about in annotations.items() if isinstance(about, dict) and about.get("kind") == WEEK
+    ]
+
+
+def weeks_left_out(house: House, times: Mapping[Path, Any]) -> list[str]:
+    """Return a message for each week whose present `times` are not those that the files would start it with."""
+    return [
+        f"the times of {path} are a value, and were not exported; to keep them, give it initial: {_flow(week)}"
+        for path, week in times.items()
+        if week != house.entries[ABOUT / path].get("initial")
+    ]
 
 
 def _is_label(path: Path, value: Any) -> bool:

@@ -7,7 +7,7 @@ from pathlib import Path as FilePath
 from kvhouse.commands.shared import folder_argument
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.text import printable
 
 
@@ -18,6 +18,8 @@ async def export(console: Console, folder: FilePath) -> None:
 
     An edited entry is changed where it stands, and comments are kept. New entries go to a new file, house.yaml or else
     exported-N.yaml. What devices have announced stays out: each is one line.
+
+    Values stay out too. The times of a week are a value, so the command prints those that the files lack.
     """
     from kvagents.framework.running.survey import survey
     from kvhouse import applying, exporting
@@ -34,7 +36,8 @@ async def export(console: Console, folder: FilePath) -> None:
     house = compile_house(merge(texts)) if texts else House()
     async with console.session() as link:
         await require_configuration(link)
-        tree = await read_tree(link, house.entries)
+        meter_and_price = await rows_below(link, Path(("web", "energy")))
+        tree = await read_tree(link, [*house.entries, *meter_and_price])
         values = tree.values
         decided = applying.decided(values)
         recorded = {path for record in tree.records for path in record} if texts else set()
@@ -52,10 +55,16 @@ async def export(console: Console, folder: FilePath) -> None:
             after = compile_house(merge({**texts, **changed, "the new file": text}))
         except Invalid as error:
             raise CliError(f"nothing was exported: an edit does not fit the files: {error}", Exit.REFUSED) from None
+        times = {}
+        for week in exporting.weeks_in(after):
+            if (reading := (await rows_below(link, week)).get(week)) is not None:
+                times[week] = reading.value
         write_texts(changed, {})
         new = _create(folder, text) if text or not texts else None
         if texts:
             await applying.record_export(link, tree, after, [*lacking, *edits], lacking)
+    for message in exporting.weeks_left_out(after, times):
+        complain(message)
     files = [*changed, *([] if new is None else [str(new)])]
     row = {"file": new and str(new), "edited": list(changed), "entries": len(lacking) + len(edits)}
     console.output().one(row, lambda: "\n".join(map(printable, files)) or "nothing to export")

@@ -1,5 +1,7 @@
 """A week and a scene that were made on the page go into the files of the house."""
 
+import re
+
 import pytest
 
 from tests.support.houses import real_house
@@ -23,10 +25,18 @@ def test_a_week_and_a_scene_are_exported(real_house):
         house.page("POST", "calls/rules.week", week)
         scene = house.page("POST", "calls/rules.scene", {"room": "Den"})
         house.until("home.den.goal", 20)
-        house.kv("export", ".")
+        house.kv("set", "web.energy", '{"meter": "home.mains.power", "price": 0.32}')
+        said = house.kv("export", ".", code=None)
+        assert "the times of home.weeks.den_goal are a value, and were not exported" in said
+        file = house.folder / "exported-1.yaml"
+        assert "web.energy: {meter: home.mains.power, price: 0.32}" in file.read_text()
+        initial = re.search("initial: .*", said)[0]
+        file.write_text(file.read_text().replace("{kind: week", f"{{kind: week, {initial}"))
+        house.kv("delete", "home.weeks.den_goal")
         house.apply()
+        assert house.kv("export", ".", code=None) == "nothing to export"
         assert "no changes" in house.kv("plan", ".")
-        assert "home.weeks.den_goal: {kind: week" in (house.folder / "exported-1.yaml").read_text()
+        assert "home.weeks.den_goal: {kind: week" in file.read_text()
         house.until("home.weeks.den_goal", "mon 06:00 20")
         house.kv("set", "home.den.lamp", "off")
         house.kv("set", scene["path"], "true")
