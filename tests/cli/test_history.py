@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from kvnode.client import ABSENT, History, Recorded
 from kvnode.client.items import Change
@@ -65,6 +66,8 @@ def test_why_there_is_no_past(kv: Kv, fake: FakeClient) -> None:
     assert kv("history", "home.set").out.splitlines()[-1] == "no earlier versions are recorded for home.set"
     fake.recalled = history(NOW, keeps=None)
     assert "no history is kept for home.set; to enable it below @.history" in kv("history", "home.set").out
+    fake.recalled = replace(fake.recalled, path=Path.parse("@.about.home"))
+    assert "entries below @ have none" in kv("history", "@.about.home").out
 
 
 @pytest.mark.parametrize(

@@ -93,6 +93,8 @@ def _table(out: Output, found: History) -> None:
 
 def no_past(found: History) -> str:
     """Explain why there is no history."""
+    if found.path[:1] == ("@",):
+        return f"no history is kept for {found.path}: entries below @ have none"
     if found.keeps is None:
         return f"no history is kept for {found.path}; to enable it below @.history, see kv history --help"
     return f"no earlier versions are recorded for {found.path}"

@@ -127,6 +127,17 @@ def test_a_stored_choice_of_the_meter_keeps_its_meaning(tab, web):
     expect(page.locator(".flow")).to_contain_text("Grid")
 
 
+def test_history_is_not_offered_for_a_name(tab, web):
+    web.write({"@.about.shed": {"name": "Shed"}, "shed": 1})
+    page = tab.open("#/value/shed")
+    versions = page.locator("details section", has_text="Versions")
+    expect(versions).to_contain_text("Keep history")
+    tab.open("#/value/@.about.shed")
+    expect(versions).to_contain_text("Shed")
+    expect(versions).not_to_contain_text("Keep history")
+    web.ask("POST", "batch", {"writes": [{"path": path, "delete": True} for path in ("@.about.shed", "shed")]})
+
+
 def test_a_rule_is_made_from_a_recipe_after_a_replay(tab, web):
     for motion in (False, True):
         web.write({"home.pir.motion": motion})

@@ -299,8 +299,9 @@ export default function value(kv) {
     const rows = [...history.current.map((/** @type {Version} */ one) => ({ ...one, isCurrent: true })), ...history.past];
     if (!rows.length) return nothing;
     const what = values.about(path);
+    const canKeep = !history.keeps && paths.split(path)[0] !== "@" && kv.may("write", "@.history.web");
     return html`<section class="card">
-      <h2>${t("Versions")}<span class="fill"></span>${history.keeps || !kv.may("write", "@.history.web") ? nothing : html`<button @click=${keep}>${t("Keep history")}</button>`}</h2>
+      <h2>${t("Versions")}<span class="fill"></span>${canKeep ? html`<button @click=${keep}>${t("Keep history")}</button>` : nothing}</h2>
       <div class="scroll" tabindex="0" role="region" aria-label=${t("Versions")}>
         <table>
           <thead><tr><th>${t("Value")}</th><th>${t("Written")}</th><th>${t("By")}</th><th>${t("At node")}</th><th>${t("Replacing")}</th><th>${t("Had seen")}</th><th><span class="hidden-text">${t("Undo")}</span></th></tr></thead>
