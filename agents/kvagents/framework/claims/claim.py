@@ -32,6 +32,8 @@ from typing import Any, Final, Literal, Self
 from kvnode.data.hosts import CLAIMS as CLAIMS
 
 WRITE_TIMEOUT_S: Final = 5.0
+CONTENDED_S: Final = 0.1
+"""The minimum pause between two tries at a contended claim, so that it does not load the node."""
 
 TwoHolders = Literal["safe", "unsafe"]
 
@@ -127,6 +129,7 @@ class Claimant:
         self._winner: Claim | None = None
         self._seen_at = 0.0
         self._renewed_at: float | None = None
+        self._written_at = -math.inf
         self._highest = 0
         self.predecessor: str | None = None
         """The session that held the claim before this one took it."""
@@ -142,7 +145,10 @@ class Claimant:
         return self._mine.token
 
     def read(self, claims: Iterable[Claim], now: float, overrules: Callable[[Claim], bool] | None = None) -> None:
-        """Process the sibling claims read from the tree. A holder writes over those that it `overrules` at once."""
+        """Process the sibling claims read from the tree. A holder writes over those that it `overrules`.
+
+        Until two leads have heard each other, each overrules the other. So they pause between their writes.
+        """
         found = list(claims)
         self._highest = max([self._highest, *(claim.token for claim in found)])
         if (
@@ -152,7 +158,8 @@ class Claimant:
             and any(map(overrules, found))
         ):
             found = [self._mine, *(claim for claim in found if not overrules(claim))]
-            self._renewed_at = min(self._renewed_at, now - self._terms.renew_s)
+            due_at = max(now, self._written_at + CONTENDED_S)
+            self._renewed_at = min(self._renewed_at, due_at - self._terms.renew_s)
         winner = max(found, key=lambda claim: claim.rank, default=None)
         if winner != self._winner:
             self._seen_at = now
@@ -187,7 +194,7 @@ class Claimant:
             self.predecessor = self._winner.session
         self._mine = claim
         self._winner = claim
-        self._seen_at = self._renewed_at = now
+        self._seen_at = self._renewed_at = self._written_at = now
         self._highest = max(self._highest, claim.token)
 
     def released(self, wall: datetime) -> Claim | None:

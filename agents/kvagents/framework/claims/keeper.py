@@ -16,7 +16,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.claims.claim import WRITE_TIMEOUT_S, Claim, Claimant, Terms
+from kvagents.framework.claims.claim import CONTENDED_S, WRITE_TIMEOUT_S, Claim, Claimant, Terms
 from kvagents.framework.claims.seat import Seat
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Expect, KvError, NotFound, Reading, Written
@@ -28,8 +28,6 @@ log = logging.getLogger(__name__)
 
 RETRY_S: Final = 1.0
 """The retry interval while the node is unreachable."""
-CONTENDED_S: Final = 0.1
-"""The minimum pause between reads, so that a contended claim does not load the node."""
 NEIGHBOUR_S: Final = 0.2
 """The polling interval for a claim held by another session of this process."""
 _BOOT_ID: Final = FilePath("/proc/sys/kernel/random/boot_id")

@@ -177,3 +177,15 @@ def test_on_one_node_there_are_never_two_and_tokens_only_rise(
             tree.claims = [claim]
             both[name].read(tree.claims, now)
             assert not both[name].may_drive(now)
+
+
+def test_two_leads_that_overrule_each_other_pause_between_their_writes() -> None:
+    a, rival = Claimant(mine("a"), SAFE), replace(mine("b"), token=2)
+    Tree().step(a, 0)
+    a.read([rival], 5, overrules=lambda claim: claim == rival)
+    a.wrote(a.to_write(5, WALL), 5)
+    a.read([rival], 5.01, overrules=lambda claim: claim == rival)
+    assert a.may_drive(5.01)
+    assert a.to_write(5.01, WALL) is None
+    assert a.next_look(5.01) == pytest.approx(5.1)
+    assert a.to_write(5.11, WALL) is not None
