@@ -12,6 +12,8 @@ from .wiring import Channel
 
 TRAVEL_S: Final = 22.0
 """The time in which a motor gets from one end to the other."""
+ARRIVED: Final = 2
+"""A blind counts as arrived if it is this close to its target, in percent."""
 CLOSING_S: Final = 30.0
 """The time from a command until its door can meet the obstacle, even over a slow radio."""
 
@@ -93,7 +95,7 @@ def tilts_wait(journal: Journal) -> Iterator[str]:
         blind = journal.channels[tilt.path.rpartition(".")[0]]
         for move in tilt.writes:
             orders = [order for order in blind.moves if order.cause != "motor" and order.time <= move.time]
-            is_travelling = orders[-1].cause == "agent" and blind.at(move.time) != orders[-1].value
+            is_travelling = orders[-1].cause == "agent" and abs(blind.at(move.time) - orders[-1].value) > ARRIVED
             end = move.time + TRAVEL_S
             later = [write.time for write in (*tilt.writes, *blind.writes) if write.time > move.time + 1]
             is_repeated = move.time < orders[-1].time + 1 and any(time < end for time in later)
