@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from kvagents.framework import Link, WatchItem
+from kvagents.framework.tree.reverts import Reverts
 from kvnode.client import Change, EventItem, Gap, Uptodate
 from kvnode.core.path import Path
 
@@ -58,19 +59,19 @@ class OwnEvents:
 def _without_reverts(hear: Hear) -> Hear:
     """Leave out a retained message that is back because the node has lost a newer one in a crash.
 
-    Only an operator's watch reports that as a gap, so an earlier write of the same node also counts.
+    Only an operator's watch reports that as a gap, so a write that was replaced before also counts.
     """
     last: Change | None = None
+    reverts = Reverts()
     is_after_gap = False
 
     def filtered(item: WatchItem) -> None:
         nonlocal last, is_after_gap
         if isinstance(item, Change):
             before, last = last, item
-            if before is not None and not item.deleted:
-                is_earlier_write = item.dot.inc == before.dot.inc and item.dot.tick < before.dot.tick
-                if is_earlier_write or (is_after_gap and item.stamp < before.stamp):
-                    return
+            is_older = is_after_gap and before is not None and item.stamp < before.stamp
+            if not item.deleted and (reverts.is_revert(item) or is_older):
+                return
         elif isinstance(item, (Gap, Uptodate)):
             is_after_gap = isinstance(item, Gap)
         hear(item)

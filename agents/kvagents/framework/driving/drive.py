@@ -28,6 +28,7 @@ from kvagents.framework.readings.feed import Feed as Feed
 from kvagents.framework.supervision.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reporter import COMMAND
+from kvagents.framework.tree.reverts import Reverts
 from kvnode.client import ABSENT, Change, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
@@ -146,6 +147,7 @@ class Driver:
         self._wake: Final = Wakeup()
         self._wake_at = math.inf
         self._heard: Command | None = None
+        self._reverts: Final = Reverts()
         self._read_back: Any = NOTHING
         self._is_listening = False
 
@@ -274,10 +276,17 @@ class Driver:
                 self.tell(DeviceMachine.turn, _command(item))
             elif not answers_a_turn(item.author) and item.lease is None:
                 self.tell(DeviceMachine.commanded, _command(item))
-        elif not item.deleted:
+        elif item.deleted:  # that has no effect, except on a lease
+            self._end_lease()
+        elif self._reverts.is_revert(item):
+            self._end_lease()
+            self.tell(DeviceMachine.fenced, _command(item), "a later command had replaced it")
+        else:
             self._heard = _command(item)
             self.tell(DeviceMachine.commanded, self._heard)
-        elif self._heard is not None and self._heard.lease_s is not None:  # deleting anything else has no effect
+
+    def _end_lease(self) -> None:
+        if self._heard is not None and self._heard.lease_s is not None:
             self.tell(DeviceMachine.commanded, replace(self._heard, is_over=True))
 
     async def _write(self, write: Write, apply: Apply, join: Apply | None) -> None:

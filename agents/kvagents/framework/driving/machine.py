@@ -321,11 +321,11 @@ class DeviceMachine:
         elif command != part.taken:  # a binding that restarts gets its command again
             self._take_command(part, command)
 
-    def fenced(self, part: Part, command: Command) -> None:
-        """Refuse the command of a deposed lead. Its outcome also keeps a restart from taking it."""
+    def fenced(self, part: Part, command: Command, why: str = "its host had lost the lead") -> None:
+        """Refuse a command that does not count. Its outcome also keeps a restart from taking it."""
         if part.traits.rules.is_action and part.result(command) is not None:
             return  # the other side has carried it out
-        result = Result(Outcome.OVERRULED, "its host had lost the lead")
+        result = Result(Outcome.OVERRULED, why)
         part.record = replace(part.record, last=Last(command.dot, result))
 
     def turn(self, part: Part, command: Command | None) -> None:
