@@ -13,6 +13,7 @@ import pytest
 from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, PYTHON, Host, check_rule
 from tests.package.podman import PROOF, eventually
 from tests.package.test_deb import copy_packages
+from tests.support.nodes import wait_for
 
 pytestmark = PROOF
 
@@ -276,10 +277,12 @@ def test_a_user_installs_a_house_without_root(new_host: Callable[[str], Host], t
     assert "kvnode attic up" in eva("kv up house --install")
     check_rule_of_eva()
     assert "started series/house" in eva("echo 'agents: {series: {}}' > house/more.yaml; kv apply house --yes 2>&1")
-    attic("systemctl restart eva")
+    attic("systemctl stop eva; touch /run/stopped; systemctl start eva")
     check_rule_of_eva()
+    stopped_at = float(attic("stat --format=%Y /run/stopped"))
+    wait_for(lambda: json.loads(eva("kv get @.house.health.attic"))["seen"] > stopped_at + 1, "a new health report")
     eva("systemctl --user is-active kvagent-series-house")
 
     attic.freeze("kvagent-rules-house", "runuser -u eva -- env XDG_RUNTIME_DIR=/run/user/1500 systemctl --user")
-    eventually(eva, "kv errors | grep 'host.attic.rules.house .*made no progress'", timeout_s=20)
+    eventually(eva, "kv errors >&2; kv errors | grep 'host.attic.rules.house .*made no progress'", timeout_s=20)
     check_rule_of_eva()
