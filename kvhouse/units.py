@@ -136,6 +136,8 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) ->
     if start:
         programs = [file for file in files if not file.name.startswith(STEWARD)]
         service.run([places.systemctl("enable", "--no-reload", *wanted)])
+        if programs[0] in changed and (outdated := [file.name for file in programs[1:] if file in changed]):
+            service.run([places.systemctl("stop", *outdated)])  # their last writes need the node that knows them
         for group in (programs[:1], programs[1:]):  # the node, and then all others at once
             for verb, is_changed in (("restart", True), ("start", False)):
                 if names := [file.name for file in group if (file in changed) == is_changed]:

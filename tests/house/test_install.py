@@ -9,11 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from kvhouse import running
+from kvhouse import running, units
 from kvhouse.lineup import Lineup
 from kvhouse.steward import Steward
 from kvnode.client import Unavailable
 from kvnode.service import install
+from kvnode.service.unit import HOUSE_MARK
 from tests.support.commands import Result, fake, kv, kv_here
 
 __all__ = ["fake", "kv", "kv_here"]
@@ -44,11 +45,11 @@ def test_a_house_as_user_services(kv_here: Kv, root: Path) -> None:
     kv_here("init", str(root / "house"))
     done = kv_here("up", str(root / "house"), "--install", "--user", "--no-start")
     assert done.code == 0, done.err
-    units = {file.stem: file for file in (root / "systemd/user").iterdir()}
+    files = {file.stem: file for file in (root / "systemd/user").iterdir()}
     agents = {f"kvagent-{name}" for name in ("mqtt", "web", "rules-house", "series-house")}
-    assert units.keys() == {"kvnode-house", "kvhouse-house", *agents}
-    assert {mode(file) for file in units.values()} == {0o600}
-    rules, node = units["kvagent-rules-house"].read_text(), units["kvnode-house"].read_text()
+    assert files.keys() == {"kvnode-house", "kvhouse-house", *agents}
+    assert {mode(file) for file in files.values()} == {0o600}
+    rules, node = files["kvagent-rules-house"].read_text(), files["kvnode-house"].read_text()
     socket = root / "kvnode/house/sockets/rules-house.sock"
     assert f"--node=unix:{socket}" in rules
     assert f"*:600={socket.parent}/*.sock" in node
@@ -131,3 +132,15 @@ def test_installing_goes_on_if_the_node_is_restarted_under_it(
     done = kv_here("up", str(root / "house"), "--install", "--user", "--free-ports")
     assert "kvnode house up" in done.out, done.err
     assert len(rounds) == 2
+
+
+def test_an_upgrade_stops_the_agents_before_their_node(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A counter writes its last pulses as it stops."""
+    commands = []
+    monkeypatch.setattr(install, "run", commands.extend)
+    places = install.Places.of(True, os.environ)
+    names = ("kvnode-house.service", "kvagent-gpio-house.service")
+    for release in ("1", "2"):
+        commands.clear()
+        units.install(places, dict.fromkeys(names, f"{HOUSE_MARK}\n# Release {release}\n"))
+    assert [tuple(words[-2:]) for words in commands[1:]] == [("stop", names[1]), *(("restart", name) for name in names)]
