@@ -51,7 +51,6 @@ class Upgrade:
     def expect_one_press(self, what: str) -> None:
         """Wait until the house works, and check that a press then opens the door once."""
         until(lambda: self.bus.works(1), what)
-        self.bus.turn_dial()  # a first value is not a change
         self.bus.drain()
         before = self.bus.writes["1/0/1"]
         assert self.bus.works(PATIENCE_S), what
@@ -59,12 +58,18 @@ class Upgrade:
         assert self.bus.writes["1/0/1"] == before + 1, what
         say(f"passed: {what}")
 
+    def has_first_dial_value(self) -> bool:
+        """Turn the dial, and return True if the tree has a value for it. The rule acts only on later changes."""
+        self.bus.turn_dial()
+        return "home.dial" in self.hosts[0].kv("dump", "home")
+
     def go(self) -> None:
         attic, cellar = self.hosts
         assert attic.up(), attic.log
         attic.kv("cluster", "invite", "cellar", "--file", cellar.card / "invitation")
         assert cellar.up("--invitation", "invitation"), cellar.log
         assert self.release in attic.kv("--version")
+        until(self.has_first_dial_value, "the dial's first value")
         self.expect_one_press(f"both hosts run {self.release}")
         attic.kv("hold", "home.lamp", "true", "--for", "1h")
         attic.kv("set", "home.note", "1", "--ack", "all")
