@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.failover.lan import until
 from tests.failover.tour import standing_of
 from tests.family.family import Family
-from tests.family.views import kv
+from tests.family.views import UNSURE, Tree, kv
 
 
 def story(home: Family) -> None:
@@ -19,7 +19,13 @@ def story(home: Family) -> None:
     assert standby.up(), standby.log
     until(lambda: standing_of(standby).lead == standby.name, "the takeover")
     assert lead.up(), lead.log
-    home.zigbee.report_all()
+
+    def has_heard_all() -> bool:
+        """Zigbee2MQTT drops reports until it has found out that its broker is gone, and has dialled again."""
+        home.zigbee.report_all()
+        return UNSURE not in Tree(standby).look(home.zigbee.truths())
+
+    until(has_heard_all, "the devices' reports")
     home.check({"Stairs lamp": True, "Cellar leak": True, "Water main": False})
 
     for is_moving in (True, False):
