@@ -59,10 +59,13 @@ def _is_excused(fault: Fault, look: Look) -> bool:
 
 def _wrong_since(journal: Journal, look: Look, since: float) -> Iterator[tuple[str, str]]:
     """Yield each point that has been wrong all the time, with a description."""
+    troubles = journal.troubles(look.time, look.time)
     for channel in _channels(journal, "relay", "contact", "sensor"):
         shown = look.values.get(channel.path)
         is_known = shown is not None and channel.moves[0].time < since
-        if is_known and shown not in channel.between(since, look.time):
+        is_garbled = any(one.kind == "garbles" and channel.device in one.places for one in troubles)
+        is_marked = is_garbled and channel.path not in look.fresh  # "not available" is a quality, and not an error
+        if is_known and not is_marked and shown not in channel.between(since, look.time):
             yield channel.path, f"{channel.path} has not been the {shown} that is shown for a minute"
     for _, output, source in _rules(journal, "follows"):
         wanted, real = set(source.between(since, look.time)), set(output.between(since, look.time))
