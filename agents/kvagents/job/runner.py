@@ -17,6 +17,7 @@ import anyio
 from kvagents.framework import Failed, Inputs, Link, Machine, WatchItem
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.text import printable
+from kvagents.framework.tree.reverts import without_reverts
 from kvagents.job.config import EACH, Spec
 from kvagents.job.process import find_program, run_program
 from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Record, RunEnd
@@ -80,7 +81,8 @@ class _Runner:
             stack.callback(link.subscribe(self._state.path, self._hear_record))
             if self._spec.when is not None:
                 inputs = await stack.enter_async_context(link.inputs({"when": self._spec.when}))
-                stack.callback(link.subscribe(self._spec.when, partial(self._hear_trigger, inputs)))
+                hear = without_reverts(partial(self._hear_trigger, inputs))
+                stack.callback(link.subscribe(self._spec.when, hear))
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._check_periodically)
                 while True:

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable
+from typing import Final, TypeVar
 
+from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change
+
+Item = TypeVar("Item", bound=WatchItem)
 
 
 class Reverts:
@@ -23,3 +27,22 @@ class Reverts:
         self._ticks[dot.inc] = dot.tick
         self._newest = change
         return False
+
+
+def without_reverts(hear: Callable[[Item], None]) -> Callable[[Item], None]:
+    """Keep a subscriber to one path at the lost value, which its agent or another host restores.
+
+    Otherwise a bell's last press would act again. A value that is back because a lease has ended is passed on.
+    """
+    reverts = Reverts()
+    was_lease = False
+
+    def filtered(item: Item) -> None:
+        nonlocal was_lease
+        if isinstance(item, Change) and not item.deleted:
+            if reverts.is_revert(item) and not was_lease:
+                return
+            was_lease = item.lease is not None
+        hear(item)
+
+    return filtered
