@@ -128,16 +128,18 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) ->
     changed = [file for file, text in files.items() if not file.exists() or file.read_text(encoding="utf-8") != text]
     for file in (file for file in changed if file.exists() and file not in places.house_units()):
         complain(f"the house takes over {file.name}; its options now come from the house's files")
+    programs = [file for file in files if not file.name.startswith(STEWARD)]
+    outdated = [file.name for file in programs[1:] if file in changed and file.exists()]
+    if start and programs[0] in changed and outdated:
+        # Their last writes need the running node. The units are still unchanged, so an interrupted round is repeated.
+        service.run([places.systemctl("stop", *outdated)])
     service.write(InstallPlan([(file, files[file]) for file in changed], []), places, _WORDS)
     sys.stdout.write("".join(f"wrote {file}\n" for file in changed))
     sys.stdout.flush()
     if changed and service.RUNNING.is_dir():
         service.run([places.systemctl("daemon-reload")])
     if start:
-        programs = [file for file in files if not file.name.startswith(STEWARD)]
         service.run([places.systemctl("enable", "--no-reload", *wanted)])
-        if programs[0] in changed and (outdated := [file.name for file in programs[1:] if file in changed]):
-            service.run([places.systemctl("stop", *outdated)])  # their last writes need the node that knows them
         for group in (programs[:1], programs[1:]):  # the node, and then all others at once
             for verb, is_changed in (("restart", True), ("start", False)):
                 if names := [file.name for file in group if (file in changed) == is_changed]:

@@ -143,4 +143,5 @@ def test_an_upgrade_stops_the_agents_before_their_node(root: Path, monkeypatch: 
     for release in ("1", "2"):
         commands.clear()
         units.install(places, dict.fromkeys(names, f"{HOUSE_MARK}\n# Release {release}\n"))
-    assert [tuple(words[-2:]) for words in commands[1:]] == [("stop", names[1]), *(("restart", name) for name in names)]
+    steps = [tuple(words[-2:]) for words in commands if "enable" not in words]
+    assert steps == [("stop", names[1]), ("restart", names[0]), ("restart", names[1])]
