@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+import select
 import shutil
 import signal
 import subprocess
 import sys
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -76,6 +77,19 @@ class Machine:
             with suppress(ProcessLookupError):
                 os.kill(pid, number)
 
+    def kill(self) -> None:
+        """Kill its processes, and wait for their exit. A dying process leaves `pids` before its files are closed."""
+        while pids := self.pids():
+            with ExitStack() as stack:
+                pidfds = []
+                for pid in pids:
+                    with suppress(ProcessLookupError):
+                        pidfds.append(stack.enter_context(open(os.pidfd_open(pid), "rb", buffering=0)))
+                self.signal(signal.SIGKILL)
+                for pidfd in pidfds:
+                    has_exited, _, _ = select.select([pidfd], [], [], 90)
+                    assert has_exited, f"a killed process still runs on {self.name}"
+
     def cpu_s(self) -> float:
         """Return the CPU time of its processes, with that of threads and children that have ended."""
         return sum(map(cpu_s_of, self.pids()))
@@ -135,5 +149,5 @@ class Host(Machine):
 
     def power_off(self) -> None:
         self.plug(False)
-        until(lambda: self.signal(signal.SIGKILL) or not self.pids(), "the end of all processes")
+        self.kill()
         self._up.wait()
