@@ -34,6 +34,8 @@ DEVICE: Final = "device"
 
 LAPSE: Final = "lapse"
 """A wish names this beside its choices if a rule that has lost its inputs may replace it when they are back."""
+ENDED: Final = "ended"
+"""A wish names this beside its choices when no rule backs it any more. The device then stays as it is."""
 _MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|hold (?P<hold>\d{1,9})|release)\]\Z")
 
 
@@ -170,6 +172,8 @@ class Decision:
     """True while a command that has an outcome is still being tried."""
     fail_safe: bool = False
     """True if the output has a fail-safe value that no lapse of its commands triggers."""
+    command_age: float | None = None
+    """The seconds for which a rule's command may wait. An agent that gives them understands the end of a wish."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -199,7 +203,7 @@ _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(("since", "until"), datetime),
     **dict.fromkeys(("goal", "sent", "found"), object),
     **dict.fromkeys(("busy", "fail_safe"), bool),
-    "hold": (int, float),
+    **dict.fromkeys(("hold", "command_age"), (int, float)),
     "via": Path,
 }
 

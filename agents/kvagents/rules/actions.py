@@ -240,4 +240,5 @@ class Actions:
         except Refused as error:
             raise AttributeProblem(self._key, error.message) from None
         is_action = point.source is not None and point.source.accepts == ACTION
-        return Write(point.path, command, value, is_action, Domain.for_writing(point))
+        device, habits = self._names.catalogue.place(point)
+        return Write(point.path, command, value, device, habits, is_action, Domain.for_writing(point))

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from kvagents.framework import Config, FullKv, values_below
 from kvagents.framework.planning.fade import FADE
+from kvagents.framework.planning.habits import Habits, opens_a_way, place_of
 from kvagents.framework.planning.hints import LIST_IT
 from kvagents.rules.rooms import Room, listed
 from kvnode.core.path import ROOT, Element, Path, Pattern
@@ -28,6 +29,7 @@ from kvnode.data.text.spelling import did_you_mean
 READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#")
 """The entries against which rules are checked."""
 _KIND_IN_PLACE: Final = re.compile(r"(?P<kind>\w+) in (?P<place>.+)")
+_LAMP_PARTS: Final = ("brightness", "colour_temp", "colour", FADE)
 PARTS: Final = frozenset(
     {FADE, *(part for name in (*FUNCTIONS, "meter", "charger") for part in device_types()[name].parts)}
 )
@@ -88,6 +90,15 @@ class Catalogue:
     def commanded(self, path: Path, value: Any = None) -> Path:
         """Return the point that a command for a path is meant for: itself, or a part of a device."""
         return self._index.commanded(path, value)
+
+    def place(self, point: Point) -> tuple[Path, Habits]:
+        """Return the device with which a point shares the answer to who decides, and its habits as a part of it."""
+        name = str(point.path[-1])
+        if point.kind_name is None and name in _LAMP_PARTS:
+            return point.path.parent, Habits(name)
+        device, name = place_of(point.path, point.kind_name, point.source.device if point.source else None)
+        is_way_in = opens_a_way(self._devices.owner(point.path), point.path)
+        return device, Habits(name, point.kind_name, opens_a_way=is_way_in)
 
     def takes_states(self, point: Point) -> bool:
         """Return True for a point in everyday use that can be set, and is not an action such as a press."""

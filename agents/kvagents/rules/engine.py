@@ -10,10 +10,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
+from kvagents.rules.acts import Act, Acts
 from kvagents.rules.asking import QUESTION
 from kvagents.rules.evaluation import Evaluator
 from kvagents.rules.facts import Fact, Facts
@@ -21,7 +22,8 @@ from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import Heard, State
-from kvagents.rules.steps import Act, Steps
+from kvagents.rules.steps import Steps
+from kvagents.rules.upkeep import Upkeep
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
 
@@ -45,8 +47,10 @@ class Engine:
         """The rules that a change of each input may start, continue or end."""
         self._last_values: dict[Path, Any] = {}
         """The value of each path that the next one is compared with. It is kept while the path has a fault."""
-        self._outputs: Final = Outputs(self._rules, self.facts)
-        self._steps: Final = Steps(self.facts, self._outputs)
+        acts = Acts()
+        self._outputs: Final = Outputs(self._rules, self.facts, acts.write)
+        self._upkeep: Final = Upkeep(self._outputs, self.facts)
+        self._steps: Final = Steps(self.facts, self._outputs, acts)
         self._evaluator: Final = Evaluator(self._rules, self.facts, self._outputs, self._steps)
         self._triggers: list[_Firing] = []
         self._dirty: dict[Path, None] = {}
@@ -55,16 +59,14 @@ class Engine:
         self._next_timer: datetime | None = None
         self._evaluated: set[Path] = set()
         """The rules evaluated since the last call of :meth:`changed`."""
-        self._contested: dict[Path, None] = {}
-        """The command paths at which a rule's command may have to be written again."""
+        self._resumed: list[Running] = []
+        """The rules that have started from a stored state since the last step."""
+        self._stepped_at: datetime | None = None
 
     # -- rules -------------------------------------------------------------------------------------------------
 
-    def add(self, rule: Rule, state: State | None, now: datetime, *, goes_on: bool = False) -> None:
-        """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule.
-
-        With `goes_on`, a run that another host has begun is not interrupted.
-        """
+    def add(self, rule: Rule, state: State | None, now: datetime) -> None:
+        """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
         running.read_times(self.facts, now)
         for source in _followed_inputs(self._rules[rule.path].rule) if rule.path in self._rules else ():
@@ -80,17 +82,15 @@ class Engine:
         self._dirty[rule.path] = None
         self._outputs.begin(running)
         if state is not None:
-            self._steps.resume(running, now, goes_on=goes_on)
-            self._contested |= {write.command: None for write in rule.writes}
-            self._outputs.repair(running, now, self._steps.commands)
-            self._outputs.redirect(running, now, self._steps.commands)
+            self._steps.resume(running, now)
+            self._resumed.append(running)
 
     def remove(self, path: Path, now: datetime) -> list[Act]:
         """Remove a rule. Return its final writes, which undo what a run in progress has begun."""
         running = self._rules.get(path)
         if running is None:
             return []
-        self._steps.undo(running, now)
+        self._steps.abandon(running, now)
         acts = self._steps.take(now)
         del self._rules[path]
         self.facts.explained.difference_update(write.path for write in running.rule.writes)
@@ -103,12 +103,13 @@ class Engine:
         self._set_timer(path, None)
         return acts
 
-    def forget(self, state: State, now: datetime) -> None:
-        """Restore the values that a deleted rule held back, given its last state. The next step returns the writes."""
-        if state.active:
-            for path, want in state.wants.items():
-                if heir := self._outputs.restore(path, want, now, self._steps.commands):
-                    self._evaluated.add(heir.rule.path)
+    def forget(self, states: Iterable[State]) -> None:
+        """Let the values return that deleted or disabled rules have held back, given their last `states`."""
+        for state in states:
+            if state.earlier:
+                self._outputs.uncover(state)
+        for running in self._rules.values():
+            self._outputs.reconsider(running)
 
     def give_up(self, path: Path, now: datetime) -> None:
         """Deactivate a rule as if its condition had ended, because this instance may no longer run it."""
@@ -127,7 +128,7 @@ class Engine:
             running = self._rules[path]
         if not running.steps and not running.rule.is_state and void.runs[:1] != running.state.runs[:1]:
             running.state.finish = void.finish
-            self._steps.undo(running, now)
+            self._steps.abandon(running, now)
         running.saved = None
         self._evaluated.add(path)
 
@@ -135,7 +136,7 @@ class Engine:
         """Correct the commands that another instance of a state rule wrote during a partition."""
         running = self._rules[path]
         if running.rule.is_state:
-            self._outputs.repair(running, now, self._steps.commands, only_own=True)
+            self._upkeep.repair(running, now, only_own=True)
 
     def holds(self, path: Path) -> list[SafetyHold]:
         """Return the safety holds that a rule wants to have in the tree."""
@@ -156,7 +157,7 @@ class Engine:
     @property
     def has_work(self) -> bool:
         """True if the next step has a rule to evaluate, or may have to write a rule's command again."""
-        return bool(self._dirty or self._contested or self._triggers)
+        return bool(self._dirty or self._outputs.to_review or self._triggers)
 
     @property
     def may_save_later(self) -> bool:
@@ -176,21 +177,25 @@ class Engine:
 
     def troubles(self) -> dict[Path, Trouble | None]:
         """Return the error code and message of each rule, or None for a rule that works."""
-        return {path: running.trouble for path, running in self._rules.items()}
+        return {path: self._trouble(running) for path, running in self._rules.items()}
+
+    def _trouble(self, running: Running) -> Trouble | None:
+        if running.trouble is None and running.rule.moves_doors and self._stepped_at is not None:
+            return self._upkeep.trouble(running, self._stepped_at)
+        return running.trouble
 
     def explain(self, path: Path, now: datetime) -> dict[str, Any]:
         """Describe a rule's current status: why it is not running, or what it is waiting for."""
         running = self._rules[path]
-        held = {
-            str(output): running.held_back_by(output, self._outputs.writers(output)) for output in running.state.wants
-        }
+        held = {str(write.path): self._outputs.held_back_by(running, write, now) for write in running.rule.writes}
+        trouble = self._trouble(running)
         return {
             "held": {output: other for output, other in held.items() if other is not None},
             "active": running.state.active,
             "cause": running.cause,
             "says": running.reason,
             "inputs": running.record("", "", self.facts, now, {}).inputs,
-            "trouble": None if running.trouble is None else running.trouble.message,
+            "trouble": None if trouble is None else trouble.message,
             "next": running.due(now),
             "skipped": None if running.skipped is None else running.skipped.value(),
         }
@@ -215,7 +220,7 @@ class Engine:
             self._last_values.setdefault(path, fact.value)
         self._outputs.heard(path, fact)
         if before.dot != fact.dot and path in self._outputs.listeners:
-            self._contested[path] = None
+            self._review(path)
         is_new = (before.dot, before.time, before.value) != (fact.dot, fact.time, fact.value)
         was_foreseen = is_new and path in self.facts.own_writes  # perhaps with another value
         if was_foreseen:
@@ -231,7 +236,7 @@ class Engine:
                 fact.is_explained,
             )
         ):
-            chain = self._outputs.chain_to(path, now, fact.value)
+            chain = self._outputs.chains.leading_to(path, now, fact.value)
             sources: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
             for dependent in (rule for source in sources for rule in self._dependents.get(source, ())):
                 running = self._rules[dependent]
@@ -260,11 +265,13 @@ class Engine:
 
     def hear_record(self, path: Path, value: Any) -> bool:
         """Note an entry below ``@.commands``. Returns True if a rule sets its output."""
-        command = self._outputs.listeners.take(path, value)
-        if not self._outputs.is_set(command):
-            return False
-        self._contested[command] = None
-        return True
+        return self._review(self._outputs.listeners.take(path, value))
+
+    def _review(self, command: Path) -> bool:
+        device = self._outputs.device_at.get(command)
+        if device is not None:
+            self._outputs.to_review[device] = None
+        return device is not None
 
     def hear_question(self, entry: Path, value: Any, now: datetime) -> None:
         """Note an entry below ``@.inbox``, and wake the run that waits for it."""
@@ -272,7 +279,7 @@ class Engine:
         self._dirty |= {path: None for path, running in self._rules.items() if running.given.get(QUESTION) == entry}
 
     def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
-        chain = self._outputs.chain_to(path, now, trigger.value)
+        chain = self._outputs.chains.leading_to(path, now, trigger.value)
         trigger = trigger._replace(path=path, is_foreign=not chain and author.startswith(AUTHOR))
         dependents = (self._rules[dependent] for dependent in self._dependents.get(path, ()))
         rules = [
@@ -289,11 +296,12 @@ class Engine:
 
     def due(self, now: datetime) -> datetime | None:
         """Return when :meth:`step` must be called next, unless an input changes first."""
-        times = (now if self.has_work else self._next_timer, self._outputs.due())
+        times = (now if self.has_work else self._next_timer, self._upkeep.due())
         return min((time for time in times if time is not None), default=None)
 
     def step(self, now: datetime) -> list[Act]:
         """Evaluate the rules that are due, and return their actions. Call :meth:`changed` for the states to save."""
+        self._stepped_at = now
         self.facts.own_writes.expire(now)
         firings, self._triggers = self._triggers, []
         if not firings:
@@ -324,10 +332,12 @@ class Engine:
                 self._set_timer(path, running.due(now))
         for computed in explained ^ self.facts.explained:  # the rules that lack it may have been evaluated first
             self._dirty |= self._dependents.get(computed, {})
-        self._outputs.release(now, self._steps.commands)
-        contested, self._contested = self._contested, {}
-        for command in contested:
-            self._outputs.resend(command, now, self._steps.commands)
+        self._outputs.settle(now)
+        resumed, self._resumed = self._resumed, []
+        for running in resumed:
+            self._upkeep.repair(running, now)
+        for device in self._upkeep.review(now):
+            self._evaluated.update(running.rule.path for running in self._outputs.writers(device))
         acts = self._steps.take(now)
         self._evaluated.update(act.rule.path for act in acts)
         return acts
@@ -345,7 +355,7 @@ class Engine:
         """Return the rules whose state has changed since the last call."""
         found = []
         evaluated, self._evaluated = {path for path in self._evaluated if path in self._rules}, set()
-        outputs = {write.path for path in evaluated for write in self._rules[path].rule.writes}
+        outputs = {device for path in evaluated for device in self._rules[path].rule.devices}
         for path in evaluated | {rival.rule.path for output in outputs for rival in self._outputs.writers(output)}:
             running = self._rules[path]
             value = running.state.value()

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import takewhile
 from typing import Any, Final
 
 from kvagents.rules.edges import reached_edges
 from kvagents.rules.facts import INPUT_CODES, NOT_SET, Explained, Facts, Undecided, Unknown
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.rule import CAUSE, Edge, Send, Write
+from kvagents.rules.rule import CAUSE, Edge, Rule, Send, Write
 from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import Heard, PendingSteps
 from kvagents.rules.steps import Steps
@@ -30,6 +31,8 @@ MAX_RUNS_A_MINUTE: Final = 600
 SUSPENSION: Final = timedelta(minutes=10)
 """How long a rule is suspended after a loop."""
 MINUTE: Final = timedelta(minutes=1)
+LOOK_BACK: Final = timedelta(minutes=2)
+"""An edge that is this old is too old for any door."""
 ON_TIME_S: Final = 5.0
 """A timer that fires within this time is not late."""
 WAITS_FOR_CLOCK: Final = Trouble(CLOCK, f"{NOT_SET}, so the rule waits")
@@ -56,6 +59,8 @@ class Evaluator:
             running.reason = "it is paused"
             if state.done is not None:
                 state.done = now
+            running.is_paused = True
+            state.forget_slots(rule.weeks)
             return
         running.schedule_at = None
         running.clock_at = None
@@ -80,6 +85,9 @@ class Evaluator:
         self._keep_past(running, now)
         if running.trouble == Trouble("input", NOT_SET):
             running.trouble = WAITS_FOR_CLOCK
+        if running.is_paused:
+            running.is_paused = False
+            self._outputs.reconsider(running)
         running.chain = ()
         running.is_first_evaluation = False
 
@@ -109,7 +117,25 @@ class Evaluator:
         if now < ends_at:
             running.delay_ends_at = ends_at
         elif self._may_run(running, now):
-            self.flip(running, wanted, running.cause, now)
+            self.flip(running, wanted, running.cause, now, late_by=self._lateness(running, ends_at - state.waits, now))
+
+    def _lateness(self, running: Running, delay: timedelta, now: datetime) -> timedelta:
+        """Return at least how long ago a rule that moves doors should have begun or ended, as after an outage."""
+        rule = running.rule
+        if not rule.moves_doors or (running.is_new and running.state.since is None):
+            return timedelta()
+        follows_clock = running.clock_at is not None or bool(rule.recent)
+        if follows_clock and not running.is_first_evaluation:
+            return timedelta()
+        horizon = now - delay - LOOK_BACK
+        changes = [fact.time for fact in self._facts.of_names(rule, running.names(), now).values()]
+        for span in rule.during:
+            edge = span.look(horizon, rule.place)[1]
+            while edge is not None and edge <= now:
+                changes.append(edge)
+                edge = span.look(edge, rule.place)[1]
+        changed_at = max(filter(None, (horizon, rule.written, *changes)))
+        return max(now - delay - changed_at, timedelta())
 
     def _do_without_inputs(self, running: Running, error: Unknown, now: datetime) -> None:
         """Let ``for`` and ``linger`` run on, but start nothing. An active rule lapses if its inputs stay away."""
@@ -128,7 +154,14 @@ class Evaluator:
             running.delay_ends_at = ends_at
         elif self._may_run(running, now):
             state.lapsed = True
-            self.flip(running, False, running.reason, now, lambda act: isinstance(act, Write))
+            given_up = self._given_up(rule)
+            self._outputs.end(running, given_up)
+            self.flip(running, False, running.reason, now, lambda act: not _waits_for_inputs(act))
+
+    def _given_up(self, rule: Rule) -> set[Path]:
+        """Return the devices that a rule gives up with its inputs: those that its ``else`` or another rule sets."""
+        devices = {act.device for step in rule.otherwise for act in step.acts if isinstance(act, Write)}
+        return devices | {device for device in rule.devices if len(self._outputs.writers(device)) > 1}
 
     def _dead_inputs(self, running: Running, now: datetime) -> Trouble | None:
         """Report the inputs that a condition has had to do without."""
@@ -143,13 +176,13 @@ class Evaluator:
         """Go on after the inputs were lost. If the condition still holds, only what the lapse undid is done again."""
         rule, state = running.rule, running.state
         state.lapsed = False
-        if not wanted:
-            if any(isinstance(act, Send) for step in rule.otherwise for act in step.acts):
-                self._steps.start(running, "else", running.cause, now, {}, only=lambda act: isinstance(act, Send))
+        given_up = self._given_up(rule)
+        if wanted:
+            self.flip(running, True, running.cause, now, partial(_is_set_again, rule, given_up), late_by=LOOK_BACK)
             return
-        undone = {act.path for step in rule.otherwise for act in step.acts if isinstance(act, Write)}
-        undone |= {write.path for write in rule.writes if len(self._outputs.writers(write.path)) > 1}
-        self.flip(running, True, running.cause, now, lambda act: isinstance(act, Write) and act.path in undone)
+        self._outputs.end(running, rule.devices.keys() - given_up)
+        if any(_waits_for_inputs(act) for step in rule.otherwise for act in step.acts):
+            self._steps.start(running, "else", running.cause, now, {}, only=_waits_for_inputs)
 
     def _wanted(self, running: Running, now: datetime) -> bool:
         """Return whether the rule should be active. Raises Unknown."""
@@ -189,18 +222,21 @@ class Evaluator:
         why: str,
         now: datetime,
         only: Callable[[Write | Send], bool] | None = None,
+        *,
+        late_by: timedelta = timedelta(),
     ) -> None:
         """Activate or deactivate a state rule, and start its ``do`` or ``else``."""
         state = running.state
-        ended = None if is_active else self._outputs.end(running, now, self._steps.commands)
-        state.active = is_active
-        state.since = now
-        state.waits = None
         state.repeat = None
         if is_active:
             self._prepare(running, now, {})
+        elif not state.lapsed:
+            self._outputs.end(running, running.rule.devices)
+        state.active = is_active
+        state.since = now
+        state.waits = None
         running.is_dirty = running.rule.until is not None  # the opposite condition may already hold
-        self._steps.start(running, "do" if is_active else "else", why, now, {}, ended or frozenset(), only=only)
+        self._steps.start(running, "do" if is_active else "else", why, now, {}, only=only, late_by=late_by)
 
     # -- computed values ---------------------------------------------------------------------------------------
 
@@ -229,8 +265,9 @@ class Evaluator:
                 self._facts.explained.discard(write.path)
             present = self._facts[write.path]
             if value != running.computed.get(write.path, ABSENT if present.value is None else present.value):
-                self._steps.commands(running)[write.path] = running.computed[write.path] = value
-                self._outputs.caused(write.path, (*running.chain, running.rule.name), now)
+                running.computed[write.path] = value
+                self._outputs.write(running, write.path, value, running.rule.author)
+                self._outputs.chains.note(write.path, (*running.chain, running.rule.name), now)
 
     # -- changes and times -------------------------------------------------------------------------------------
 
@@ -250,7 +287,8 @@ class Evaluator:
                 running.trouble = Trouble("week", f"{path} is {fact.complaint}")
             elif heard is None or heard.value != slot.value or not slot.since <= heard.time < slot.until:
                 state.heard[path] = Heard(slot.value, now)
-                triggers.append(Trigger(slot.value, None if heard is None else heard.value, path=path))
+                old = None if heard is None else heard.value
+                triggers.append(Trigger(slot.value, old, path=path, late_by=now - (fact.time or now)))
         running.inputs_at = min(ends, default=None)
         return triggers
 
@@ -282,7 +320,7 @@ class Evaluator:
             running.caused_at = now - timedelta(seconds=trigger.age_s)
             self._prepare(running, now, given)
             done = self._outputs.done_elsewhere(running.rule, trigger.written_elsewhere)
-            self._steps.start(running, "do", running.cause, now, given, done)
+            self._steps.start(running, "do", running.cause, now, given, done, late_by=trigger.late_by)
 
     def _evaluate_edge(self, running: Running, edge: Edge, now: datetime) -> None:
         given = running.rule.naming(edge.name)
@@ -349,7 +387,7 @@ class Evaluator:
             running.trouble = None
             running.caused_at = now
             self._prepare(running, now, given)
-            self._steps.start(running, "do", running.cause, now, given)
+            self._steps.start(running, "do", running.cause, now, given, late_by=now - time)
         state.done = now
 
     def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool | None:
@@ -377,7 +415,7 @@ class Evaluator:
 
     def _prepare(self, running: Running, now: datetime, given: Mapping[str, Any]) -> None:
         """Note what ``restore`` and ``repeat`` need, before ``do`` begins."""
-        self._steps.remember(running)
+        self._steps.remember(running, now)
         if running.rule.repeat_s:
             running.state.repeat = PendingSteps("do", (), now + timedelta(seconds=running.rule.repeat_s), given)
 
@@ -451,3 +489,16 @@ class Evaluator:
         running.chain = ()
         recent.clear()
         return False
+
+
+def _waits_for_inputs(act: Write | Send) -> bool:
+    """Return True for an action of ``else`` that a lost sensor does not justify: an event, or a door's value."""
+    return isinstance(act, Send) or act.habits.needs_cause(act.value)
+
+
+def _is_set_again(rule: Rule, devices: set[Path], act: Write | Send) -> bool:
+    """Return True for an action of ``do`` that counts again when a sensor is back. The pulse of a gate does not."""
+    if isinstance(act, Send) or act.device not in devices:
+        return False
+    is_pulse = act.needs_cause(act.value) and act.habits.kind not in ("cover", "lock")
+    return rule.is_safety or not is_pulse

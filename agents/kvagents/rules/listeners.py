@@ -5,10 +5,13 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
-from kvagents.rules.facts import Fact
+from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
+from kvagents.rules.facts import Fact, Facts
+from kvagents.rules.rule import Write
+from kvagents.rules.state import Want
 from kvnode.core.path import Path
 from kvnode.data.holds import Decision, Intent, Mark, is_automatic
-from kvnode.data.outcomes import COMMANDS, Last
+from kvnode.data.outcomes import COMMANDS, Last, Result
 
 
 class _Record(NamedTuple):
@@ -21,7 +24,8 @@ class _Record(NamedTuple):
 class Listeners:
     """The agents that take wishes and holds, by the command path that they listen to."""
 
-    def __init__(self) -> None:
+    def __init__(self, facts: Facts) -> None:
+        self._facts: Final = facts
         self._records: Final[dict[Path, dict[Path, _Record]]] = {}
         self._carried_out: Final[dict[Path, str]] = {}
         """The ID of the last command that has reached each device. This covers actions too, which take no wishes."""
@@ -50,6 +54,20 @@ class Listeners:
         """Return when a person last chose a value for the device, as its agent has judged."""
         return max(filter(None, (record.chosen_at for record in self._of(command))), default=None)
 
+    def decided_at(self, command: Path) -> datetime | None:
+        """Return when a person last chose a value for the device, or released it."""
+        return max(filter(None, (record.decision.since for record in self._of(command))), default=None)
+
+    def is_released(self, command: Path, since: datetime) -> bool:
+        """Return True if a person has given the device back to the rules since that time."""
+        decided_at = self.decided_at(command)
+        return decided_at is not None and decided_at > since and self.chosen_at(command) is None
+
+    def command_age(self, command: Path) -> timedelta:
+        """Return for how long a command may wait. The rules let none wait for longer than the default."""
+        ages_s = [record.decision.command_age for record in self._of(command) if record.decision.command_age]
+        return timedelta(seconds=min([DEFAULT_COMMAND_AGE_S, *ages_s]))
+
     def shift(self, step: timedelta) -> None:
         """Keep the ages of the choices across a step of the clock."""
         for records in self._records.values():
@@ -61,20 +79,78 @@ class Listeners:
         """Return True if an agent enforces some safety hold, be it one of a higher rank."""
         return any(one.decision.safety is not None for one in self._of(command))
 
-    def awaits_wish(self, command: Path, present: Fact, after: tuple[str, ...]) -> bool:
-        """Return True if an agent would carry out a wish, and has finished with what `command` holds at `present`."""
+    def is_held(self, command: Path, now: datetime) -> bool:
+        """Return True if a hold or a safety rule keeps the rules from the device."""
+        if any(record.decision.hold or record.decision.safety for record in self._of(command)):
+            return True
+        return self.has_unseen_hold(command, now)
+
+    def has_unseen_hold(self, command: Path, now: datetime) -> bool:
+        """Return True if the command path has a hold that waits for the device's agent."""
+        present = self._facts[command]
+        hold_s = Mark.of(present.author).hold_s
+        if not hold_s or present.time is None or command not in self or self.have_heard(command):
+            return False
+        return now < present.time + timedelta(seconds=hold_s)
+
+    def is_left_to_rules(self, command: Path, after: tuple[str, ...]) -> bool:
+        """Return True if no hold, safety rule or choice is in force, apart from the choices in `after`."""
+        return all(record.decision.admits(after) and not record.decision.safety for record in self._of(command))
+
+    def will_grant(self, write: Write, wish: Want, now: datetime) -> bool:
+        """Return True if the device has a wish's value, or gets it when all holds have ended."""
+        if write.needs_cause(wish.value):
+            return False
+        if self.has_unseen_hold(write.command, now):
+            return True
+        decisions = [record.decision for record in self._of(write.command) if record.decision.outdated is None]
+        return any(decision.hold or decision.admits(wish.after or ()) for decision in decisions)
+
+    def own_value(self, write: Write, now: datetime) -> Any:
+        """Return the value that a part has or is about to get, leaving out safety holds and refused commands."""
+        reading, command = self._facts[write.path], self._facts[write.command]
+        is_newer = command.time is not None and (reading.time is None or command.time > reading.time)
+        if write.command not in self:
+            return command.value if is_newer else reading.value
+        is_recent = command.time is not None and now - command.time <= self.command_age(write.command)
+        is_pending = is_newer and is_recent and not self.have_heard(write.command)
+        if is_pending and Mark.of(command.author).intent is Intent.COMMAND and not self.is_held(write.command, now):
+            return command.value
+        goals = [record.decision.goal for record in self._of(write.command) if record.decision.goal is not None]
+        return goals[0] if goals else reading.value
+
+    def awaits_wish(self, command: Path, after: tuple[str, ...]) -> bool:
+        """Return True if an agent would carry out a wish, and has finished with the write at `command`."""
         return any(
-            one.decision.admits(after) and one.decision.outdated is None and _is_over(one, present)
+            one.decision.admits(after) and one.decision.outdated is None and _is_over(one, self._facts[command])
             for one in self._of(command)
         )
 
-    def have_heard(self, command: Path, present: Fact) -> bool:
-        """Return True if an agent has recorded an outcome for what `command` holds at `present`."""
-        return any(one.last is not None and one.last.dot == present.dot for one in self._of(command))
+    def is_outdated(self, command: Path) -> bool:
+        """Return True if a program's command to another part or to a group has ended the wish at `command`."""
+        return any(record.decision.outdated is not None for record in self._of(command))
 
-    def have_carried_out(self, command: Path, present: Fact) -> bool:
-        """Return True if an agent has sent its device what `command` holds at `present`."""
-        return self._carried_out.get(command) == present.dot
+    def keeps_wish(self, command: Path) -> bool:
+        """Return True if the wish at `command` may still be granted, by agents that all understand its end."""
+        decisions = [record.decision for record in self._of(command)]
+        if any(decision.command_age is None for decision in decisions):
+            return False
+        return any(decision.outdated != self._facts[command].dot for decision in decisions)
+
+    def final_result(self, command: Path) -> Result | None:
+        """Return the result of the write at `command`, unless it is still being tried."""
+        for record in self._of(command):
+            if record.last is not None and record.last.dot == self._facts[command].dot and not record.decision.busy:
+                return record.last.result
+        return None
+
+    def have_heard(self, command: Path) -> bool:
+        """Return True if an agent has recorded an outcome for the write at `command`."""
+        return any(one.last is not None and one.last.dot == self._facts[command].dot for one in self._of(command))
+
+    def have_carried_out(self, command: Path) -> bool:
+        """Return True if an agent has sent its device the write at `command`."""
+        return self._carried_out.get(command) == self._facts[command].dot
 
     def _of(self, command: Path) -> list[_Record]:
         return list(self._records.get(command, {}).values())

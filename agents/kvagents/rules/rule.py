@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from kvagents.framework import Problem
 from kvagents.framework.planning.expression import Expression
+from kvagents.framework.planning.habits import MAIN, Habits
 from kvagents.framework.planning.moments import Moment, Place, Span
 from kvagents.framework.toolbox.inbox import asks
 from kvagents.rules.every import Every
@@ -78,9 +79,17 @@ class Write:
     path: Path
     command: Path
     value: Any
+    device: Path
+    """The lamp, blind or thermostat of which it is a part. Any other value stands for itself."""
+    habits: Habits
     is_action: bool = False
     """True for a command that is not a state, such as a press. It cannot be undone."""
     domain: Domain = ANYTHING
+
+    def needs_cause(self, value: Any) -> bool:
+        """Return True for a value that must not follow later: one that moves a door, or a press."""
+        is_press = self.is_action and self.habits.name == MAIN and value is True
+        return is_press or self.habits.needs_cause(value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,7 +237,7 @@ class Rule:
         return (
             *self.priority,
             is_ordinary and path in self.borrowed,
-            is_ordinary and bool(self.triggers - self.weeks.keys()),
+            is_ordinary and (not self.is_state or bool(self.triggers - self.weeks.keys())),
         )
 
     @cached_property
@@ -258,6 +267,10 @@ class Rule:
         """Return the path of `when` that has triggered a run, if one has."""
         return self.when.get(given[CAUSE]) if CAUSE in given else next(iter(self.when.values()), None)
 
+    def is_timed(self, given: Mapping[str, Any]) -> bool:
+        """Return True if a time of `at` has triggered a run."""
+        return any(given.get(CAUSE, text) == text for text, _ in self.at)
+
     @cached_property
     def branches(self) -> tuple[Expression, ...]:
         """The conditions by which its steps branch."""
@@ -268,6 +281,19 @@ class Rule:
     def writes(self) -> tuple[Write, ...]:
         """The writes in ``do`` and ``else``."""
         return tuple(act for step in (*self.do, *self.otherwise) for act in step.acts if isinstance(act, Write))
+
+    @cached_property
+    def devices(self) -> Mapping[Path, tuple[Write, ...]]:
+        """The devices that it sets, each with one write for every part."""
+        parts: dict[Path, dict[Path, Write]] = {}
+        for write in self.writes:
+            parts.setdefault(write.device, {})[write.path] = write
+        return {device: tuple(writes.values()) for device, writes in parts.items()}
+
+    @cached_property
+    def moves_doors(self) -> bool:
+        """True if it sets a door, a gate or a lock."""
+        return any(write.habits.opens_a_way or write.habits.kind == "lock" for write in self.writes)
 
     @cached_property
     def asks_at(self) -> tuple[Path, ...]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
@@ -39,6 +39,8 @@ class Trigger(NamedTuple):
     written_elsewhere: datetime | None = None
     """The time of a change that comes from another host, by that host's clock."""
     path: Path | None = None
+    late_by: timedelta = timedelta()
+    """The time since the slot of a week has begun."""
 
 
 @dataclass(slots=True, eq=False)
@@ -75,7 +77,11 @@ class Running:
     steps: deque[Step] = field(default_factory=deque)
     step_at: datetime | None = None
     given: Mapping[str, Any] = field(default_factory=dict)
-    returned: frozenset[Path] = frozenset()
+    done_elsewhere: frozenset[Path] = frozenset()
+    """The actions of this run that the other side of a split has carried out."""
+    late_by: timedelta = timedelta()
+    """The time by which the run began too late, as after an outage."""
+    is_paused: bool = False
     before: dict[Path, Any] = field(default_factory=dict)
     """The values that the run in progress has replaced; None where they were unknown."""
     is_delayed: bool = False
@@ -120,19 +126,18 @@ class Running:
             return False
         return path in restored_by((*self.steps, *(self.rule.otherwise if self.state.active else ())))
 
-    def held_back_by(self, path: Path, writers: Iterable[Running]) -> str | None:
-        """Return the name of the rule for which this one's value has to wait, if there is one among the `writers`."""
-        if path not in self.state.wants or not self.state.wants[path].held:
-            return None
-        for other in writers:
-            want = other.state.wants.get(path)
-            if want is not None and not want.held and (other.state.active or other.borrows(path)):
-                return other.rule.name
-        return None
+    def keeps_note_of(self, path: Path) -> bool:
+        """Return True if the rule knows the value below its own, as a borrower or as a safety rule."""
+        if self.rule.is_safety and self.state.active:
+            return path in self.state.earlier
+        return self.borrows(path)
 
     def standing(self, path: Path) -> tuple[Any, ...]:
-        """Orders the active state rules that set `path`. Among equals, the one that began last wins."""
-        return *self.rule.standing(path), self.state.since or datetime.min.replace(tzinfo=UTC)
+        """Orders the active rules that set `path`. Among equals, the one that began last wins."""
+        began = self.state.since
+        if not self.rule.is_state and self.state.runs:
+            began = self.state.runs[0].time
+        return *self.rule.standing(path), began or datetime.min.replace(tzinfo=UTC), self.rule.path.key
 
     def due(self, now: datetime) -> datetime | None:
         """Return when the rule must be evaluated next."""
@@ -199,7 +204,7 @@ class Running:
         )
         state.repeat = state.repeat and replace(state.repeat, due=state.repeat.due + step)
         state.progress = state.progress and replace(state.progress, due=state.progress.due + step)
-        state.wants = {path: replace(want, time=want.time + step) for path, want in state.wants.items()}
+        state.wants = {path: want.shifted(step) for path, want in state.wants.items()}
         state.edges = {key: mark + step if isinstance(mark, datetime) else mark for key, mark in state.edges.items()}
         self.recent.clear()
         if state.done is not None and self.done_ahead is not None and self.done_ahead <= now:
@@ -249,11 +254,11 @@ class Running:
         times = [fact.time for fact in facts.of_names(self.rule, self.names(), now).values() if fact.time is not None]
         return min(max(times, default=now), now)
 
-    def begin(self, steps: Sequence[Step], now: datetime, given: Mapping[str, Any], returned: frozenset[Path]) -> None:
+    def begin(self, steps: Sequence[Step], now: datetime, given: Mapping[str, Any], done: frozenset[Path]) -> None:
         """Start a sequence of steps."""
         self.steps = deque(steps)
         self.given = given
-        self.returned = returned
+        self.done_elsewhere = done
         self.before = {}
         self.is_delayed = False
         self.step_at = now + timedelta(seconds=steps[0].wait_s) if steps else None

@@ -6,9 +6,9 @@ runs.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
-from datetime import datetime
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 from functools import cached_property, lru_cache
 from typing import Any, Final, NamedTuple, Self
 
@@ -17,6 +17,16 @@ from kvnode.core.path import Path, PathError
 
 STATES: Final = Path(("@", "rules"))
 MAX_RUNS: Final = 10
+_WANT_FLAGS: Final = {
+    "held": "held",
+    "wish": "is_wish",
+    "hold": "is_hold",
+    "scheduled": "is_scheduled",
+    "restored": "is_restored",
+    "done": "is_done",
+    "withheld": "is_withheld",
+}
+_WANT_TIMES: Final = ("postponed", "replaced")
 
 
 @lru_cache(maxsize=4096)
@@ -27,7 +37,7 @@ def state_of(rule: Path) -> Path:
 
 @dataclass(frozen=True, slots=True)
 class Want:
-    """The value that a rule last wanted for a path. `held` is true while a rule of higher rank overrides it."""
+    """The value that a rule last wanted for a path. `held` is true while it waits for its turn."""
 
     value: Any
     time: datetime
@@ -37,24 +47,46 @@ class Want:
     """The choices that were known when the wish was first written. It never names a later one."""
     is_hold: bool = False
     """True for the value of an active safety rule."""
+    is_scheduled: bool = False
+    """True for a value of ``at`` or of a week."""
+    is_restored: bool = False
+    """True for the value that ``restore`` gives back."""
+    is_done: bool = False
+    """True once the device's agent has carried out the command. This is noted only where it matters."""
+    is_withheld: bool = False
+    """True for a door's value that was not sent, because its turn came too late."""
+    postponed: datetime | None = None
+    """The time until which ``hands`` keeps it from the device."""
+    replaced: datetime | None = None
+    """When a newer value of another rule took its place, although this rule stayed active."""
 
     def entry(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
-        flags = {"held": self.held, "wish": self.is_wish, "hold": self.is_hold}
-        after = {} if self.after is None else {"after": list(self.after)}
-        return {
-            "value": self.value,
-            "time": self.time,
-            **{key: True for key, is_set in flags.items() if is_set},
-            **after,
-        }
+        entry = {"value": self.value, "time": self.time}
+        for key, name in _WANT_FLAGS.items():
+            if getattr(self, name):
+                entry[key] = True
+        for key in _WANT_TIMES:
+            if (time := getattr(self, key)) is not None:
+                entry[key] = time
+        if self.after is not None:
+            entry["after"] = list(self.after)
+        return entry
 
     @classmethod
     def from_entry(cls, entry: Any) -> Self:
         """Read what :meth:`entry` wrote."""
-        after = tuple(map(str, entry["after"])) if "after" in entry else None
-        held, is_wish, is_hold = (bool(entry.get(key)) for key in ("held", "wish", "hold"))
-        return cls(entry["value"], _time(entry["time"]), held, is_wish, after, is_hold)
+        fields: dict[str, Any] = {name: bool(entry.get(key)) for key, name in _WANT_FLAGS.items()}
+        fields |= {key: _time(entry[key]) for key in _WANT_TIMES if key in entry}
+        if "after" in entry:
+            fields["after"] = tuple(map(str, entry["after"]))
+        return cls(entry["value"], _time(entry["time"]), **fields)
+
+    def shifted(self, step: timedelta) -> Self:
+        """Return it with its times moved by a step of the clock."""
+        postponed = self.postponed and self.postponed + step
+        replaced = self.replaced and self.replaced + step
+        return replace(self, time=self.time + step, postponed=postponed, replaced=replaced)
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,6 +202,11 @@ class State:
     """The stored records of the values whose recent past the rule reads."""
     edges: dict[str, bool | datetime] = field(default_factory=dict)
     """The mark of each condition in ``when``."""
+
+    def forget_slots(self, weeks: Iterable[Path]) -> None:
+        """Make the rule set the present values of its weeks when it next runs."""
+        for week in weeks:
+            self.heard.pop(week, None)
 
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""

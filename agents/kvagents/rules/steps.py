@@ -1,7 +1,7 @@
 """Carries out the steps of a run, and collects the resulting commands and events. Pure.
 
 A run that is interrupted undoes what it has begun, and starts nothing. If its agent was only restarted, the remaining
-steps keep their times.
+steps keep their times. After a crash or a takeover, the run goes on as it was.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
@@ -17,11 +17,12 @@ from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.toolbox.inbox import asks
 from kvagents.rules import asking
+from kvagents.rules.acts import Act, Acts
 from kvagents.rules.facts import Facts, Unknown
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.rule import Earlier, Rule, Send, Step, Write
+from kvagents.rules.rule import Earlier, Rule, Send, Step, Write, restored_by
 from kvagents.rules.running import Running, Trouble
-from kvagents.rules.state import MAX_RUNS, PendingSteps
+from kvagents.rules.state import MAX_RUNS, PendingSteps, Want
 from kvagents.rules.values import filled
 from kvnode.core.path import Path
 from kvnode.data.literals import MISFIT, Misfit
@@ -30,45 +31,27 @@ _RIVAL_PARTS: Final = ("colour", "colour_temp")
 """Setting one of these parts of a light cancels the other."""
 
 
-@dataclass(slots=True)
-class Act:
-    """The commands and events that one rule produced. Write its state in the same batch, unless it `may_lead`."""
-
-    rule: Rule
-    writes: dict[Path, Any] = field(default_factory=dict)
-    events: list[tuple[Path, Any]] = field(default_factory=list)
-    withdrawn: list[Path] = field(default_factory=list)
-    """The questions that it no longer waits for."""
-    authors: dict[Path, str] = field(default_factory=dict)
-    """The author of each write, which marks the wishes."""
-    may_lead: bool = False
-    """True if the writes may be stored before the state. If that is lost, the next instance makes the same wishes."""
-
-
 class Steps:
     """The runs of all rules of one engine."""
 
-    def __init__(self, facts: Facts, outputs: Outputs) -> None:
+    def __init__(self, facts: Facts, outputs: Outputs, acts: Acts) -> None:
         self._facts: Final = facts
         self._outputs: Final = outputs
-        self._acts: dict[Running, Act] = {}
+        self._acts: Final = acts
         self.asking: Final = asking.Asking()
 
     def take(self, now: datetime) -> list[Act]:
         """Return the actions collected since the last call."""
-        acts, self._acts = self._acts, {}
-        for running, act in acts.items():
-            act.authors = {command: self._outputs.author_of(running, command) for command in act.writes}
-            rule = running.rule
-            is_sole_writer = all(len(self._outputs.writers(write.path)) == 1 for write in rule.writes)
+        self._outputs.settle(now)
+        acts = list(self._acts.values())
+        self._acts.clear()
+        for act in acts:
+            rule = act.rule
+            is_sole_writer = all(len(self._outputs.writers(device)) == 1 for device in rule.devices)
             are_wishes = rule.author not in act.authors.values()
-            act.may_lead = rule.is_idempotent and is_sole_writer and are_wishes
+            act.may_lead = rule.is_idempotent and is_sole_writer and are_wishes and not rule.moves_doors
             self._facts.own_writes.share(rule, act.writes, now)
-        return list(acts.values())
-
-    def commands(self, running: Running) -> dict[Path, Any]:
-        """The commands that a rule is about to write."""
-        return self._act(running).writes
+        return acts
 
     def start(
         self,
@@ -77,11 +60,12 @@ class Steps:
         why: str,
         now: datetime,
         given: Mapping[str, Any],
-        returned: frozenset[Path] = frozenset(),
+        done_elsewhere: frozenset[Path] = frozenset(),
         *,
         only: Callable[[Write | Send], bool] | None = None,
+        late_by: timedelta = timedelta(),
     ) -> None:
-        """Start ``do`` or ``else``, or `only` some of their actions. The `returned` paths are left to others."""
+        """Start ``do`` or ``else``, or `only` some of their actions."""
         rule, state = running.rule, running.state
         steps = rule.do if did == "do" else rule.otherwise
         if only is not None:
@@ -94,16 +78,18 @@ class Steps:
         if not rule.undoes_on_restart:
             state.finish = {}
         self.interrupt(running, now, except_for=own)
-        if did == "do":
+        if did == "do" and only is None:
             state.wants = {path: want for path, want in state.wants.items() if want is not undone.get(path)}
         state.runs = [running.record(did, why, self._facts, now, given), *state.runs][:MAX_RUNS]
-        running.begin(steps, now, given, returned)
+        running.begin(steps, now, given, done_elsewhere)
+        running.late_by = late_by
         running.did = did if only is None else None
         running.before = {
             write.path: before[write.path] for write in rule.writes if write.command in own and write.path in before
         }
         self._schedule(running, now, now)
         self.advance(running, now)
+        self._outputs.settle(now)
 
     def _certain(self, rule: Rule, steps: Sequence[Step], given: Mapping[str, Any], now: datetime) -> Iterator[Step]:
         """Yield the steps that a new run is sure to take. Only a branch at its very start is decided by now."""
@@ -139,16 +125,16 @@ class Steps:
             running.steps = deque(steps)
             running.state.runs[0].chose.append(text)
 
-    def remember(self, running: Running) -> None:
+    def remember(self, running: Running, now: datetime) -> None:
         """Note the values that ``restore`` puts back. A run in progress has changed them, so its notes stay."""
-        if running.steps and running.state.earlier:
-            return
-        running.state.earlier = {}
-        for write in running.rule.writes:
-            if isinstance(write.value, Earlier):
-                reading, command = self._facts[write.path], self._facts[write.command]
-                is_on_its_way = command.time is not None and (reading.time is None or command.time > reading.time)
-                running.state.earlier[write.path] = command.value if is_on_its_way else reading.value
+        rule = running.rule
+        unrestored = restored_by(running.steps)
+        earlier = {path: value for path, value in running.state.earlier.items() if path in unrestored}
+        for write in rule.writes:
+            is_unenforced = rule.is_safety and write.command not in self._outputs.listeners
+            if (isinstance(write.value, Earlier) or is_unenforced) and write.path not in earlier:
+                earlier[write.path] = self._outputs.unborrowed(running, write, now)
+        running.state.earlier = earlier
 
     def advance(self, running: Running, now: datetime) -> None:
         """Take the steps that are due."""
@@ -164,16 +150,24 @@ class Steps:
                 self._withdraw(running, asking.end(running))
             if step.cases:
                 self._branch(running, step, now)
-            for act in step.acts:
-                try:
-                    self._carry_out(running, act, now)
-                except Unknown as error:
-                    running.trouble = Trouble(error.code, f"{act.path} is not set: {error}")
-                except Misfit as error:
-                    running.trouble = Trouble(MISFIT, f"{act.path} is not set: {error}")
-            if running.steps and running in self._acts:
-                self._facts.own_writes.note(running.rule, self.commands(running), now)
+            self._take_step(running, step, since - running.late_by, now)
             self._schedule(running, since, now)
+
+    def _take_step(self, running: Running, step: Step, due: datetime, now: datetime) -> None:
+        for act in step.acts:
+            try:
+                self._carry_out(running, act, due, now)
+            except Unknown as error:
+                running.trouble = Trouble(error.code, f"{act.path} is not set: {error}")
+            except Misfit as error:
+                running.trouble = Trouble(MISFIT, f"{act.path} is not set: {error}")
+        if step.acts:
+            self._outputs.settle(now)
+        for act in step.acts:
+            if isinstance(act, Write) and (other := self._outputs.held_back_by(running, act, now)):
+                running.state.runs[0].held[act.path] = other
+        if running.steps and running in self._acts:
+            self._facts.own_writes.note(running.rule, self._acts[running].writes, now)
 
     def _schedule(self, running: Running, since: datetime, now: datetime) -> None:
         """Set the time of the next step. A computed delay without a result cancels the run."""
@@ -200,7 +194,7 @@ class Steps:
 
     def _withdraw(self, running: Running, question: Path | None) -> None:
         if question is not None:
-            self._act(running).withdrawn.append(question)
+            self._acts[running].withdrawn.append(question)
 
     def _ask(self, running: Running, path: Path, message: dict[str, Any], now: datetime) -> dict[str, Any]:
         """Return a message as a question, in the place of the run's last one. One with a mistake has no buttons."""
@@ -217,42 +211,53 @@ class Steps:
         writes = {write.command: write for write in running.rule.writes}
         for command, value in running.state.finish.items():
             if command not in writes:  # the rule has been edited since
-                self.commands(running)[command] = value
+                self._acts.write(running, command, value, running.rule.author)
             elif command not in except_for:
-                write = writes[command]
-                if isinstance(write.value, Earlier) and running.state.earlier.get(write.path) is not None:
-                    value = running.state.earlier[write.path]  # another rule may have set it meanwhile
-                self._outputs.set(running, write, value, now, self.commands, is_wish=True)
+                self._undo_write(running, writes[command], value, now)
         running.state.finish, running.before = {}, {}
 
-    def resume(self, running: Running, now: datetime, *, goes_on: bool = False) -> None:
-        """Take up the stored run of a rule, unless its delays have been edited or its next step is too late.
+    def _undo_write(self, running: Running, write: Write, value: Any, now: datetime) -> None:
+        is_restored = isinstance(write.value, Earlier) and running.state.earlier.get(write.path) is not None
+        if is_restored:
+            value = running.state.earlier[write.path]  # another rule may have set it meanwhile
+        is_hold = running.rule.is_safety and running.state.active
+        want = Want(value, now, held=True, is_wish=True, is_hold=is_hold, is_restored=is_restored)
+        self._outputs.want(running, write, want)
 
-        What the run has begun is undone first, unless it `goes_on` from another host.
-        """
+    def abandon(self, running: Running, now: datetime) -> None:
+        """Undo what a run has begun, because its rule or its agent stops. That is no reason to move a door."""
+        finish = running.state.finish
+        doors = [
+            write.command
+            for write in running.rule.writes
+            if write.command in finish and write.habits.needs_cause(finish[write.command])
+        ]
+        self.undo(running, now, except_for=doors)
+
+    def resume(self, running: Running, now: datetime) -> None:
+        """Take up the stored run of a rule, unless its delays have been edited or its next step is too late."""
         progress = running.state.progress
-        self._resume(running, now, goes_on=goes_on)
+        self._resume(running, now)
         if progress is not None and not running.steps:
             self._withdraw(running, progress.given.get(asking.QUESTION))
 
-    def _resume(self, running: Running, now: datetime, *, goes_on: bool) -> None:
+    def _resume(self, running: Running, now: datetime) -> None:
         rule, state, progress = running.rule, running.state, running.state.progress
         if progress is None and state.runs:  # an earlier version stored the results of steps that had not begun, too
             waiting = {write.command for write in rule.writes if write.path not in state.runs[0].wrote}
             state.finish = {command: value for command, value in state.finish.items() if command not in waiting}
         steps = () if progress is None else _remaining(rule, progress)
         if progress is None or not steps or not state.runs or running.suspended_until(now):
+            self.abandon(running, now)
             self.interrupt(running, now)
             return
         is_late = (now - progress.due).total_seconds() > rule.late_s
-        if goes_on and state.finish and not is_late:
+        if state.finish and not is_late:
             self._take_up(running, steps, progress, now)
             return
+        self.abandon(running, now)
         self.interrupt(running, now)
-        wanted = {path: want.value for path, want in state.wants.items()}
-        if all(
-            isinstance(act, Write) and wanted.get(act.path, act) == act.value for step in steps for act in step.acts
-        ):
+        if all(_is_wanted(act, state.wants.get(act.path)) for step in steps for act in step.acts):
             return  # undoing has had the same effect
         if is_late:
             running.trouble = Trouble("missed", "the rest of a run was missed while the agent was down")
@@ -277,10 +282,7 @@ class Steps:
         except Unknown:
             return False
 
-    def _act(self, running: Running) -> Act:
-        return self._acts.setdefault(running, Act(running.rule))
-
-    def _carry_out(self, running: Running, act: Write | Send, now: datetime) -> None:
+    def _carry_out(self, running: Running, act: Write | Send, due: datetime, now: datetime) -> None:
         if isinstance(act.value, Earlier) and not self._is_restored(running, act.path, act.value):
             return
         value = self._value(running, act, now)
@@ -289,17 +291,32 @@ class Steps:
             if asks(act.path, value):
                 value = self._ask(running, act.path, value, now)
             run.sent[act.path] = value
-            self._act(running).events.append((act.path, value))
-            self._outputs.caused(act.path, running.chain, now)
-        elif act.path not in running.returned:
+            self._acts[running].events.append((act.path, value))
+            self._outputs.chains.note(act.path, running.chain, now)
+        elif act.path not in running.done_elsewhere:
             run.wrote[act.path] = value
-            running.before.setdefault(act.path, self._facts[act.path].value)
-            follows_week = running.rule.source(running.given) in running.rule.weeks
-            self._outputs.set(running, act, value, now, self.commands, is_wish=running.is_delayed or follows_week)
-            if (other := running.held_back_by(act.path, self._outputs.writers(act.path))) is not None:
-                run.held[act.path] = other
-            elif running.rule.hands_s and self._outputs.is_postponed(running, act):
-                run.held[act.path] = "a change by hand"
+            if running.steps and act.path not in running.before:
+                running.before[act.path] = self._outputs.unborrowed(running, act, now)
+            self._want(running, act, value, due, now)
+
+    def _want(self, running: Running, write: Write, value: Any, due: datetime, now: datetime) -> None:
+        """Record the value of a step. That for a door keeps the time at which it was `due`, if that is long ago."""
+        rule, state = running.rule, running.state
+        is_hold = rule.is_safety and state.active
+        is_late = write.habits.needs_cause(value) and now - due > self._outputs.listeners.command_age(write.command)
+        if is_late and not state.active:
+            running.trouble = Trouble("missed", f"{write.path} was not set, because it was too late to move a door")
+        follows_week = rule.source(running.given) in rule.weeks
+        want = Want(
+            value,
+            due if is_late and not is_hold else now,
+            held=True,
+            is_wish=rule.is_state or running.is_delayed or follows_week,
+            is_hold=is_hold,
+            is_scheduled=follows_week or rule.is_timed(running.given),
+            is_restored=isinstance(write.value, Earlier),
+        )
+        self._outputs.want(running, write, want)
 
     def _is_restored(self, running: Running, path: Path, part: Earlier) -> bool:
         """Return False for a part that must be left alone, such as the brightness of a lamp that was off."""
@@ -336,6 +353,13 @@ class Steps:
             return running.state.earlier[act.path]
         value = filled(act.value, evaluate, Unknown, running.rule.place.local(now))
         return act.domain.fit(value) if isinstance(act, Write) else value
+
+
+def _is_wanted(act: Write | Send, want: Want | None) -> bool:
+    """Return True if an action would set what its rule has last set."""
+    if isinstance(act.value, Earlier):
+        return want is None or want.is_restored
+    return isinstance(act, Write) and want is not None and want.value == act.value
 
 
 def _remaining(rule: Rule, progress: PendingSteps) -> Sequence[Step]:

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from kvagents.rules.acts import Act
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.rule import Rule
 from kvagents.rules.state import State
-from kvagents.rules.steps import Act
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 

@@ -85,7 +85,7 @@ def test_a_restart_goes_on_in_the_same_case() -> None:
     home.set("06:00", "home.key", 1)
     home.restart(at("06:05"))
     home.until("07:00")
-    assert home.log()[1:] == ["06:05:00 home.front = False", "06:10:00 home.front = False", "06:10:00 home.done = True"]
+    assert home.log()[1:] == ["06:10:00 home.front = False", "06:10:00 home.done = True"]
 
 
 def test_a_new_run_that_takes_another_case_undoes_what_the_last_one_began() -> None:

@@ -55,13 +55,13 @@ def test_a_restart_alone_changes_nothing():
     assert home.log() == []
 
 
-def test_an_interrupted_run_undoes_what_it_began():
+def test_a_run_goes_on_after_a_crash():
     garden = {"in": "home.garden", "at": "06:00", "do": [{"valve": True}, "20 min", {"valve": False}]}
     home = House({"garden": garden})
     home.until("06:05")
     home.restart(at("06:06"))
     home.until("12:00")
-    assert home.log() == ["06:00:00 home.garden.valve = True", "06:06:00 home.garden.valve = False"]
+    assert home.log() == ["06:00:00 home.garden.valve = True", "06:20:00 home.garden.valve = False"]
 
 
 @pytest.mark.parametrize(("back", "does"), [("07:09", ["07:09:00 home.bed.blind = 0"]), ("07:11", [])])
@@ -164,9 +164,9 @@ def test_a_rule_that_begins_or_ends_below_another_waits():
         "17:00 100",
         "19:00 30",
         "21:00 100",
-        "22:30 30",
+        "22:30 70",
         "22:45 100",
-        "23:30 0",
+        "23:30 50",
     ]
 
 

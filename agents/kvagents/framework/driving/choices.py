@@ -28,7 +28,7 @@ class Choices:
         self.current = Decision()
         self.hold_due = math.inf
         """The time at which the hand hold must be counted next."""
-        self._counted_at = 0.0
+        self.counted_at = 0.0
         self._known: Final[deque[str]] = deque(maxlen=MOST_KNOWN)
         """The IDs of earlier choices. Another host may not have heard that they have ended."""
 
@@ -62,17 +62,17 @@ class Choices:
         self.current = Decision(since=since)
         self.hold_due = math.inf
 
-    def forget_time(self) -> None:
-        """Mark the choice as one of unknown age, so that it gives way to any that another host knows of."""
-        self.current = replace(self.current, since=None)
+    def reinstate(self, decision: Decision, counted_at: float) -> None:
+        """Go back to an earlier decision. Its hand hold has kept running since it was last counted."""
+        self._set(decision, counted_at)
 
     def count_hold(self, now: float, wall: datetime) -> bool:
         """Update the time that is left of the hand hold. Returns True if it has run out."""
         if self.current.hold is None:
             return False
-        if now >= self._counted_at + self.current.hold:
+        if now >= self.counted_at + self.current.hold:
             return True
-        left_s = self.current.hold - (now - self._counted_at)
+        left_s = self.current.hold - (now - self.counted_at)
         self._set(replace(self.current, hold=left_s, until=wall + timedelta(seconds=left_s)), now)
         return False
 
@@ -101,7 +101,7 @@ class Choices:
 
     def _set(self, decision: Decision, now: float) -> None:
         self.current = decision
-        self._counted_at = now
+        self.counted_at = now
         self.hold_due = math.inf if decision.hold is None else now + min(decision.hold, SAVE_HOLD_S)
         if decision.choice and decision.choice not in self._known:
             self._known.append(decision.choice)

@@ -49,7 +49,7 @@ def classify(part: Part, before: Any, now: float, *, is_first: bool, is_held: bo
         return Origin.OTHER_PART
     if reports.away is not None or reports.returns_until < math.inf:
         return Origin.RETURN
-    if is_first and (part.traits.is_set_at_start or (reports.was_down and is_held)):  # a hold outlasts a power cut
+    if now < reports.blackout_until or (is_first and part.traits.is_set_at_start):
         return Origin.RETURN
     if is_first and reports.may_be_outdated:
         return Origin.RETURN if is_held else Origin.LOST_HOST

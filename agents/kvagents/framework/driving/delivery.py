@@ -47,7 +47,7 @@ SENT: Final = Result(Outcome.SENT)
 UNANSWERED: Final = Result(Outcome.SENT, "the device has not reported its new state")
 STOPPED: Final = "stopped"
 """The code of the error for a door or a blind that has not arrived."""
-_BAD_VALUES: Final = frozenset({"bad_value", "conversion", "out_of_range", "value"})
+BAD_VALUES: Final = frozenset({"bad_value", "conversion", "out_of_range", "value"})
 """Errors for which the command is to blame, so that another attempt would fail in the same way."""
 _NOT_SENT: Final = frozenset({"offline", "no_node", "unavailable"})
 """Errors after which a write has certainly had no effect."""
@@ -84,7 +84,7 @@ class Sender:
         is_open = known is None or (known is ON_ITS_WAY and not delivery.attempts)
         if is_open or (why is not None and known is not None and known.outcome is Outcome.SENT):
             part.overrule(delivery.command, why or "it was withdrawn before the device had answered")
-        if delivery.cause is Cause.COMMAND:
+        if delivery.cause is Cause.COMMAND or part.traits.habits.needs_cause(delivery.value):
             part.note_executed(delivery.command)  # or a restart would try it again
             if part.slots.request is delivery.target:
                 part.slots.request = None
@@ -276,7 +276,7 @@ class Sender:
         delivery.must_ask = error.code == "no_answer"
         self._pause(delivery, self._policy)
         is_overtaken = delivery.cause is Cause.COMMAND and delivery.before not in (None, part.reports.value)
-        if delivery is part.delivery and (is_overtaken or error.code in _BAD_VALUES or _fails_for_good(part, delivery)):
+        if delivery is part.delivery and (is_overtaken or error.code in BAD_VALUES or _fails_for_good(part, delivery)):
             self.give_up(part)
 
     def progressed(self, part: Part) -> None:

@@ -8,17 +8,14 @@ from typing import Final, NamedTuple
 
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.declare import sources_of
+from kvagents.framework.planning.habits import MAY_OPEN, opens_a_way
 from kvagents.framework.tree.follower import Hear
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
 from kvnode.data._devices.finding import devices_among
-from kvnode.data._devices.roles import PartRole
 from kvnode.data.about import ABOUT
 from kvnode.data.points import Points
-
-_MAY_OPEN: Final = ("cover", "switch", None)
-"""The kinds of outputs that may move a door. A lock has habits of its own."""
 
 
 class Relatives(NamedTuple):
@@ -79,12 +76,9 @@ class FollowedDevices:
     def opens_a_way(self, entry: Path) -> bool:
         """Return True if an output moves a door or a gate, or is the relay of one."""
         known = self._outputs.get(entry)
-        if known is None or (kind := self._points.sources[known.point].kind) not in _MAY_OPEN:
+        if known is None or self._points.sources[known.point].kind not in MAY_OPEN:
             return False
-        device = devices_among(self._points, [known.point]).owner(known.point)
-        if device is None or device.parts[0].role is not PartRole.CONTROL:
-            return False
-        return device.is_entrance or (kind == "cover" and device.type.name == "door")
+        return opens_a_way(devices_among(self._points, [known.point]).owner(known.point), known.point)
 
     def relatives(self, entry: Path) -> Relatives | None:
         """Return the outputs that a write to this one changes too, or None if there are none."""

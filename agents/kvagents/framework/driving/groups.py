@@ -27,15 +27,18 @@ def overrides_holds(write: SharedWrite) -> bool:
     return write.delivery.cause is Cause.SAFETY or write.traits.habits.name == STOP
 
 
-def give_way(part: Part, sender: Sender) -> None:
-    """Stop pursuing a value that a write to a group or a member has undone, unless it has yet to go out."""
+def give_way(part: Part, sender: Sender, *, is_choice: bool = False) -> None:
+    """Stop pursuing a value that a write to a group or a member has undone, unless it has yet to go out.
+
+    A wish ends for good, unless the write `is_choice` of a person: then it returns after a release.
+    """
     delivery = part.delivery
     if delivery is not None and (not delivery.attempts or delivery.cause in PROTECTIVE):
         return
     if delivery is not None:
         sender.finish(part, delivery, UNANSWERED)
     request = part.slots.request
-    if request is not None and request.cause is Cause.WISH and request.command is not None:
+    if request is not None and request.cause is Cause.WISH and request.command is not None and not is_choice:
         part.outdated = request.command.dot
     if request is not None and request.cause is not Cause.HAND_HOLD and not part.is_leased:
         part.slots.request = None

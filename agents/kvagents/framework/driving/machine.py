@@ -28,7 +28,7 @@ from kvagents.framework.driving.choices import Choices
 from kvagents.framework.driving.classification import Origin
 from kvagents.framework.driving.commands import Command, Record
 from kvagents.framework.driving.contest import contest
-from kvagents.framework.driving.delivery import DONE, SENT, STOPPED, Sender
+from kvagents.framework.driving.delivery import BAD_VALUES, DONE, SENT, STOPPED, Sender
 from kvagents.framework.driving.parts import (
     SETTLE_S,
     Ask,
@@ -39,6 +39,7 @@ from kvagents.framework.driving.parts import (
     Save,
     SharedWrite,
     Traits,
+    Trial,
     Trouble,
     Write,
 )
@@ -51,7 +52,7 @@ from kvagents.framework.planning.habits import MAIN, STOP, TILT
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
 from kvnode.core.path import Path
-from kvnode.data.holds import DEVICE, MAX_HOLD_S, Decision, Intent, SafetyHold
+from kvnode.data.holds import DEVICE, ENDED, MAX_HOLD_S, Decision, Intent, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result, unmarked
 
 BRIEF_READ_S: Final = 0.5
@@ -60,6 +61,8 @@ URGENT_FOR: Final = timedelta(seconds=10)
 """This covers a wish that was made during a takeover."""
 LATE: Final = timedelta(seconds=1)
 """A wish that has taken longer to arrive has waited for a link."""
+BOOT_S: Final = 300.0
+"""After a power cut, a device that cannot announce its return gets this long for its first report."""
 
 AT_THE_DEVICE: Final = "it was changed at the device"
 
@@ -72,6 +75,7 @@ class DeviceMachine:
         self._sender: Final = Sender(random, policy)
         self._choices: Final = Choices()
         self._safety: Final = Safety(self.parts, self._sender)
+        self._trial: Trial | None = None
         self._operated_part: Part | None = None
         self._operated_at = -math.inf
 
@@ -97,8 +101,12 @@ class DeviceMachine:
 
     def _pursue_targets(self) -> None:
         """Start a delivery where the target has changed or the device has lost it. End those without a target."""
+        if self._trial is not None and self._trial.part.delivery is not self._trial.delivery:
+            self._end_trial(self._trial)
         for part in self.parts.values():
             slots = part.slots
+            if slots.request is None and self._choices.is_held:
+                self._uphold(part)
             if part.is_abandoned and slots.request is None and slots.fail_safe is None:
                 self._fall_back(part)
             target = slots.desired()
@@ -113,6 +121,27 @@ class DeviceMachine:
             if part.delivery is not None and part.traits.habits.name == TILT:
                 self._sender.postpone_tilt(part, part.delivery)
 
+    def _uphold(self, part: Part) -> None:
+        """Put the hand hold back in its slot, as after a start or after a command that has failed."""
+        value, habits = part.slots.last_value.value, part.traits.habits
+        is_commanded = any(other.delivery and other.delivery.cause is Cause.COMMAND for other in part.others)
+        if self._choices.current.via != part.traits.src or value is None or not part.is_caught_up or is_commanded:
+            return
+        is_lost = part.reports.value is not None and not part.has(value)
+        self._stand(part, Target(value, Cause.HAND_HOLD, is_due=is_lost and not habits.needs_cause(value)))
+
+    def _end_trial(self, trial: Trial) -> None:
+        """Go back to who decided before, if a command or a wish has gone out and has not had any effect."""
+        self._trial = None
+        if not trial.has_failed:
+            return
+        for part, value in trial.last_values.items():
+            part.slots.last_value.value = value
+        trial.part.reports.sent = trial.part.reports.value
+        if self._choices.current.choice == trial.choice:
+            self._choices.reinstate(trial.decision, trial.counted_at)
+        self._judge_wishes()
+
     def _deliver_again(self, part: Part, target: Target) -> None:
         """Give a part the value that it has lost. A device that is to be off gets nothing that switches it on."""
         part.needs_restoring = False
@@ -122,8 +151,11 @@ class DeviceMachine:
             part.is_abandoned = True
             self._sender.begin(part, Delivery(target, target.value, Cause.FAIL_SAFE))
             return
+        if target.value is None or part.traits.habits.needs_cause(target.value):
+            return
         main = part.main
-        if target.value is None or (main is not None and part.contradicts(target.value, main, main.slots.own_value)):
+        would_switch_on = main is not None and part.contradicts(target.value, main, main.slots.own_value)
+        if would_switch_on:
             return
         wish = target.command if target.cause is Cause.WISH and target.command is part.wish else None
         self._sender.begin(part, Delivery(target, target.value, Cause.RESTORE, wish))
@@ -138,8 +170,9 @@ class DeviceMachine:
             self._end_reading(part)
         if now >= reports.returns_until:
             reports.returns_until = math.inf
-            if reports.is_unread:
+            if reports.is_unread or now < reports.blackout_until:
                 self._restore(was_away=True)
+            reports.blackout_until = -math.inf
         if part.delivery is not None:
             self._sender.mind_timers(part)
         if part.alone_since is not None and now >= self._alone_until(part):
@@ -191,7 +224,8 @@ class DeviceMachine:
         part.has_command = part.is_caught_up = False
         reports = part.reports
         reports.is_unread = True
-        reports.was_down = was_down
+        if was_down:
+            reports.blackout_until = math.inf if traits.tells_absence else self._now + BOOT_S
         reports.may_be_outdated = may_be_outdated
         must_read = traits.is_read and reports.value is not None and not traits.is_set_at_start
         reports.reads_until = self._now + SETTLE_S if must_read else math.inf
@@ -225,8 +259,9 @@ class DeviceMachine:
         choice = self._choices.current
         if slots.last_value.value is not None and part.delivery is None:
             if self._choices.is_held and choice.via == traits.src:
-                self._stand(part, Target(slots.last_value.value, Cause.HAND_HOLD, is_due=traits.is_set_at_start))
-            elif traits.rules.restore and traits.is_restored and part.taken is None and choice.choice:
+                part.needs_restoring |= traits.is_set_at_start
+            elif traits.rules.restore and traits.is_restored and part.taken is None and choice.since:
+                _keep_for_restore(part)
                 part.needs_restoring = True
         if not part.has_command and not is_restarted and part.earlier.time is not None:  # a lease that is gone
             self._make_safe(part)
@@ -283,9 +318,6 @@ class DeviceMachine:
         self._choices.adopt(other, part.traits.src, self._now, self._wall)
         if other.choice is not None and other.goal is not None:
             _leave_at(part, other.goal)
-        value = part.slots.last_value.value
-        if self._choices.is_held and value is not None and part.is_caught_up:
-            self._stand(part, Target(value, Cause.HAND_HOLD, is_due=not part.has(value)))
         self._judge_wishes()
 
     def _adopt_last_value(self, part: Part, other: Decision) -> None:
@@ -305,6 +337,9 @@ class DeviceMachine:
         intent = command.mark.intent
         if part.traits.turn is not None:
             part.overrule(command, f"the output obeys only a controller that answers the turns at {part.traits.turn}")
+            return
+        if ENDED in command.mark.after:
+            self._end_wish(part, command)
             return
         if intent is Intent.WISH and part.traits.takes_wishes:
             self._take_wish(part, command)
@@ -357,6 +392,9 @@ class DeviceMachine:
         if part.is_leased and command.lease_s is None:
             part.is_abandoned = True
         part.taken = command
+        if not was_executed and age_s > rules.command_age_s and self._is_waiting_hold(part, command, age_s):
+            self._hold_unreached(part, command, command.mark.hold_s - age_s)
+            return
         if not was_executed and self._is_untimely(part, command, age_s):
             return
         part.may_hold_lease = command.lease_s is not None
@@ -372,14 +410,38 @@ class DeviceMachine:
             part.slots.request = target
             part.needs_restoring = True
         elif not was_executed and contest(part, command, self._sender):
-            if not rules.restore:
+            if not part.traits.is_ageless(command.value):
                 target.expires = self._now + rules.command_age_s - max(age_s, 0.0)
             self._request(part, target)
+
+    def _is_waiting_hold(self, part: Part, command: Command, age_s: float) -> bool:
+        """Return True for a hand hold that has waited for the agent, and that is neither over nor replaced."""
+        since = self._choices.current.since
+        is_replaced = since is not None and since > command.written
+        return age_s < command.mark.hold_s and not is_replaced and part.result(command) is None
+
+    def _hold_unreached(self, part: Part, command: Command, hold_s: float) -> None:
+        """Put a hand hold in force although its value has not gone out. A door is held where it is."""
+        for sibling in self.parts.values():
+            self._end_standing(sibling)
+        hold_s = min(hold_s, MAX_HOLD_S)
+        self._choices.make(unmarked(command.author), command.dot, part.traits.src, hold_s, self._now, self._wall)
+        part.note_executed(command)
+        self._judge_wishes()
+        if part.traits.habits.needs_cause(command.value):
+            if part.result(command) is None:
+                self._sender.expire(part, command, "it is held where it is, because it was too late to move it")
+            return
+        _set_last_value(part, command.value)
+        if part.delivery is not None and part.delivery.command is command:
+            _make_hold(part, part.delivery)
+        else:
+            self._stand(part, Target(command.value, Cause.HAND_HOLD, command))
 
     def _is_untimely(self, part: Part, command: Command, age_s: float) -> bool:
         """Refuse a command that is too old, or an action that is dated too far ahead. Returns True if so."""
         rules = part.traits.rules
-        if age_s > rules.command_age_s and not rules.restore:
+        if age_s > rules.command_age_s and not part.traits.is_ageless(command.value):
             why = f"a command {age_s:.0f} s old is not carried out, {rules.command_age_s:g} s is the limit"
             self._sender.expire(part, command, f"{why}: send it again")
             part.renew_by = min(part.renew_by, self._renewal(part))
@@ -434,6 +496,27 @@ class DeviceMachine:
             part.outdated = None if contest(part, wish, self._sender) else wish.dot
         self._judge_wishes()
 
+    def _end_wish(self, part: Part, notice: Command) -> None:
+        """Stop pursuing a wish that no rule backs any more. The `notice` takes over its outcome."""
+        slots, delivery, last = part.slots, part.delivery, part.record.last
+        was_sent = part.reports.sent == notice.value
+        part.wish = None
+        part.note_executed(notice)
+        if part.result(notice) is None:
+            part.answer(notice, last.result if last and was_sent else Result(Outcome.EXPIRED, "its rule has ended"))
+        if slots.request is not None and slots.request.cause is Cause.WISH:
+            slots.request.cause = Cause.RESTORE
+            if delivery is not None and delivery.target is slots.request and delivery.phase is not Phase.DUE:
+                delivery.cause = Cause.COMMAND
+                delivery.command = notice
+                delivery.expires = self._now
+            else:
+                self._sender.give_up(part)
+                slots.request = None
+        if part.traits.rules.restore and not self._choices.is_held:
+            _keep_for_restore(part)
+            part.needs_restoring |= not part.is_caught_up
+
     def _judge_wishes(self) -> None:
         """Give the slot to each wish that nobody has overruled."""
         is_reading = any(part.reports.reads_until < math.inf for part in self.parts.values())
@@ -446,6 +529,9 @@ class DeviceMachine:
                     self._end_standing(part)
                 why = AT_THE_DEVICE if choice.by == DEVICE else f"{choice.by or 'a person'} chose otherwise"
                 part.overrule(wish, self._choices.refusal or why)
+            elif self._safety.ruling is not None and (request is None or request.command is not wish):
+                self._end_standing(part)
+                part.overrule(wish, self._safety.ruling.refusal)
             elif is_reading:
                 if self._is_urgent(part, wish):
                     self._shorten_reading()
@@ -471,6 +557,14 @@ class DeviceMachine:
                 part.reports.reads_until = part.started_at + BRIEF_READ_S
 
     def _grant(self, part: Part, wish: Command) -> None:
+        target = Target(wish.value, Cause.WISH, wish, is_due=not _was_delivered(part, wish))
+        if not part.traits.habits.needs_cause(wish.value):
+            target.is_due |= part.traits.is_set_at_start and not part.is_caught_up
+        elif target.is_due:
+            target.expires = self._now + part.traits.rules.command_age_s - (self._wall - wish.written).total_seconds()
+            known = part.result(wish)
+            if known is not None and known.outcome is Outcome.OVERRULED:
+                return
         choice = self._choices.current.choice
         if choice:
             self._choices.end(self._choices.current.since)
@@ -479,9 +573,9 @@ class DeviceMachine:
                 other.outdated = other.wish.dot  # or a wish that the person had overruled would come back
             if other.slots.request is not None and part.contradicts(wish.value, other, other.slots.request.value):
                 _drop_request(other)
-        _set_last_value(part, wish.value)
-        is_forgotten = part.traits.is_set_at_start and not part.is_caught_up
-        self._stand(part, Target(wish.value, Cause.WISH, wish, is_due=is_forgotten or not _was_delivered(part, wish)))
+            if part.contradicts(wish.value, other, other.slots.own_value):
+                other.needs_restoring = False
+        self._stand(part, target)
 
     def _stand(self, part: Part, target: Target) -> None:
         """Put a wish or a hand hold in force. It is also due if the device was given another value last."""
@@ -490,7 +584,7 @@ class DeviceMachine:
             part.taken = None
         part.may_hold_lease = False
         part.renew_by = math.inf
-        if not part.traits.habits.moves_once(target.value):
+        if not part.traits.habits.needs_cause(target.value):
             target.is_due |= part.delivery is not None or part.reports.sent != target.value
         elif not target.is_due and part.delivery is not None and part.delivery.value == target.value:
             part.delivery.target = target  # the door is on its way there
@@ -499,6 +593,9 @@ class DeviceMachine:
     def _end_standing(self, part: Part) -> None:
         """Leave the output as it is, but no longer pursue the wish or hand hold."""
         if part.slots.stands:
+            if part.delivery is not None and part.delivery is not part.applied and not part.slots.is_locked:
+                for sibling in self.parts.values():  # it never got the value
+                    sibling.forget_unsent_value()
             part.slots.request = None
             part.renew_by = self._renewal(part)
             self._sender.give_up(part)
@@ -518,10 +615,7 @@ class DeviceMachine:
             self._end_standing(other)
         self._judge_wishes()
         if command.mark.hold_s:
-            delivery.cause = delivery.target.cause = Cause.HAND_HOLD
-            delivery.expires = part.renew_by = math.inf
-            if part.delivery is None:
-                part.slots.request = delivery.target
+            _make_hold(part, delivery)
 
     def _choose_at_device(self, part: Part) -> None:
         """Record a change at the device as a choice. One touch may change several parts, and is still one choice."""
@@ -554,7 +648,9 @@ class DeviceMachine:
     def _end_choice(self, since: datetime | None) -> None:
         self._choices.end(since)
         for part in self.parts.values():
-            self._end_standing(part)
+            if part.slots.stands:
+                self._end_standing(part)
+                _keep_for_restore(part)
         self._judge_wishes()
 
     # -- safety holds and the fail-safe value ----------------------------------------------------------------------
@@ -565,6 +661,7 @@ class DeviceMachine:
         if not part.traits.rules.is_action and hold != part.hold:
             part.hold = hold
             self._safety.enforce()
+            self._judge_wishes()
 
     def connect(self, part: Part, is_up: bool) -> None:
         """Note that a node is reachable, or that none is."""
@@ -610,19 +707,36 @@ class DeviceMachine:
         delivery, part.writing = part.writing, None
         if delivery is None:
             return
+        is_first_success = part.applied is not delivery
         part.applied = delivery
         part.tried_at = self._now
         part.reports.sent = delivery.value
         if answer is not None or not part.traits.is_read:
             part.reports.value = answer
-        self._take_effect(part, delivery)
+        if delivery is part.delivery and delivery.cause in (Cause.COMMAND, Cause.WISH) and is_first_success:
+            self._begin_trial(part, delivery)
+        else:
+            self._take_effect(part, delivery)
         self._sender.accepted(part, delivery, answer)
+
+    def _begin_trial(self, part: Part, delivery: Delivery) -> None:
+        last_values = {sibling: sibling.slots.last_value.value for sibling in self.parts.values()}
+        decision, counted_at = self._choices.current, self._choices.counted_at
+        self._take_effect(part, delivery)
+        choice = "" if self._choices.current is decision else self._choices.current.choice
+        self._trial = Trial(part, delivery, last_values, decision, counted_at, choice)
 
     def refused(self, part: Part, error: Failed, is_explained: bool) -> None:
         """Note that the write has failed. If that `is_explained`, another error names the cause already."""
         delivery, part.writing = part.writing, None
-        if delivery is not None:
-            self._sender.refused(part, delivery, error, is_explained=is_explained)
+        if delivery is None:
+            return
+        command = delivery.command
+        is_new_hold = delivery is part.delivery and delivery.cause is Cause.COMMAND and error.code not in BAD_VALUES
+        if is_new_hold and command is not None and command.mark.hold_s and not command.is_automatic:
+            part.answer(command, Result(Outcome.FAILED, error.message))
+            self._hold_unreached(part, command, command.mark.hold_s)
+        self._sender.refused(part, delivery, error, is_explained=is_explained)
 
     def _take_effect(self, part: Part, delivery: Delivery) -> None:
         part.note_executed(delivery.command)
@@ -637,8 +751,8 @@ class DeviceMachine:
 
     # -- reports ---------------------------------------------------------------------------------------------------
 
-    def reported(self, part: Part, value: Any, delta: float) -> None:
-        """Take a value that the device reports. Changes up to `delta` are noise."""
+    def reported(self, part: Part, value: Any, delta: float, *, is_cached: bool = False) -> None:
+        """Take a value that the device reports, or that a broker has cached. Changes up to `delta` are noise."""
         reports, habits = part.reports, part.traits.habits
         if part.traits.rules.is_action or (reports.elsewhere is not None and self._was_read_elsewhere(part, value)):
             return
@@ -655,7 +769,9 @@ class DeviceMachine:
             classification.note_arrival(part, self._now)
         elif not is_same and (before is not None or reports.travel is not None):
             origin = classification.classify(part, before, self._now, is_first=is_first, is_held=self._choices.is_held)
-            self._react(part, origin, is_first=is_first)
+            self._react(part, origin)
+        if not is_cached:
+            reports.blackout_until = -math.inf
         if habits.kind == "cover":
             classification.note_position(part)
         if reports.reads_until < math.inf:
@@ -682,7 +798,7 @@ class DeviceMachine:
             part.reports.returns_until = self._now + SETTLE_S
             self.reported(part, value, 0.0)
 
-    def _react(self, part: Part, origin: Origin, *, is_first: bool) -> None:
+    def _react(self, part: Part, origin: Origin) -> None:
         """React to a changed value, according to where it comes from."""
         traits, reports = part.traits, part.reports
         if origin is Origin.PROGRESS:
@@ -711,17 +827,16 @@ class DeviceMachine:
         elif origin is Origin.RETURN:
             if not traits.is_set_at_start:
                 self._end_retries()
-            if not self._restore(was_away=True) and is_free and not traits.is_restored:
+            is_restoring = self._restore(was_away=True)
+            if not is_restoring and is_free and not traits.is_restored:
                 _leave_at(part, reports.value)
         elif is_free and traits.rules.repeat_s is None:
-            self._take_for_a_person(part, is_first=is_first)
+            self._take_for_a_person(part)
 
-    def _take_for_a_person(self, part: Part, *, is_first: bool) -> None:
+    def _take_for_a_person(self, part: Part) -> None:
         may_be_return = part.traits.rules.restore and not part.traits.tells_absence
         if not (may_be_return and self._restore(was_away=False)):
             self.operated(part)
-            if is_first and part.reports.was_down:  # it may have happened before a choice that another host knows of
-                self._choices.forget_time()
 
     def _confirm(self, part: Part) -> None:
         """End the delivery that the device has fulfilled, however late."""
@@ -738,7 +853,7 @@ class DeviceMachine:
         """Note that a person has operated the device, whether or not it reports a change."""
         reports = part.reports
         reports.sent = reports.expected = reports.value
-        reports.expected_since = -math.inf
+        reports.expected_since = reports.blackout_until = -math.inf
         for sibling in self.parts.values():
             sibling.reports.travel = None
             sibling.reports.group_effect = Effect()
@@ -783,7 +898,7 @@ class DeviceMachine:
             traits, slots = part.traits, part.slots
             if slots.fail_safe is not None or traits.rules.is_action:
                 continue
-            if traits.habits.moves_once(slots.own_value) and (traits.habits.is_door or not traits.is_set_at_start):
+            if traits.habits.needs_cause(slots.own_value):
                 continue
             if self._choices.is_held or slots.stands or (was_away and traits.is_restored and slots.request is not None):
                 is_restoring = True
@@ -807,15 +922,16 @@ class DeviceMachine:
     def group_has_written(self, part: Part, write: SharedWrite) -> None:
         """Put a held device back once a write to its group has gone out. Any other device goes along with the group."""
         is_held = self._safety.ruling is not None or self._choices.is_held
+        command = write.delivery.command
+        is_choice = command is not None and not command.is_automatic
         for sibling in self.parts.values():
             if not groups.is_against(write, sibling):
                 continue
             if not is_held:
-                groups.give_way(sibling, self._sender)
+                groups.give_way(sibling, self._sender, is_choice=is_choice)
             elif not groups.overrides_holds(write):
                 groups.put_back(sibling)
-        command = write.delivery.command
-        if not is_held and command is not None and not command.is_automatic:
+        if not is_held and command is not None and is_choice:
             src = (part.main or part).traits.src
             self._choices.make(unmarked(command.author), command.dot, src, 0, self._now, self._wall)
             self._judge_wishes()
@@ -839,7 +955,7 @@ class DeviceMachine:
 def _was_delivered(part: Part, wish: Command) -> bool:
     """Return True if a wish needs no further attempt, as when a restart finds it in the tree."""
     known, habits = part.result(wish), part.traits.habits
-    is_single = habits.sends_once or habits.moves_once(wish.value)
+    is_single = habits.sends_once or habits.needs_cause(wish.value)
     if is_single and part.record.dot == wish.dot and (known is None or known.outcome is not Outcome.OVERRULED):
         if known is None:
             part.answer(wish, SENT)
@@ -850,6 +966,23 @@ def _was_delivered(part: Part, wish: Command) -> bool:
         return habits.has_motor and known.took is not None  # it was stopped on its way
     is_unconfirmed = known.outcome is Outcome.SENT and habits.patience_s > 0
     return known.is_carried_out and not is_unconfirmed
+
+
+def _keep_for_restore(part: Part) -> None:
+    """Let an output with ``restore`` keep the value that a hold or a wish has left."""
+    slots = part.slots
+    if part.traits.rules.restore and slots.request is None and slots.last_value.value is not None:
+        slots.request = Target(slots.last_value.value, Cause.RESTORE, is_due=False)
+
+
+def _make_hold(part: Part, delivery: Delivery) -> None:
+    """Turn the delivery of a person's command into that of a hand hold, which has no age unless it moves a door."""
+    delivery.cause = delivery.target.cause = Cause.HAND_HOLD
+    part.renew_by = math.inf
+    if not part.traits.habits.needs_cause(delivery.value):
+        delivery.expires = math.inf
+    if part.delivery is None:
+        part.slots.request = delivery.target
 
 
 def _set_last_value(part: Part, value: Any) -> None:

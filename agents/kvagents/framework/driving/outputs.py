@@ -37,7 +37,7 @@ AGAIN_S: Final = 1.0
 class DeviceListener(Protocol):
     """The running side of an output, to which the agent's other parts pass events."""
 
-    def reported(self, value: Any, delta: float = 0.0) -> bool:
+    def reported(self, value: Any, delta: float = 0.0, *, is_cached: bool = False) -> bool:
         """Handle a reading. Returns True if that has changed the record."""
 
     def tell(self, event: Callable[..., Any], *args: Any, **more: Any) -> Any:
@@ -47,8 +47,9 @@ class DeviceListener(Protocol):
 class Outputs:
     """The outputs of agent `kind`/`name`, which started at `since`. Each is named by the entry that configures it.
 
-    `recorded` has the command paths for which an earlier run is known to have kept records. `was_down` means that the
-    house may have lost its power since, and `may_lack_records` that a later run's records may be lost with its host.
+    `recorded` has the command paths for which an earlier run is known to have kept records. `powered_at` is when the
+    host started, if the house may have lost its power since that run. `may_lack_records` means that a later run's
+    records may be lost with its host.
     """
 
     def __init__(
@@ -63,7 +64,7 @@ class Outputs:
         random: Callable[[], float],
         policy: RetryPolicy,
         recorded: Container[Path] = (),
-        was_down: bool = False,
+        powered_at: datetime | None = None,
         may_lack_records: bool = False,
     ) -> None:
         self._tasks: Final = tasks
@@ -79,7 +80,8 @@ class Outputs:
         """By command path."""
         self._unmerged: Final[dict[Path, list[Record]]] = {}
         """The versions of records that other hosts have written, until their outputs have seen them."""
-        self.was_down: Final = was_down
+        self._powered_at: Final = powered_at
+        self.was_down: Final = powered_at is not None
         self.may_lack_records: Final = may_lack_records
         self._forgotten: Final[set[Path]] = set()
         """The command paths whose records this run has deleted."""
@@ -94,6 +96,8 @@ class Outputs:
         self.readings: Final[dict[Path, Any]] = {}
         self.absent: Final[dict[Path, str]] = {}
         """The inputs of outputs, their last readings, and the reasons why devices are known to be away."""
+        self.cached: Final[set[Path]] = set()
+        """The outputs whose last reading did not come from the device itself."""
         self.holds: Final = FollowedHolds()
         self.devices: Final = FollowedDevices()
 
@@ -245,15 +249,23 @@ class Outputs:
 
     # -- news from the devices -------------------------------------------------------------------------------------
 
+    def predates_power_cut(self, time: datetime) -> bool:
+        """Return True if a retained message of that time is from before a power cut."""
+        return self._powered_at is not None and time < self._powered_at
+
     def expect(self, input: Input) -> None:
         """Note that an input is going to read the value of the output that the same entry configures."""
         self.inputs[input.path] = input
         self.readings.pop(input.path, None)
 
-    def reported(self, entry: Path, value: Any, delta: float = 0.0) -> bool:
+    def reported(self, entry: Path, value: Any, delta: float = 0.0, *, is_cached: bool = False) -> bool:
         """Note a reading. Returns True if a record has been queued that must not be written later than the reading."""
         self.readings[entry] = value
-        return entry in self.drivers and self.drivers[entry].reported(value, delta)
+        if is_cached:
+            self.cached.add(entry)
+        elif self.cached:
+            self.cached.discard(entry)
+        return entry in self.drivers and self.drivers[entry].reported(value, delta, is_cached=is_cached)
 
     def reported_elsewhere(self, entry: Path, value: Any) -> None:
         """Note a reading that another instance has taken during a split."""

@@ -43,6 +43,10 @@ class Traits:
         """False if a wish counts as an ordinary command, because commands must not outlast their writer."""
         return not self.rules.is_action and self.turn is None and self.rules.renew_within_s is None
 
+    def is_ageless(self, value: Any) -> bool:
+        """Return True if a command with this value is carried out however old it is."""
+        return self.rules.restore and not self.habits.needs_cause(value)
+
     @property
     def is_restored(self) -> bool:
         """True if even an ordinary command applies again when the device returns. A door keeps its position."""
@@ -123,8 +127,8 @@ class Reports:
     group_effect: Effect = field(default_factory=Effect)
     is_unread: bool = True
     """True if it has not reported since the binding started, or since it went away."""
-    was_down: bool = False
-    """True if the house may have lost its power before the binding started."""
+    blackout_until: float = -math.inf
+    """The house may have lost its power. Until then, or until the device has spoken, a difference is due to that."""
     may_be_outdated: bool = False
     """True if another host may have driven the device since its record, and then lost its store."""
     elsewhere: Decision | None = None
@@ -236,6 +240,10 @@ class Part:
         if self.slots.last_value.value is None:
             self.slots.last_value.value = self.reports.value
 
+    def forget_unsent_value(self) -> None:
+        """Go back to the last value that the part really had."""
+        self.slots.last_value.value = self.reports.value if self.reports.sent is None else self.reports.sent
+
     def has(self, value: Any) -> bool:
         """Return True if the device reports this value. A lamp that is off has no brightness."""
         habits = self.traits.habits
@@ -250,6 +258,25 @@ class Part:
         if self.traits.rules.is_action and not other.traits.rules.is_action:
             return True
         return {self.traits.habits.power(value), other.traits.habits.power(its_value)} == {True, False}
+
+
+class Trial(NamedTuple):
+    """A delivery that has gone out, with what it has replaced. `choice` is the ID of the choice that it has made."""
+
+    part: Part
+    delivery: Delivery
+    last_values: dict[Part, Any]
+    decision: Decision
+    counted_at: float
+    choice: str | None
+
+    @property
+    def has_failed(self) -> bool:
+        """True if the delivery has failed, and the device is as it was."""
+        result = self.part.result(self.delivery.command)
+        if result is None or self.delivery.cause is Cause.HAND_HOLD or self.part.has(self.delivery.value):
+            return False
+        return result.outcome is Outcome.FAILED and self.part.reports.value == self.delivery.before
 
 
 class SharedWrite(NamedTuple):

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.parts import Part, Phase, Traits
-from kvagents.framework.planning.output_rules import NOTHING
+from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
 from kvnode.data.holds import Decision, SafetyHold
 
@@ -56,5 +56,6 @@ def note_decision(part: Part, choice: Decision, ruling: SafetyHold | None) -> No
         outdated=part.outdated,
         busy=is_busy,
         fail_safe=traits.rules.fail_safe is not NOTHING and traits.takes_wishes,
+        command_age=min(traits.rules.command_age_s, DEFAULT_COMMAND_AGE_S),
     )
     part.record = Record(part.record.time, part.record.dot, part.record.last, decision)

@@ -12,6 +12,8 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.fade import FADE, Fade
 from kvnode.core.path import Path
 from kvnode.data._devices.functions import coupled_type
+from kvnode.data._devices.model import Device
+from kvnode.data._devices.roles import PartRole
 from kvnode.data.outcomes import Outcome, Result
 from kvnode.data.sources import PartOf
 
@@ -27,6 +29,8 @@ PATIENCE_S: Final = {"lock": 12.0, "cover": TRAVEL_S, "setpoint": 30.0, "climate
 """The time that a kind of value may take. For all others, the bus is the slower part."""
 ASLEEP_S: Final = 3600.0
 """The time for which a device such as a radiator valve may sleep. Its silence is not a failure until then."""
+MAY_OPEN: Final = ("cover", "switch", None)
+"""The kinds of outputs that may move a door. A lock has habits of its own."""
 
 _DIMMERS: Final = ("brightness", "speed")
 _TOLERANCES: Final = {"brightness": 1, "speed": 1, "percent": 1, "cover": 2, "colour": 5}
@@ -43,6 +47,17 @@ def place_of(point: Path, kind: str | None, device: PartOf | None) -> tuple[Path
     if type is None:
         return (point.parent, TILT) if (point[-1], kind) == (TILT, "percent") else (point, MAIN)
     return point.parent, MAIN if point[-1] == type.main else str(point[-1])
+
+
+def opens_a_way(device: Device | None, point: Path) -> bool:
+    """Return True if a point of a device moves a door or a gate, or is the relay of one."""
+    if device is None:
+        return False
+    part = next(part for part in device.parts if part.path == point)
+    kind = part.point.kind_name
+    if kind not in MAY_OPEN or part.role is not PartRole.CONTROL:
+        return False
+    return device.is_entrance or (kind == "cover" and device.type.name == "door")
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +90,10 @@ class Habits:
     def moves_once(self, value: Any) -> bool:
         """Return True if a second attempt at this value could move a door unattended. Releasing a relay cannot."""
         return self.opens_a_way and (self.kind == "cover" or bool(value))
+
+    def needs_cause(self, value: Any) -> bool:
+        """Return True if this value moves a door or unlocks one. It follows a command or an edge at once, or never."""
+        return self.moves_once(value) or (self.kind == "lock" and value is not True)
 
     def is_near(self, wanted: float, found: float) -> bool:
         """Return True if a motor that stops at `found` has not been stopped."""
