@@ -23,7 +23,14 @@ from unittest.mock import patch
 
 from kvnode.testing.console import add_seed_options, command_parser, each_seed, say, seed_range
 
-from . import generate_ailments, generate_gateways, generate_mechanisms, generate_meetings, generate_standbys
+from . import (
+    generate_ailments,
+    generate_gateways,
+    generate_mechanisms,
+    generate_meetings,
+    generate_rivals,
+    generate_standbys,
+)
 from .generate import generate
 from .laws import Broken
 from .network import OWNER
@@ -39,6 +46,7 @@ _FAMILIES: Final = {
     "mechanisms": generate_mechanisms.generate,
     "meetings": generate_meetings.generate,
     "ailments": generate_ailments.generate,
+    "rivals": generate_rivals.generate,
 }
 
 

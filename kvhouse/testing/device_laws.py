@@ -12,8 +12,6 @@ from .wiring import Channel
 
 RESEND_S: Final = 25.0
 """The time in which a value gets through a bad radio."""
-NOTICED_S: Final = 25.0
-"""The time in which an agent notices that its device has lost power."""
 LATE_S: Final = 2 * COMMAND_AGE_S + 3 * REACTION_S
 """The age at which a rule's command cannot act any more: it may wait for a node, and then for its device."""
 
@@ -61,20 +59,6 @@ def failed_is_final(journal: Journal) -> Iterator[str]:
                 yield f"{output.path} acted at {move.time:.1f} s on the command that failed at {command.time:.1f} s"
 
 
-def returns_are_restored(journal: Journal) -> Iterator[str]:
-    """A device that was seen to lose power gets its rule's wish again."""
-    for fault in (one for one in journal.faults if one.kind == "off" and one.end - one.begin > NOTICED_S):
-        begin, end = fault.begin - REACTION_S, fault.recovered
-        for _, output, source in _rules(journal, "follows"):
-            is_seen = output.device in fault.places and journal.kinds[output.device] in ("mqtt", "modbus")
-            is_wished = (
-                all(source.between(begin, end)) and output.at(begin) and not _is_touched_in(journal, output, 0, end)
-            )
-            is_free = all(rule.form == "follows" for rule in journal.rules if rule.output == output.path)
-            if is_seen and is_wished and is_free and journal.troubles(0, end) == [fault] and not output.at(end):
-                yield f"{output.path} stayed off after it had lost power at {fault.begin:.1f} s"
-
-
 def slow_is_not_failed(journal: Journal) -> Iterator[str]:
     """In a healthy house, neither a slow lock nor a dimmer that rounds has an error, or is sent a value twice."""
     for output in _channels(journal, "relay", "setpoint"):
@@ -89,16 +73,6 @@ def slow_is_not_failed(journal: Journal) -> Iterator[str]:
         )
         if sum(move.time < until for move in output.writes) > causes + len(_rules(journal, "unlocks")):
             yield f"{output.path} was sent a value again in a healthy house"
-
-
-def late_is_late(journal: Journal) -> Iterator[str]:
-    """A rule's command is not carried out long after its time, even if its value is false."""
-    for rule, output, _ in _rules(journal, "unlocks"):
-        asked = [rule.seconds, *(one.time for one in journal.commands if one.path == output.path)]
-        is_timed = all(fault.kind != "clock" for fault in journal.faults)
-        for move in output.writes:
-            if is_timed and not any(0 <= move.time - time <= LATE_S for time in asked):
-                yield f"{output.path} was set to {move.value} at {move.time:.1f} s, long after anyone asked"
 
 
 def commands_are_not_writes(journal: Journal) -> Iterator[str]:
@@ -122,9 +96,7 @@ LAWS: Final = (
     lamps_are_whole,
     wishes_arrive,
     failed_is_final,
-    returns_are_restored,
     slow_is_not_failed,
-    late_is_late,
     commands_are_not_writes,
     one_cause_one_error,
 )

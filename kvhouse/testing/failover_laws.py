@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from . import laws
+from . import cause_laws, laws
 from .journal import Fault, Journal
 from .laws import REACTION_S, _channels, _clear_edges, _edges, _is_calm_around, _rules, _sides_at
 from .wiring import Channel
@@ -23,7 +23,6 @@ REPORT_S: Final = 60.0
 FLAP_S: Final = 300.0
 """An error that returns within this time causes no new message."""
 _LOSSES: Final = ("off", "asleep", "unplugged")
-_OF_OUTPUTS: Final = (laws.outputs_settle, laws.commands_work, laws.choices_stand, laws.actions_run_once)
 
 
 @dataclass(slots=True)
@@ -39,14 +38,14 @@ class _Takeover(Fault):
 def idle_hosts_do_not_matter(journal: Journal) -> Iterator[str]:
     """The loss and the return of a host on which no agent is active change nothing."""
     idle = [fault for fault in _lone_losses(journal) if fault.places.isdisjoint(fault.busy_hosts)]
-    yield from _judge(journal, idle, [], (*_OF_OUTPUTS, laws.delays_last))
+    yield from _judge(journal, idle, [], (*cause_laws.LAWS, laws.delays_last))
 
 
 def outages_are_bounded(journal: Journal) -> Iterator[str]:
     """The house works again soon after the loss of any host whose agents all have standbys, and its return is quiet."""
     losses = _lone_losses(journal)
     takeovers: list[Fault] = [_Takeover(fault.kind, fault.places, fault.begin, fault.begin) for fault in losses]
-    yield from _judge(journal, losses, takeovers, (*_OF_OUTPUTS, _presses_are_announced))
+    yield from _judge(journal, losses, takeovers, (*cause_laws.LAWS, _presses_are_announced))
 
 
 def messages_go_once(journal: Journal) -> Iterator[str]:

@@ -10,6 +10,7 @@ from .wiring import Channel
 
 RECOVERY_S: Final = 40.0
 """The time that a house gets to recover from a fault, plus half the fault's length because retries back off."""
+RESTORE: Final = "restore"
 Form = Literal["set", "hold", "lease", "release", "send"]
 
 
@@ -19,12 +20,16 @@ class Rule(NamedTuple):
     The output `follows` its input, `copies` each new number, is `locked` off while the input is true, `fires` at each
     press, `runs` for some seconds after it, `unlocks` at the time `seconds`, or `announces` each press.
     :mod:`.mechanism_laws` has more forms.
+    One that `sets` its output has a `value`, perhaps one `otherwise`, and a `rank`.
     """
 
     form: str
     output: str
     input: str
     seconds: float = 0.0
+    value: Any = None
+    otherwise: Any = None
+    rank: int = 0
 
 
 class Command(NamedTuple):
@@ -65,6 +70,8 @@ class Fault:
     end: float = math.inf
     busy_hosts: frozenset[str] = frozenset()
     """The hosts on which an agent was active when it began."""
+    program: str = ""
+    """The program that was stopped or killed."""
 
     @property
     def recovered(self) -> float:
@@ -104,19 +111,23 @@ class Journal:
     end: float = 0.0
     hosts_of: dict[str, list[str]] = field(default_factory=dict)
     """The hosts on which each device's agent has an instance."""
+    rule_hosts: list[str] = field(default_factory=list)
+    """The hosts on which the rules have one."""
     has_router: bool = False
     replaceable: frozenset[str] = frozenset()
     """The hosts whose programs all run on another host too."""
 
     def note_faults(
-        self, present: set[tuple[str, frozenset[str]]], now: float, busy_hosts: frozenset[str] = frozenset()
+        self, present: set[tuple[str, frozenset[str], str]], now: float, busy_hosts: frozenset[str] = frozenset()
     ) -> None:
         """Begin and end faults, so that the open ones are those that are `present`."""
-        open_ = {(fault.kind, fault.places): fault for fault in self.faults if fault.end == math.inf}
+        open_ = {(fault.kind, fault.places, fault.program): fault for fault in self.faults if fault.end == math.inf}
         for key in open_.keys() - present:
             open_[key].end = now
         begun = sorted(present - open_.keys(), key=lambda key: key[0])
-        self.faults += [Fault(*key, now, busy_hosts=busy_hosts) for key in begun]
+        self.faults += [
+            Fault(kind, places, now, busy_hosts=busy_hosts, program=program) for kind, places, program in begun
+        ]
 
     def troubles(self, begin: float, end: float) -> list[Fault]:
         """Return the faults that can have had an effect between two times."""

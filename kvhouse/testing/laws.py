@@ -45,45 +45,6 @@ class Broken(NamedTuple):
         return f"{self.law}: {self.text}"
 
 
-def outputs_settle(journal: Journal) -> Iterator[str]:
-    """Once faults end, an output is where its rule wants it, or at a choice that the rule could not have seen."""
-    for rule, output, source in _rules(journal, "follows", "runs"):
-        if _is_locked(journal, output, journal.end):
-            continue
-        edges = [edge for edge in _clear_edges(source) if edge.value or rule.form == "follows"]
-        seen = max((edge.time for edge in edges if _is_calm_around(journal, edge.time)), default=-math.inf)
-        wanted = source.value if rule.form == "follows" else False
-        if output.value != wanted and not _may_be_chosen(journal, output, since=seen - REACTION_S):
-            yield f"{output.path} ends as {output.value}, but its rule wants {wanted}"
-
-
-def commands_work(journal: Journal) -> Iterator[str]:
-    """A healthy house carries a command out, and the last command of each output has an outcome."""
-    for command in journal.commands:
-        output, until = journal.channels.get(command.path), command.time + REACTION_S
-        if output is None or command.form == "release" or not _is_calm_around(journal, command.time):
-            continue
-        if _is_locked(journal, output, command.time - REACTION_S, until) or not _is_allowed(output, command.value):
-            continue
-        for listener in _listeners(journal, output):
-            if command.value not in listener.between(command.time, until):
-                yield f"{listener.path} ignored the command {command.value} at {command.time:.1f} s"
-    for path, outcome in journal.outcomes.items():
-        if outcome == "pending":
-            yield f"the last command for {path} is still pending"
-
-
-def choices_stand(journal: Journal) -> Iterator[str]:
-    """Nothing older undoes what a person has chosen, at a wall switch or by a command."""
-    for output in _channels(journal, "relay"):
-        for before, move in pairwise(output.moves):
-            if move.cause != "agent" or move.value == before.value:
-                continue
-            chosen = _last_choice(journal, output, move)
-            if chosen is not None and not _has_newer_reason(journal, output, chosen, move):
-                yield f"{output.path} was made {chosen.value} at {chosen.time:.1f} s, and undone at {move.time:.1f} s"
-
-
 def holds_hold(journal: Journal) -> Iterator[str]:
     """No rule moves an output that a person holds, unless it is a safety rule."""
     for hold in (command for command in journal.commands if command.form == "hold"):
@@ -115,17 +76,11 @@ def interlocks_hold(journal: Journal) -> Iterator[str]:
 
 
 def limits_hold(journal: Journal) -> Iterator[str]:
-    """A setpoint gets no number beyond its limits, and none that nobody has asked for."""
+    """A setpoint gets no number beyond its limits."""
     for output in (one for one in _channels(journal, "setpoint") if one.attributes.get("kind") != "brightness"):
-        asked = [(one.time, one.value) for one in journal.commands if one.path == output.path]
-        for _, target, source in _rules(journal, "copies"):
-            asked += [(move.time, move.value) for move in source.moves if target is output]
         for move in output.writes:
-            is_asked = any(time <= move.time and value == move.value for time, value in asked)
             if not _is_allowed(output, move.value):
                 yield f"{output.path} was set to {move.value} at {move.time:.1f} s, which is beyond its limits"
-            elif not is_asked and move.value != output.attributes.get("fail_safe"):
-                yield f"{output.path} was set to {move.value} at {move.time:.1f} s, which nobody has asked for"
 
 
 def delays_last(journal: Journal) -> Iterator[str]:
@@ -144,47 +99,12 @@ def delays_last(journal: Journal) -> Iterator[str]:
                 yield f"{output.path} did not run for {rule.seconds:g} s after the press at {press:.1f} s"
 
 
-def leases_end(journal: Journal) -> Iterator[str]:
-    """An output with a fail-safe value takes it when the lease of its last command is over."""
-    for path, last in {command.path: command for command in journal.commands}.items():
-        output = journal.channels.get(path)
-        if output is None or last.form != "lease" or "fail_safe" not in output.attributes:
-            continue
-        is_alone = all(rule.output != path for rule in journal.rules) and all(m.cause != "hand" for m in output.moves)
-        if is_alone and _is_calm_around(journal, last.time) and output.value != output.attributes["fail_safe"]:
-            yield f"{path} is still {output.value} after its lease of {last.time:.1f} s"
-
-
 def one_controller(journal: Journal) -> Iterator[str]:
     """An output with turns obeys one controller at a time."""
     for output in (one for one in _channels(journal, "relay") if "turn" in one.attributes):
         for edge in _edges(output)[1:]:
             if not journal.troubles(edge.time - TURN_S, edge.time):
                 yield f"{output.path} changed to {edge.value} at {edge.time:.1f} s, in a healthy house"
-
-
-def actions_run_once(journal: Journal) -> Iterator[str]:
-    """An action runs at most once for each press or command, and never late. In a healthy house, it does run."""
-    for output in _channels(journal, "action"):
-        sources = [source for _, target, source in _rules(journal, "fires") if target is output]
-        presses = [edge.time for source in sources for edge in _edges(source) if edge.value]
-        causes = [*presses, *(command.time for command in journal.commands if command.path == output.path)]
-        unused = sorted(time for time in causes for _ in range(_sides_at(journal, output, time)))
-        for move in output.writes:
-            timely = [time for time in unused if time <= move.time <= _latest(journal, time)]
-            if timely:
-                unused.remove(timely[0])
-            else:
-                how = "late" if unused and unused[0] <= move.time else "once too often"
-                yield f"{output.path} ran {how} at {move.time:.1f} s"
-        for press in presses:
-            is_clear = any(edge.time == press for source in sources for edge in _clear_edges(source))
-            if (
-                is_clear
-                and _is_calm_around(journal, press)
-                and not any(0 <= m.time - press <= REACTION_S for m in output.writes)
-            ):
-                yield f"{output.path} did not run after the press at {press:.1f} s"
 
 
 def fresh_is_true(journal: Journal) -> Iterator[str]:
@@ -245,7 +165,7 @@ def retries_end(journal: Journal) -> Iterator[str]:
             continue
         if len(output.writes) > RETRIES * reasons:
             yield f"{output.path} was written {len(output.writes)} times"
-        elif sum(move.time > journal.end - STILL_S for move in output.writes) > _late_holds(journal, output):
+        elif any(move.time > journal.end - STILL_S for move in output.writes):
             yield f"{output.path} is still being written at {output.writes[-1].time:.1f} s"
     for program, count in journal.dials.items():
         outages = sum(
@@ -255,23 +175,12 @@ def retries_end(journal: Journal) -> Iterator[str]:
             yield f"{program} has dialled {count} times in {journal.end:.0f} s"
 
 
-def _late_holds(journal: Journal, output: Channel) -> int:
-    """Count the holds that may end late. After a takeover, a hold goes on from its last record."""
-    holds = [one for one in journal.commands if one.form == "hold" and one.path == output.path]
-    return sum(bool(journal.troubles(hold.time, hold.time + hold.seconds)) for hold in holds)
-
-
 LAWS: Final[tuple[Callable[[Journal], Iterator[str]], ...]] = (
-    outputs_settle,
-    commands_work,
-    choices_stand,
     holds_hold,
     interlocks_hold,
     limits_hold,
     delays_last,
-    leases_end,
     one_controller,
-    actions_run_once,
     fresh_is_true,
     errors_tell,
     counters_grow,
@@ -344,68 +253,12 @@ def _is_touched(journal: Journal, output: Channel, since: float) -> bool:
     )
 
 
-def _may_be_chosen(journal: Journal, output: Channel, since: float) -> bool:
-    """Return whether an output's last value can be a choice. A loss of power looks like a wall switch."""
-    lost = [move for move in output.moves[1:] if move.cause == "power" and move.time >= since]
-    is_lost = bool(lost) and not output.value and journal.kinds[output.device] != "gpio"
-    return is_lost or _is_touched(journal, output, since)
-
-
 def _may_act_until(journal: Journal, time: float) -> float:
     """Return the time by which the whole house knows of something that happened at `time`."""
     end = time + REACTION_S
     while (later := max((fault.recovered for fault in journal.troubles(time, end)), default=end)) > end:
         end = later
     return end
-
-
-def _last_choice(journal: Journal, output: Channel, undoing: Move) -> Move | None:
-    """Return the choice that gave an output the value that it had before `undoing`, if its agent could see it."""
-    edges = [edge for edge in _edges(output) if edge.time < undoing.time]
-    if not edges or edges[-1].cause == "power":
-        return None
-    last = edges[-1]
-    if last.cause == "hand":
-        is_hidden = len(edges) > 1 and _may_act_until(journal, edges[-2].time) > last.time  # there and back, or a race
-        is_crash = any(
-            not fault.kind.endswith("cut")
-            for fault in journal.troubles(last.time, last.time)
-            if fault.begin > last.time
-        )
-        return None if is_hidden or is_crash else last
-    commands = [one for one in journal.commands if one.path == output.path and one.form in ("set", "hold")]
-    is_commanded = any(one.value == last.value and 0 <= last.time - one.time < 1 for one in commands)
-    return last if is_commanded else None
-
-
-def _has_newer_reason(journal: Journal, output: Channel, chosen: Move, undoing: Move) -> bool:
-    """Return whether anything that may have reached the agent after a choice asks for the new value."""
-    troubles = journal.troubles(chosen.time, undoing.time)
-    if "fail_safe" in output.attributes and (troubles or any(one.form == "lease" for one in journal.commands)):
-        return True
-    paths = {one.path for one in _listeners(journal, output)}
-    asked: list[float] = []
-    for command in (one for one in journal.commands if one.path in paths):
-        if command.value == undoing.value or command.form == "release":
-            asked.append(command.time)
-        if command.form == "hold":
-            asked.append(command.time + command.seconds)
-    asked += [rule.seconds for rule, target, _ in _rules(journal, "unlocks") if target is output]
-    for rule, target, source in _rules(journal, "follows", "runs", "locked"):
-        if target is output:
-            edges = [edge for edge in _edges(source) if rule.form != "follows" or edge.value == undoing.value]
-            asked += [edge.time + delay_s for edge in edges for delay_s in (0, rule.seconds)]
-            if rule.form == "locked" and source.at(chosen.time):
-                return True
-    is_ruled = any(rule.output in paths for rule in journal.rules)
-    is_kept = is_ruled or any(one.form == "hold" and one.path in paths for one in journal.commands)
-    if is_kept and _may_look_away(journal, output, chosen.time):  # it returns different
-        return True
-    is_only_away = all(output.device in fault.places for fault in troubles) and not is_ruled
-    return any(
-        time <= undoing.time and (time + REACTION_S if is_only_away else _may_act_until(journal, time)) >= chosen.time
-        for time in asked
-    )
 
 
 def _sides_at(journal: Journal, output: Channel, time: float, until: float | None = None) -> int:
@@ -417,20 +270,6 @@ def _sides_at(journal: Journal, output: Channel, time: float, until: float | Non
     ]
     reaching = {host for host in journal.hosts_of.get(output.device, ()) if {host, output.device} not in cuts}
     return max(len({host for pair in cuts if pair <= reaching for host in pair}), 1)
-
-
-def _may_look_away(journal: Journal, output: Channel, time: float) -> bool:
-    """Return True if an agent that notices the absence of its device may have been missing it."""
-    faults = [fault for fault in journal.troubles(time, time + POLL_S) if fault.kind not in ("refuses", "radio")]
-    is_missed = any(output.device in fault.places or fault.kind in ("slow", "asleep") for fault in faults)
-    kind = journal.kinds[output.device]
-    return (kind == "modbus" and is_missed) or (kind == "mqtt" and bool(faults))
-
-
-def _latest(journal: Journal, time: float) -> float:
-    """Return the time up to which an action may follow its cause."""
-    end = time + COMMAND_AGE_S + 2 * REACTION_S
-    return math.inf if any(fault.kind == "clock" for fault in journal.troubles(time, end)) else end
 
 
 def _age_limit_s(channel: Channel, troubles: list[Fault]) -> float:

@@ -69,11 +69,10 @@ def own_effects_end_no_hold(journal: Journal) -> Iterator[str]:
 
 
 def stopped_doors_stay(journal: Journal) -> Iterator[str]:
-    """A door that has met an obstacle has an error, and is closed once for each command or edge of its rule."""
+    """A door that has met an obstacle has an error."""
     for door in _channels(journal, "door"):
-        yield from _moves_without_a_cause(journal, door, 0)
         for stop in (move for move in door.moves if move.cause == "obstacle"):
-            causes = [*_causes(journal, door, None), *(move.time for move in door.moves if move.cause == "hand")]
+            causes = [*_requests(journal, door), *(move.time for move in door.moves if move.cause == "hand")]
             for look in journal.looks:
                 is_due = look.time > stop.time + REACTION_S and _is_only_jammed(journal, look.time)
                 is_unattended = sum(stop.time - CLOSING_S <= time <= look.time for time in causes) == 1
@@ -81,12 +80,6 @@ def stopped_doors_stay(journal: Journal) -> Iterator[str]:
                 is_reported = any(door.path in text for text in look.errors.values())
                 if is_due and is_unattended and was_sent[-1].cause == "agent" and not is_reported:
                     yield f"{door.path} turned back at {stop.time:.1f} s, and {look.host} shows no error"
-
-
-def pulses_go_once(journal: Journal) -> Iterator[str]:
-    """The relay of a gate pulses once for each command or edge of its rule, even if it reports nothing."""
-    for relay in _channels(journal, "pulse"):
-        yield from _moves_without_a_cause(journal, relay, True)
 
 
 def tilts_wait(journal: Journal) -> Iterator[str]:
@@ -103,33 +96,19 @@ def tilts_wait(journal: Journal) -> Iterator[str]:
                 yield f"{tilt.path} was set at {move.time:.1f} s, while the blind was on its way to {orders[-1].value}"
 
 
-LAWS: Final = (one_judge_of_hands, own_effects_end_no_hold, stopped_doors_stay, pulses_go_once, tilts_wait)
+LAWS: Final = (one_judge_of_hands, own_effects_end_no_hold, stopped_doors_stay, tilts_wait)
 
 
 def _follows_a_write(output: Channel, time: float) -> bool:
     return any(0 <= time - move.time <= REACTION_S for move in output.writes)
 
 
+def _requests(journal: Journal, door: Channel) -> list[float]:
+    """Return the times of the commands and edges that ask a door to move."""
+    sensors = [sensor for _, target, sensor in _rules(journal, "closes", "sets") if target is door]
+    times = [command.time for command in journal.commands if command.path == door.path]
+    return times + [edge.time for sensor in sensors for edge in _edges(sensor) if edge.value]
+
+
 def _is_only_jammed(journal: Journal, until: float) -> bool:
     return [fault.kind for fault in journal.troubles(0, until)] == ["radio"]
-
-
-def _causes(journal: Journal, output: Channel, value: Any) -> list[float]:
-    """Return the times of the commands and edges that ask for a value, or for any if it is None.
-
-    After each other command, a rule may write its wish again.
-    """
-    rules = [source for _, target, source in _rules(journal, "closes", "pulses") if target is output]
-    commands = [command for command in journal.commands if command.path == output.path]
-    times = [command.time for command in commands if value in (None, command.value) or rules]
-    return times + [edge.time for source in rules for edge in _edges(source) if edge.value]
-
-
-def _moves_without_a_cause(journal: Journal, output: Channel, value: Any) -> Iterator[str]:
-    """A program that dies between a write and its record cannot know of it, so each such fault excuses one write."""
-    causes = _causes(journal, output, value)
-    causes += [fault.begin for fault in journal.faults if fault.kind not in ("radio", "refuses", "garbles")]
-    writes = [move for move in output.writes if move.value == value]
-    for count, move in enumerate(writes, 1):
-        if count > sum(time <= move.time for time in causes):
-            yield f"{output.path} was set to {value} once too often at {move.time:.1f} s"

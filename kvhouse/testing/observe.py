@@ -26,8 +26,8 @@ from .house import House
 from .journal import Look
 
 
-def faults_of(house: House) -> set[tuple[str, frozenset[str]]]:
-    """Return the kind and the places of each present fault."""
+def faults_of(house: House) -> set[tuple[str, frozenset[str], str]]:
+    """Return the kind, the places and the program of each present fault."""
     network = house.network
     down = [one for one in house.programs.values() if not one.is_running and one.place.name not in network.off]
     places = {
@@ -37,16 +37,15 @@ def faults_of(house: House) -> set[tuple[str, frozenset[str]]]:
         "slow": network.delay_s,
         "narrow": network.bytes_per_s,
         "lossy": network.loss,
-        "killed": [one.place.name for one in down if one.was_killed],
-        "stopped": [one.place.name for one in down if not one.was_killed],
         "clock": [name for name, place in house.places.items() if place.clock_error_s],
         "disk": [name for name, node in house.nodes.items() if node.disk.failure is not None],
         "refuses": [name for name, device in house.devices.items() if device.refuses],
         "radio": [name for name, device in house.devices.items() if device.habit],
         "garbles": [name for name, device in house.devices.items() if device.garbles],
     }
-    cuts = {("loud cut" if network.is_loud(pair) else "cut", pair) for pair in network.cuts}
-    return cuts | {(kind, frozenset([name])) for kind, names in places.items() for name in names}
+    cuts = {("loud cut" if network.is_loud(pair) else "cut", pair, "") for pair in network.cuts}
+    ends = {("killed" if one.was_killed else "stopped", frozenset([one.place.name]), one.name) for one in down}
+    return cuts | ends | {(kind, frozenset([name]), "") for kind, names in places.items() for name in names}
 
 
 def hosts_of(house: House) -> tuple[frozenset[str], frozenset[str]]:

@@ -8,6 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
+from copy import deepcopy
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeVar, cast
 
@@ -21,11 +23,11 @@ from kvnode.data.outcomes import Outcome
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.yaml_text import native_documents
 
-from . import device_laws, failover_laws, fitness_laws, mechanism_laws, merge_laws, silence_laws
+from . import cause_laws, device_laws, failover_laws, fitness_laws, mechanism_laws, merge_laws, silence_laws
 from .controller import Controller
 from .devices import Device
 from .house import NOON, House, run_house
-from .journal import Command, Form, Journal, Rule
+from .journal import RESTORE, Command, Form, Journal, Rule
 from .laws import COMMAND_AGE_S, Broken, broken_laws
 from .network import ROUTER
 from .observe import active_rules, faults_of, hosts_of, look_at, open_errors, recorded
@@ -42,6 +44,7 @@ QUIET_S: Final = 25.0
 CHECK: Final = "check laws"
 RULES: Final = "agent.rules.house"
 MORE_LAWS: Final = (
+    *cause_laws.LAWS,
     *failover_laws.LAWS,
     *fitness_laws.LAWS,
     *device_laws.LAWS,
@@ -102,7 +105,7 @@ def play(text: str, *, seed: int = 0, kinds: Kinds | None = None, devices: Seque
                 await player.take(line)
             except (_Unmet, KvError, LookupError, ValueError) as error:
                 raise ScenarioError(f"line {number}, at {house.now:%H:%M:%S} UTC: {line}: {error}") from None
-        return player.journal
+        return player.judged or player.journal
 
     return run_house(story, seed=seed, start=start)
 
@@ -155,6 +158,7 @@ class _Player:
 
     def __init__(self, house: House, kinds: Kinds, devices: Sequence[type[Device]], *, watches: bool) -> None:
         self.journal: Final = Journal(house.channels)
+        self.judged: Journal | None = None
         self._house: Final = house
         self._kinds: Final = kinds
         self._devices: Final = {device.kind: device for device in devices}
@@ -260,6 +264,14 @@ class _Player:
     @_step("rule NAME (closes|lowers|pulses|switches|glows) while NAME")
     async def _moves(self, output: str, form: str, source: str) -> None:
         await self._add_rule(Rule(form, output, source), mechanism_laws.rule_entry(form, output))
+
+    @_step("rule NAME is set to NAME while TEXT[, else TEXT][, rank COUNT]")
+    async def _sets(self, output: str, value: str, source: str, otherwise: str | None, rank: str | None) -> None:
+        rule = Rule("sets", output, source, 0.0, _value(value), _value(otherwise or ""), int(rank or 0))
+        entry = {"while": "input", "stale": "keep", "rank": rule.rank, "do": {output: rule.value}}
+        if otherwise is not None:
+            entry["else"] = {RESTORE: output} if otherwise == RESTORE else {output: rule.otherwise}
+        await self._add_rule(rule, entry)
 
     async def _add_rule(self, rule: Rule, entry: dict[str, Any]) -> None:
         self._house.channel(rule.output)
@@ -554,10 +566,14 @@ class _Player:
             journal.hosts_of[name] = [
                 host for host in self._house.nodes if f"{kind}/{name}@{host}" in self._house.programs
             ]
+        journal.rule_hosts = [host for host in self._house.nodes if f"rules/house@{host}" in self._house.programs]
         if any(name.startswith("series/") for name in self._house.programs):
             journal.recorded = await recorded(self._house)
         journal.last_looks = [await look_at(self._house, host) for host in self._house.nodes]
         journal.active_rules = await active_rules(self._house)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
+        # The end of the run cuts the power of all devices, which is no part of their history.
+        journal = replace(journal, channels=deepcopy(journal.channels))
+        self.judged = journal
         if broken := broken_laws(journal, MORE_LAWS):
             raise LawsBroken(broken, journal)

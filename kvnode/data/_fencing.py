@@ -11,9 +11,11 @@ from typing import Final
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
 from kvnode.data.holds import is_automatic
-from kvnode.data.outcomes import COMMANDS
+from kvnode.data.outcomes import COMMANDS, Outcome, Result
 from kvnode.data.sources import STATUS
 
+DEPOSED: Final = Result(Outcome.OVERRULED, "its host had lost the lead")
+"""The result of a void command."""
 _RECORDS: Final = (STATUS, ERRORS, COMMANDS)
 
 

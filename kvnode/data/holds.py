@@ -156,7 +156,7 @@ class Decision:
     hold: float | None = None
     """The seconds that were left of a hand hold when the record was written."""
     until: datetime | None = None
-    """The end of that hold by the agent's clock, for display only."""
+    """The end of that hold by the agent's clock. The next run goes by it, so that time without power counts."""
     safety: str | None = None
     """The holder of the safety hold that is being enforced."""
     goal: Any = None

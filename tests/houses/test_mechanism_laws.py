@@ -23,13 +23,13 @@ BUGS = {
     ),
     "a group has no members": Bug(68, "own_effects_end_no_hold", {f"{DEVICES}.relatives": returns(None)}),
     "a door is a blind": Bug(6, "stopped_doors_stay", {f"{DEVICES}.opens_a_way": returns(False)}),
-    "a silent gate has lost its command": Bug(18, "pulses_go_once", {f"{DEVICES}.opens_a_way": returns(False)}),
+    "a silent gate has lost its command": Bug(18, "writes_have_causes", {f"{DEVICES}.opens_a_way": returns(False)}),
     "a tilt goes out at once": Bug(1, "tilts_wait", {f"{DRIVING}.delivery._travel_ends": returns(0.0)}),
 }
 
 
 def test_each_law_has_a_bug() -> None:
-    assert {bug.law for bug in BUGS.values()} == {law.__name__ for law in mechanism_laws.LAWS}
+    assert {bug.law for bug in BUGS.values()} >= {law.__name__ for law in mechanism_laws.LAWS}
 
 
 @pytest.mark.proof

@@ -14,6 +14,7 @@ import pytest
 
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import Part
+from kvhouse.testing import cause_laws
 from kvhouse.testing.generate import generate
 from kvhouse.testing.laws import LAWS
 from kvhouse.testing.search import breaches, shrink
@@ -60,11 +61,11 @@ def inverts(original: Callable[..., Any]) -> Callable[..., Any]:
 BUGS = {
     "a wish expires like a command": Bug(
         1469,
-        "outputs_settle",
+        "causes_have_writes",
         {f"{DRIVING}.drive._command": lambda original: lambda item: replace(original(item), mark=Mark())},
     ),
     "retries go on after a wall switch": Bug(
-        183, "choices_stand", {f"{SENDER}.give_up": returns(None), f"{MACHINE}._confirm": returns(None)}
+        183, "writes_have_causes", {f"{SENDER}.give_up": returns(None), f"{MACHINE}._confirm": returns(None)}
     ),
     "a hand hold stops no rule": Bug(215, "holds_hold", {"kvnode.data.holds.Decision.admits": returns(True)}),
     "the device's agent ignores safety holds": Bug(
@@ -73,11 +74,11 @@ BUGS = {
     "the rules place no safety hold": Bug(466, "interlocks_hold", {"kvagents.rules.safety.Safety.writes": returns({})}),
     "a write is repeated for ever": Bug(404, "retries_end", {f"{MACHINE}.accepted": repeats}),
     "a restart forgets which commands were done": Bug(
-        1356, "actions_run_once", {f"{DRIVING}.outputs.Outputs._take": returns(None)}
+        1356, "writes_have_causes", {f"{DRIVING}.outputs.Outputs._take": returns(None)}
     ),
     "the age of a command is not checked": Bug(
         2000,
-        "actions_run_once",
+        "writes_have_causes",
         {
             f"{MACHINE}._take_command": lambda original: (
                 lambda self, part, command: original(self, part, replace(command, written=self._wall))
@@ -85,7 +86,7 @@ BUGS = {
             "kvnode.client.points._Waiting.given_up": returns({}),
         },
     ),
-    "outcomes are not recorded": Bug(1916, "commands_work", {f"{DRIVING}.parts.Part.answer": returns(None)}),
+    "outcomes are not recorded": Bug(1916, "causes_have_writes", {f"{DRIVING}.parts.Part.answer": returns(None)}),
     "every value counts as fresh": Bug(1983, "fresh_is_true", {"kvnode.data.quality._of_source": returns(FRESH)}),
     "a reading has the wrong sign": Bug(
         1282, "fresh_is_true", {"kvagents.framework.planning.convert.Converter.to_tree": inverts}
@@ -99,7 +100,7 @@ BUGS = {
         "counters_grow",
         {f"{COUNTER}.stored_count": yields(0), f"{COUNTER}.Counter._catch_up": returns(None)},
     ),
-    "there is no fail-safe value": Bug(559, "leases_end", {f"{MACHINE}._fall_back": returns(None)}),
+    "there is no fail-safe value": Bug(559, "causes_have_writes", {f"{MACHINE}._fall_back": returns(None)}),
     "steps of the clock go unnoticed": Bug(
         372, "delays_last", {"kvnode.data.clock.StepDetector.observe": returns(0.0)}
     ),
@@ -116,7 +117,7 @@ def plant(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_each_law_has_a_bug() -> None:
-    assert {bug.law for bug in BUGS.values()} == {law.__name__ for law in LAWS}
+    assert {bug.law for bug in BUGS.values()} >= {law.__name__ for law in (*LAWS, *cause_laws.LAWS)}
 
 
 @pytest.mark.proof

@@ -61,7 +61,7 @@ DEVICES = {
 }
 
 STATE_FORMS = ("else", "bare", "borrow", "hands", "for", "linger", "during")
-"""State rules. ``bare`` has no ``else``, and that of ``borrow`` is ``restore``. The others are named by an attribute."""
+"""State rules. ``bare`` has no ``else``, and that of ``borrow`` is ``restore``. The others name an attribute."""
 TRIGGER_FORMS = ("when", "run", "flash", "at", "week")
 """``run`` sets its second value after a delay, and ``flash`` restores the device then."""
 CLOCK_FORMS = ("during", "at", "week")

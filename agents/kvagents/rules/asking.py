@@ -20,6 +20,8 @@ from kvnode.core.path import Path
 
 QUESTION: Final = "question"
 """The key of the open question among the given values of a run, and of its ID in a message."""
+TWIN: Final = "twin question"
+"""The key of the same question as another host has asked it. An answer to either counts."""
 
 
 class Asking:
@@ -47,10 +49,15 @@ class Asking:
 
     def receive(self, running: Running) -> None:
         """Give a run the answer to its question, if there is one, and note in its trace who has answered."""
-        answer = self._answers.get(running.given[QUESTION]) if QUESTION in running.given else None
-        if answer is None or not running.steps:
+        if QUESTION not in running.given or not running.steps:
             return
-        end(running)
+        entries = [running.given[key] for key in (QUESTION, TWIN) if key in running.given]
+        answered = next((entry for entry in entries if entry in self._answers), None)
+        if answered is None:
+            return
+        answer = self._answers[answered]
+        if answered == running.given[QUESTION]:  # or else it is withdrawn when the wait ends
+            end(running)
         running.given = {**running.given, ANSWER: answer.action, ANSWERED: True}
         running.state.runs[0].inputs[ANSWER] = answer_input(answer.action, answer.by, answer.via, answer.time)
 
@@ -59,7 +66,7 @@ def end(running: Running) -> Path | None:
     """Make a run stop listening, and return the question that was still open."""
     entry: Path | None = running.given.get(QUESTION)
     if entry is not None:
-        running.given = {name: value for name, value in running.given.items() if name != QUESTION}
+        running.given = {name: value for name, value in running.given.items() if name not in (QUESTION, TWIN)}
     return entry
 
 

@@ -14,8 +14,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
+from kvagents.framework.planning.stored_times import StoredTimes
+from kvagents.rules import meetings
 from kvagents.rules.acts import Act, Acts
-from kvagents.rules.asking import QUESTION
+from kvagents.rules.asking import QUESTION, TWIN
 from kvagents.rules.evaluation import Evaluator
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.outputs import Outputs
@@ -61,6 +63,9 @@ class Engine:
         """The rules evaluated since the last call of :meth:`changed`."""
         self._resumed: list[Running] = []
         """The rules that have started from a stored state since the last step."""
+        self._times: StoredTimes | None = None
+        self._started_at: Final[dict[Path, datetime]] = {}
+        """When each rule first ran here. From then on, its stored times come from this run's clock."""
         self._stepped_at: datetime | None = None
 
     # -- rules -------------------------------------------------------------------------------------------------
@@ -68,6 +73,10 @@ class Engine:
     def add(self, rule: Rule, state: State | None, now: datetime) -> None:
         """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
+        self._times = self._times or StoredTimes(now)
+        if rule.path not in self._started_at:
+            self._started_at[rule.path] = now
+            running.recall(self._times, now)
         running.read_times(self.facts, now)
         for source in _followed_inputs(self._rules[rule.path].rule) if rule.path in self._rules else ():
             self._dependents[source].pop(rule.path, None)
@@ -118,14 +127,14 @@ class Engine:
             self._evaluator.flip(running, False, "this instance may no longer run it", now)
 
     def overrule(self, path: Path, void: State, now: datetime) -> None:
-        """Save a rule's state again, over that of a deposed instance. A run that only the latter knew is undone.
-
-        A state rule that has never acted here goes on from an active state, so that its ``else`` follows.
-        """
+        """Merge a deposed instance's state, and save the result over it. A run that only it has decided is undone."""
         running = self._rules[path]
-        if running.rule.is_state and running.state.since is None and void.active:
+        self._dirty[path] = None
+        if meetings.goes_on_from(running.rule, running.state, void, self._started_at[path]):
             self.add(running.rule, void, now)
-            running = self._rules[path]
+            self._outputs.reconsider(self._rules[path])
+            return
+        meetings.take_facts(running, void)
         if not running.steps and not running.rule.is_state and void.runs[:1] != running.state.runs[:1]:
             running.state.finish = void.finish
             self._steps.abandon(running, now)
@@ -147,11 +156,17 @@ class Engine:
         is_device = any(write.command == hold.src != write.path for write in rule.writes)
         return (is_device or hold.src in self._outputs.listeners) and not self._outputs.listeners.enforces(hold.src)
 
-    def shift(self, step: timedelta, now: datetime) -> None:
-        """Note that the clock has been stepped, to `now`. Delays keep their length."""
+    def shift(self, size: timedelta, now: datetime) -> None:
+        """Note that the clock has been stepped, to `now`. Delays keep their length, and time without power counts."""
+        if self._times is None:
+            return
+        step = self._times.step(size, now)
         self._outputs.shift(step)
         for path, running in self._rules.items():
-            running.shift(step, now)
+            running.shift(step)
+            self._started_at[path] += size
+            if step.is_first_setting:
+                self._steps.end_if_late(running, now)
             self._dirty[path] = None
 
     @property
@@ -276,7 +291,9 @@ class Engine:
     def hear_question(self, entry: Path, value: Any, now: datetime) -> None:
         """Note an entry below ``@.inbox``, and wake the run that waits for it."""
         self._steps.asking.take(entry, value, now)
-        self._dirty |= {path: None for path, running in self._rules.items() if running.given.get(QUESTION) == entry}
+        for path, running in self._rules.items():
+            if entry in (running.given.get(QUESTION), running.given.get(TWIN)):
+                self._dirty[path] = None
 
     def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
         chain = self._outputs.chains.leading_to(path, now, trigger.value)

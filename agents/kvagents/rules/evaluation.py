@@ -12,9 +12,9 @@ from typing import Any, Final
 from kvagents.rules.edges import reached_edges
 from kvagents.rules.facts import INPUT_CODES, NOT_SET, Explained, Facts, Undecided, Unknown
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.rule import CAUSE, Edge, Rule, Send, Write
-from kvagents.rules.running import Running, Trigger, Trouble
-from kvagents.rules.state import Heard, PendingSteps
+from kvagents.rules.rule import CAUSE, Earlier, Edge, Rule, Send, Write
+from kvagents.rules.running import SUSPENSION, Running, Trigger, Trouble
+from kvagents.rules.state import Heard, PendingSteps, State
 from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -28,8 +28,6 @@ MAX_CHAIN: Final = 8
 """A longer chain of rules that trigger one another counts as a loop."""
 MAX_RUNS_A_MINUTE: Final = 600
 """More runs on the word of another agent's rules count as a loop, since that chain cannot be followed."""
-SUSPENSION: Final = timedelta(minutes=10)
-"""How long a rule is suspended after a loop."""
 MINUTE: Final = timedelta(minutes=1)
 LOOK_BACK: Final = timedelta(minutes=2)
 """An edge that is this old is too old for any door."""
@@ -156,7 +154,7 @@ class Evaluator:
             state.lapsed = True
             given_up = self._given_up(rule)
             self._outputs.end(running, given_up)
-            self.flip(running, False, running.reason, now, lambda act: not _waits_for_inputs(act))
+            self.flip(running, False, running.reason, now, lambda act: not _waits_for_inputs(state, act))
 
     def _given_up(self, rule: Rule) -> set[Path]:
         """Return the devices that a rule gives up with its inputs: those that its ``else`` or another rule sets."""
@@ -181,8 +179,8 @@ class Evaluator:
             self.flip(running, True, running.cause, now, partial(_is_set_again, rule, given_up), late_by=LOOK_BACK)
             return
         self._outputs.end(running, rule.devices.keys() - given_up)
-        if any(_waits_for_inputs(act) for step in rule.otherwise for act in step.acts):
-            self._steps.start(running, "else", running.cause, now, {}, only=_waits_for_inputs)
+        if any(_waits_for_inputs(state, act) for step in rule.otherwise for act in step.acts):
+            self._steps.start(running, "else", running.cause, now, {}, only=partial(_waits_for_inputs, state))
 
     def _wanted(self, running: Running, now: datetime) -> bool:
         """Return whether the rule should be active. Raises Unknown."""
@@ -491,9 +489,11 @@ class Evaluator:
         return False
 
 
-def _waits_for_inputs(act: Write | Send) -> bool:
+def _waits_for_inputs(state: State, act: Write | Send) -> bool:
     """Return True for an action of ``else`` that a lost sensor does not justify: an event, or a door's value."""
-    return isinstance(act, Send) or act.habits.needs_cause(act.value)
+    if isinstance(act, Send):
+        return True
+    return act.habits.needs_cause(state.earlier.get(act.path) if isinstance(act.value, Earlier) else act.value)
 
 
 def _is_set_again(rule: Rule, devices: set[Path], act: Write | Send) -> bool:

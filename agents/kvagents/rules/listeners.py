@@ -6,10 +6,12 @@ from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
+from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.rules.facts import Fact, Facts
 from kvagents.rules.rule import Write
 from kvagents.rules.state import Want
 from kvnode.core.path import Path
+from kvnode.data._fencing import DEPOSED
 from kvnode.data.holds import Decision, Intent, Mark, is_automatic
 from kvnode.data.outcomes import COMMANDS, Last, Result
 
@@ -68,12 +70,12 @@ class Listeners:
         ages_s = [record.decision.command_age for record in self._of(command) if record.decision.command_age]
         return timedelta(seconds=min([DEFAULT_COMMAND_AGE_S, *ages_s]))
 
-    def shift(self, step: timedelta) -> None:
+    def shift(self, step: ClockStep) -> None:
         """Keep the ages of the choices across a step of the clock."""
         for records in self._records.values():
             for agent, record in records.items():
                 if record.chosen_at is not None:
-                    records[agent] = record._replace(chosen_at=record.chosen_at + step)
+                    records[agent] = record._replace(chosen_at=step.past(record.chosen_at))
 
     def enforces(self, command: Path) -> bool:
         """Return True if an agent enforces some safety hold, be it one of a higher rank."""
@@ -147,6 +149,10 @@ class Listeners:
     def have_heard(self, command: Path) -> bool:
         """Return True if an agent has recorded an outcome for the write at `command`."""
         return any(one.last is not None and one.last.dot == self._facts[command].dot for one in self._of(command))
+
+    def have_admitted(self, command: Path) -> bool:
+        """Return True if an agent has heard the write at `command`, and has not refused it as a deposed lead's."""
+        return self.have_heard(command) and self.final_result(command) != DEPOSED
 
     def have_carried_out(self, command: Path) -> bool:
         """Return True if an agent has sent its device the write at `command`."""

@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.rules.arbiter import Arbiter, Bid, winners
 from kvagents.rules.chains import Chains
 from kvagents.rules.facts import Fact, Facts
@@ -72,12 +73,12 @@ class Outputs:
         if not fact.author.startswith(AUTHOR):
             self._manual_at[path] = max(fact.time, self._manual_at.get(path, fact.time))
 
-    def shift(self, step: timedelta) -> None:
+    def shift(self, step: ClockStep) -> None:
         """Keep the durations across a step of the clock."""
         self.chains.clear()
         self.listeners.shift(step)
         for command, time in self._manual_at.items():
-            self._manual_at[command] = time + step
+            self._manual_at[command] = step.past(time)
         self.to_review.update(dict.fromkeys(self._writers))
 
     # -- questions ---------------------------------------------------------------------------------------------
@@ -323,7 +324,8 @@ class Outputs:
         arbiter = Arbiter(bids, now)
         is_covered = arbiter.cover(bid) is not None
         for other in bids:
-            if other.running is bid.running or other.want.time > bid.want.time or not other.conflicts_with(bid):
+            is_newer = bid.want.time < other.want.time <= now
+            if other.running is bid.running or is_newer or not other.conflicts_with(bid):
                 continue
             if other.is_claim or other.is_loan:
                 if not other.want.held and not (other.is_loan and is_covered):

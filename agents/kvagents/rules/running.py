@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.moments import Moment
+from kvagents.framework.planning.stored_times import ClockStep, StoredTimes
 from kvagents.framework.toolbox.inbox import is_answer
 from kvagents.rules.every import Every
 from kvagents.rules.facts import Facts, time_values
@@ -17,6 +18,8 @@ from kvagents.rules.state import State, TracedRun, answer_input, input_of
 from kvagents.rules.times import FromValue, Once
 from kvnode.core.path import Path
 
+SUSPENSION: Final = timedelta(minutes=10)
+"""How long a rule is suspended after a loop."""
 REPEATS_AFTER: Final = timedelta(hours=2)
 """If the clock is set back by more than this, the times of ``at`` that come again are run again."""
 
@@ -196,16 +199,40 @@ class Running:
         if state.repeat is not None:
             state.repeat = replace(state.repeat, due=min(state.repeat.due, now + timedelta(seconds=self.rule.repeat_s)))
 
-    def shift(self, step: timedelta, now: datetime) -> None:
-        """Keep the durations across a step of the clock."""
-        state = self.state
+    def recall(self, times: StoredTimes, now: datetime) -> None:
+        """Take over the deadlines in a stored state."""
+        state, rule = self.state, self.rule
+
+        def ending(due: datetime, longest_s: float) -> datetime:
+            return times.recall(due, now + timedelta(seconds=longest_s))
+
+        state.waits = state.waits and ending(state.waits, 0)
+        state.lost = state.lost and ending(state.lost, 0)
+        state.stopped = state.stopped and ending(state.stopped, SUSPENSION.total_seconds())
+        if state.repeat is not None:
+            state.repeat = replace(state.repeat, due=ending(state.repeat.due, rule.repeat_s))
+        if state.progress is not None and state.progress.waits:
+            state.progress = replace(state.progress, due=ending(state.progress.due, state.progress.waits[0]))
+        for edge in rule.edges:
+            if isinstance(mark := state.edges.get(edge.key), datetime):
+                state.edges[edge.key] = ending(mark, edge.for_s)
+        for path, want in state.wants.items():
+            if want.postponed is not None:
+                state.wants[path] = replace(want, postponed=ending(want.postponed, rule.hands_s))
+
+    def shift(self, step: ClockStep) -> None:
+        """Move the rule's times by a step of the clock."""
+        state, now = self.state, step.now
         self.step_at, state.waits, state.stopped, state.lost = (
-            time and time + step for time in (self.step_at, state.waits, state.stopped, state.lost)
+            time and step.deadline(time) for time in (self.step_at, state.waits, state.stopped, state.lost)
         )
-        state.repeat = state.repeat and replace(state.repeat, due=state.repeat.due + step)
-        state.progress = state.progress and replace(state.progress, due=state.progress.due + step)
+        state.repeat = state.repeat and replace(state.repeat, due=step.deadline(state.repeat.due))
+        state.progress = state.progress and replace(state.progress, due=step.deadline(state.progress.due))
         state.wants = {path: want.shifted(step) for path, want in state.wants.items()}
-        state.edges = {key: mark + step if isinstance(mark, datetime) else mark for key, mark in state.edges.items()}
+        for key, mark in state.edges.items():
+            if isinstance(mark, datetime):
+                state.edges[key] = step.deadline(mark)
+        self.is_first_evaluation |= step.is_first_setting
         self.recent.clear()
         if state.done is not None and self.done_ahead is not None and self.done_ahead <= now:
             state.done, self.done_ahead = max(state.done, self.done_ahead), None

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import cached_property, lru_cache
 from typing import Any, Final, NamedTuple, Self
 
+from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.rules.facts import Fact
 from kvnode.core.path import Path, PathError
 
@@ -82,11 +83,11 @@ class Want:
             fields["after"] = tuple(map(str, entry["after"]))
         return cls(entry["value"], _time(entry["time"]), **fields)
 
-    def shifted(self, step: timedelta) -> Self:
+    def shifted(self, step: ClockStep) -> Self:
         """Return it with its times moved by a step of the clock."""
-        postponed = self.postponed and self.postponed + step
-        replaced = self.replaced and self.replaced + step
-        return replace(self, time=self.time + step, postponed=postponed, replaced=replaced)
+        postponed = self.postponed and step.deadline(self.postponed)
+        replaced = self.replaced and step.past(self.replaced)
+        return replace(self, time=step.past(self.time), postponed=postponed, replaced=replaced)
 
 
 @dataclass(frozen=True, slots=True)

@@ -129,6 +129,8 @@ class Steps:
         """Note the values that ``restore`` puts back. A run in progress has changed them, so its notes stay."""
         rule = running.rule
         unrestored = restored_by(running.steps)
+        if rule.is_state and rule.moves_doors:  # a lost sensor ends the rule, but restores no door
+            unrestored |= {path for path, want in running.state.wants.items() if not want.is_restored}
         earlier = {path: value for path, value in running.state.earlier.items() if path in unrestored}
         for write in rule.writes:
             is_unenforced = rule.is_safety and write.command not in self._outputs.listeners
@@ -263,6 +265,11 @@ class Steps:
             running.trouble = Trouble("missed", "the rest of a run was missed while the agent was down")
             return
         self._take_up(running, steps, progress, now)
+
+    def end_if_late(self, running: Running, now: datetime) -> None:
+        """Give up a run whose next step is too late, now that the time is known."""
+        if running.step_at is not None and (now - running.step_at).total_seconds() > running.rule.late_s:
+            self.resume(running, now)
 
     def _take_up(self, running: Running, steps: Sequence[Step], progress: PendingSteps, now: datetime) -> None:
         finish = running.state.finish

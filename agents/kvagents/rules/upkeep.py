@@ -121,7 +121,7 @@ class Upkeep:
         command, want = wish.write.command, wish.want
         if want.after is None or self._outputs.is_unechoed(command) or not self._may_repeat(wish, now):
             return
-        if want.replaced is not None and self._listeners.is_outdated(command):  # by the command that replaced it
+        if want.replaced is not None:
             if self._listeners.is_left_to_rules(command, want.after) and not wish.needs_cause:
                 wish.update(replaced=None)
                 self._outputs.send(wish, now)
@@ -132,7 +132,7 @@ class Upkeep:
         if mark.intent is Intent.WISH:
             if unmarked(present.author).partition(".")[0] != wish.rule.author.partition(".")[0]:
                 return
-            is_void = present.is_remote and not self._listeners.have_heard(command)
+            is_void = present.is_remote and not self._listeners.have_admitted(command)
             is_same = present.value == want.value and {*want.after} <= {*mark.after} and ENDED not in mark.after
             if is_same and not is_void:
                 return

@@ -13,12 +13,15 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from kvagents.framework.driving.parts import Part
+from kvagents.framework.planning.stored_times import FIRST_DATE, StoredTimes
 from kvnode.core.path import Path
+from kvnode.data.clock import STEP_S
 from kvnode.data.holds import DEVICE, Decision
 
 SAVE_HOLD_S: Final = 300.0
 """The interval at which the time that is left of a hand hold is recorded."""
 MOST_KNOWN: Final = 8
+_STEP: Final = timedelta(seconds=STEP_S)
 
 
 class Choices:
@@ -29,6 +32,7 @@ class Choices:
         self.hold_due = math.inf
         """The time at which the hand hold must be counted next."""
         self.counted_at = 0.0
+        self._times = StoredTimes(FIRST_DATE)
         self._known: Final[deque[str]] = deque(maxlen=MOST_KNOWN)
         """The IDs of earlier choices. Another host may not have heard that they have ended."""
 
@@ -42,13 +46,19 @@ class Choices:
         """The reason why a program's command is not carried out, if there is one."""
         return None if self.current.hold is None else f"it is held by {self.current.by or 'hand'}"
 
-    def recall(self, saved: Decision, src: Path, now: float) -> None:
+    def recall(self, saved: Decision, src: Path, now: float, wall: datetime) -> None:
         """Take the choice from the record of a part. Among several records, one with a hand hold wins."""
         if not self.current.choice and saved.since is not None:
             self.end(saved.since)
         if saved.choice and not self.is_held and (saved.hold or not self.current.choice):
             via = src if saved.via is None or saved.safety else saved.via
             self._set(Decision(saved.choice, saved.by, saved.since, saved.hold, saved.until, via=via), now)
+            if saved.hold is not None:
+                self._times = StoredTimes(wall)
+                until = wall + timedelta(seconds=saved.hold)
+                if saved.until is not None and saved.until >= FIRST_DATE:
+                    until = self._times.recall(saved.until, until)
+                self._hold_until(until, now, wall)
 
     def make(self, by: str, unique: str, src: Path, hold_s: float, now: float, wall: datetime) -> None:
         """Record a choice, which replaces any hand hold. Its ID is derived from the text `unique`."""
@@ -70,11 +80,29 @@ class Choices:
         """Update the time that is left of the hand hold. Returns True if it has run out."""
         if self.current.hold is None:
             return False
-        if now >= self.counted_at + self.current.hold:
+        until = self.current.until or wall
+        drift = self._drift(now, wall)
+        if abs(drift) >= _STEP:
+            until = self._times.step(drift, wall).deadline(until)
+        elif now >= self.counted_at + self.current.hold:
             return True
-        left_s = self.current.hold - (now - self.counted_at)
-        self._set(replace(self.current, hold=left_s, until=wall + timedelta(seconds=left_s)), now)
-        return False
+        self._hold_until(until, now, wall)
+        return until <= wall
+
+    def is_count_due(self, now: float, wall: datetime) -> bool:
+        """Return True if the hand hold must be counted: at its interval, and after a step of the clock."""
+        return now >= self.hold_due or abs(self._drift(now, wall)) >= _STEP
+
+    def _drift(self, now: float, wall: datetime) -> timedelta:
+        """Return how far the wall clock has been set since the hand hold was last counted."""
+        hold_s, until = self.current.hold, self.current.until
+        if not hold_s or until is None:
+            return timedelta()
+        return wall + timedelta(seconds=self.counted_at + hold_s - now) - until
+
+    def _hold_until(self, until: datetime, now: float, wall: datetime) -> None:
+        left_s = max((until - wall).total_seconds(), 0.0)
+        self._set(replace(self.current, hold=left_s, until=until), now)
 
     def gives_way(self, other: Decision, part: Part, wall: datetime) -> bool:
         """Return True if the record of another host has a later decision of a person.
@@ -96,7 +124,7 @@ class Choices:
             self.end(other.since)
         else:
             left_s = _left_s(other, wall)
-            until = other.until if left_s else None
+            until = wall + timedelta(seconds=left_s) if left_s else None
             self._set(Decision(other.choice, other.by, other.since, left_s, until, via=src), now)
 
     def _set(self, decision: Decision, now: float) -> None:

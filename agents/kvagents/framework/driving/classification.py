@@ -51,6 +51,8 @@ def classify(part: Part, before: Any, now: float, *, is_first: bool, is_held: bo
         return Origin.RETURN
     if now < reports.blackout_until or (is_first and part.traits.is_set_at_start):
         return Origin.RETURN
+    if is_first and part.is_left_on:  # its agent has died before it could record the write
+        return Origin.RETURN
     if is_first and reports.may_be_outdated:
         return Origin.RETURN if is_held else Origin.LOST_HOST
     return Origin.PERSON

@@ -52,6 +52,7 @@ from kvagents.framework.planning.habits import MAIN, STOP, TILT
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
 from kvnode.core.path import Path
+from kvnode.data._fencing import DEPOSED
 from kvnode.data.holds import DEVICE, ENDED, MAX_HOLD_S, Decision, Intent, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result, unmarked
 
@@ -163,7 +164,7 @@ class DeviceMachine:
     def next(self, part: Part) -> Write | Ask | None:
         """Do what is due, and return the next task of a free binding. The record of an action goes to disk first."""
         now, reports = self._now, part.reports
-        if now >= self._choices.hold_due:
+        if self._choices.current.hold is not None and self._choices.is_count_due(now, self._wall):
             self._count_hold()
             self._pursue_targets()
         if now >= reports.reads_until:
@@ -214,7 +215,7 @@ class DeviceMachine:
         """
         part, saved = self.parts.get(key), record.decision or Decision()
         if part is None:
-            self._choices.recall(saved, traits.src, self._now)
+            self._choices.recall(saved, traits.src, self._now, self._wall)
         if part is None or (part.traits.src, part.traits.rules) != (traits.src, traits.rules):
             self.remove(key)
             part = self.parts[key] = recalled_part(key, traits, record)
@@ -300,7 +301,8 @@ class DeviceMachine:
     def merge(self, part: Part, record: Record) -> None:
         """Take the record of another instance. What it has executed is not repeated, and a newer choice counts."""
         has_executed_later = part.record.time is not None and (record.time is None or part.record.time > record.time)
-        if record.time is not None and record.time != part.record.time and not has_executed_later:
+        is_newer = record.time is not None and record.time != part.record.time and not has_executed_later
+        if is_newer and _may_have_been_heard(part, record):
             part.earlier = part.record = replace(record, decision=part.record.decision)
         other = record.decision
         if other is None or (other.via is not None and other.safety is None):
@@ -356,7 +358,7 @@ class DeviceMachine:
         elif command != part.taken:  # a binding that restarts gets its command again
             self._take_command(part, command)
 
-    def fenced(self, part: Part, command: Command, why: str = "its host had lost the lead") -> None:
+    def fenced(self, part: Part, command: Command, why: str = DEPOSED.message) -> None:
         """Refuse a command that does not count. Its outcome also keeps a restart from taking it."""
         if part.traits.rules.is_action and part.result(command) is not None:
             return  # the other side has carried it out
@@ -561,7 +563,8 @@ class DeviceMachine:
         if not part.traits.habits.needs_cause(wish.value):
             target.is_due |= part.traits.is_set_at_start and not part.is_caught_up
         elif target.is_due:
-            target.expires = self._now + part.traits.rules.command_age_s - (self._wall - wish.written).total_seconds()
+            age_s = abs((self._wall - wish.written).total_seconds())
+            target.expires = self._now + part.traits.rules.command_age_s - age_s
             known = part.result(wish)
             if known is not None and known.outcome is Outcome.OVERRULED:
                 return
@@ -828,7 +831,10 @@ class DeviceMachine:
             if not traits.is_set_at_start:
                 self._end_retries()
             is_restoring = self._restore(was_away=True)
-            if not is_restoring and is_free and not traits.is_restored:
+            if part.is_left_on:
+                part.slots.last_value.value = False
+                part.needs_restoring = True
+            elif not is_restoring and is_free and not traits.is_restored:
                 _leave_at(part, reports.value)
         elif is_free and traits.rules.repeat_s is None:
             self._take_for_a_person(part)
@@ -950,6 +956,19 @@ class DeviceMachine:
                 part.needs_restoring = True
         elif self._safety.ruling is None and not part.slots.stands and not part.is_leased:
             _keep_reported_value(part)
+
+
+def _may_have_been_heard(part: Part, record: Record) -> bool:
+    """Return False if the last command in another host's record has gone unanswered, and can safely be sent again.
+
+    A broker takes a command even if it is cut off from the device.
+    """
+    habits, decision = part.traits.habits, record.decision
+    if decision is None or not habits.patience_s or habits.sends_once or habits.needs_cause(decision.sent):
+        return True
+    if record.last is None or record.last.dot != record.dot:
+        return habits.is_close(decision.sent, decision.found)
+    return record.last.result.outcome is not Outcome.SENT
 
 
 def _was_delivered(part: Part, wish: Command) -> bool:

@@ -198,6 +198,11 @@ class Part:
         """True if the last command is a lease that has not ended."""
         return self.taken is not None and self.taken.lease_s is not None and not self.taken.is_over
 
+    @property
+    def is_left_on(self) -> bool:
+        """True if the relay of a door reports that it is on, although it was not meant to be."""
+        return self.traits.habits.opens_a_way and self.reports.value is True and not self.slots.own_value
+
     def result(self, command: Command | None) -> Result | None:
         """Return the recorded result of a command."""
         last = self.record.last

@@ -1,0 +1,60 @@
+"""Merges the state of a rule with the one that another host has stored while they were apart. Pure.
+
+What the other host did as the only lead has happened, and so has a question that a person may have seen. Those are
+facts, which this host takes over. What it did beside this host's instance is a decision, which is made again here.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from kvagents.rules.asking import QUESTION, TWIN
+from kvagents.rules.rule import Rule
+from kvagents.rules.running import Running
+from kvagents.rules.state import State
+from kvnode.core.path import Path
+
+
+def goes_on_from(rule: Rule, own: State, other: State, started: datetime) -> bool:
+    """Return True if a rule continues from the `other` state. This instance has run since `started`."""
+    known = {run.time for run in own.runs}
+    if not other.runs or other.runs[0].time in known:
+        return False
+    ran_at = other.runs[0].time
+    if any(ran_at < time < started for time in known):
+        return False  # the other host is the one that is behind
+    has_run_here = bool(own.runs) and all(run.time != own.runs[0].time for run in other.runs)
+    if not has_run_here:
+        is_first_run = rule.is_state and own.since is None and other.active
+        return ran_at < started or is_first_run or question_of(other) is not None
+    has_restored_loan = not own.active and other.active and bool(_borrowed_notes(own, other))
+    return ran_at < started and has_restored_loan
+
+
+def take_facts(running: Running, other: State) -> None:
+    """Correct a rule's own state by what the other host knows."""
+    own = running.state
+    own.earlier |= _borrowed_notes(own, other)
+    question = question_of(other)
+    if question is not None and running.given.get(QUESTION) not in (None, question):
+        running.given = {**running.given, TWIN: question}
+
+
+def question_of(state: State) -> Path | None:
+    """Return the question that a stored run waits for."""
+    return None if state.progress is None else state.progress.given.get(QUESTION)
+
+
+def _borrowed_notes(own: State, other: State) -> dict[Path, object]:
+    """Return the other host's values for ``restore``, where this one has noted the borrowed value itself."""
+    notes = {}
+    for path, value in other.earlier.items():
+        loan = other.wants.get(path)
+        if (
+            loan is not None
+            and not loan.is_restored
+            and path in own.earlier
+            and own.earlier[path] in (None, loan.value)
+        ):
+            notes[path] = value
+    return notes

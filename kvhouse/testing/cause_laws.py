@@ -1,0 +1,183 @@
+"""Every write has a cause, and every cause has its write. Pure; it shares no code with nodes or agents."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from .causes import WANTED, Cause, causes_of
+from .demands import Demands
+from .journal import Journal
+from .laws import REACTION_S, _channels, _clear_edges, _edges, _is_allowed
+from .mechanism_laws import ARRIVED, TRAVEL_S
+from .wiring import Channel, Move
+
+OUTPUTS: Final = ("relay", "setpoint", "action", "blind", "tilt", "door", "pulse", "group")
+RECORD_S: Final = 2.0
+"""A program that dies this soon after a write may not have recorded it."""
+LOOK_S: Final = 15.0
+"""The longest time between two looks at the errors."""
+
+
+def writes_have_causes(journal: Journal) -> Iterator[str]:
+    """Each write to a device has a cause, and each cause is used once."""
+    for channel in _channels(journal, *OUTPUTS):
+        output = Demands(journal, channel)
+        unused = sorted(causes_of(output), key=lambda cause: (cause.value is WANTED, cause.until, cause.time))
+        for write in channel.writes:
+            if _is_harmless(output, write):
+                continue
+            cause = next((cause for cause in unused if _fits(output, cause, write)), None)
+            if cause is not None:
+                unused.remove(cause)
+                unused = [other for other in unused if not _is_superseded(output, other, cause)]
+            elif not _may_be_unrecorded(output, write):
+                yield f"{channel.path} was set to {write.value} at {write.time:.1f} s without a cause"
+
+
+def causes_have_writes(journal: Journal) -> Iterator[str]:
+    """A device does what a person or a rule asks, or an error names it. No command stays without an outcome."""
+    for channel in _channels(journal, *OUTPUTS):
+        output = Demands(journal, channel)
+        if "turn" not in channel.attributes:
+            yield from _ignored_requests(output)
+            yield from _wrong_states(output)
+    for path, outcome in journal.outcomes.items():
+        if outcome == "pending":
+            yield f"the last command for {path} is still pending"
+
+
+LAWS: Final = (writes_have_causes, causes_have_writes)
+
+
+def _fits(output: Demands, cause: Cause, write: Move) -> bool:
+    if not cause.time <= write.time <= cause.until + _wait_s(output.channel):
+        return False
+    if cause.value is WANTED:
+        return not output.moves_door(write.value) and write.value in _wanted_lately(output, write.time)
+    return bool(write.value == cause.value)
+
+
+def _wanted_lately(output: Demands, time: float) -> list[Any]:
+    """A write may reach its device a little after it was sent."""
+    return [*output.wanted(time), *output.wanted(time - 1)]
+
+
+def _wait_s(channel: Channel) -> float:
+    """Return the time for which a write may rightly wait: slats wait for their blind."""
+    return 3 * TRAVEL_S if channel.role == "tilt" else 0.0
+
+
+def _is_superseded(output: Demands, cause: Cause, used: Cause) -> bool:
+    """Return True for a cause that is clearly older than one that was used. Hosts that are apart know no order."""
+    if output.channel.role == "action" or cause.time >= used.time - REACTION_S or cause.why.startswith("end of"):
+        return False
+    faults = output.journal.troubles(cause.time, used.time)
+    return not any(fault.places.isdisjoint(output.journal.kinds) for fault in faults) and cause.until <= used.until
+
+
+def _is_harmless(output: Demands, write: Move) -> bool:
+    """Return True for a level that the device has already, or for the switching that goes with a brightness."""
+    channel = output.channel
+    dimmer = output.journal.channels.get(f"{channel.path}.brightness")
+    if dimmer is not None and write.value is True and any(dim.time == write.time for dim in dimmer.writes):
+        return True
+    if output.moves_door(write.value):
+        return False
+    if channel.attributes.get("kind") == "brightness" and not output.main.at(write.time - 0.001):
+        return False
+    earlier = channel.moves[: next(at for at, move in enumerate(channel.moves) if move is write)]
+    if channel.role == "blind":
+        earlier = [move for move in earlier if move.cause != "motor"]
+    return bool(earlier[-1].value == write.value)
+
+
+def _may_be_unrecorded(output: Demands, write: Move) -> bool:
+    """Return True if a write repeats the one just before its agent died. Actions are recorded first."""
+    earlier = [move for move in output.channel.writes if move.time < write.time]
+    if not earlier or earlier[-1].value != write.value or output.channel.role == "action":
+        return False
+    return any(
+        earlier[-1].time <= death <= min(earlier[-1].time + RECORD_S, write.time)
+        for death in output.deaths(output.route)
+    )
+
+
+# -- missing writes --------------------------------------------------------------------------------------------------
+
+
+def _ignored_requests(output: Demands) -> Iterator[str]:
+    channel = output.channel
+    for time, value in _requests(output):
+        end = time + REACTION_S
+        is_locked = output.may_be_locked(time) or output.may_be_locked(end) or output.may_be_locked(time + 1)
+        if is_locked or not _is_allowed(channel, value):
+            continue
+        is_written = any(time <= write.time <= end and write.value == value for write in channel.writes)
+        has_it = channel.role not in ("action", "pulse") and value in channel.between(time, end)
+        if not (is_written or has_it or _is_reported(output, end)):
+            yield f"{channel.path} was not set to {value} at {time:.1f} s, and no error names it"
+
+
+def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
+    """Yield the commands and edges that nothing was in the way of, each with its value."""
+    if output.channel is not output.main:
+        return
+    for command in output.commands:
+        is_done = (command, "done") in output.journal.answers and command.path == output.channel.path
+        is_prompt = is_done and output.route.is_clear(command.time)
+        if command.form != "release" and (is_prompt or output.route_of(command).is_clear(command.time)):
+            yield command.time, command.value
+    for wired in output.rules:
+        for edge in _clear_edges(wired.sensor):
+            end = edge.time + REACTION_S
+            is_free = output.touched_until(end) < edge.time and not output.possible_holds(edge.time)
+            if not wired.route.is_clear(edge.time) or not (is_free or output.channel.role == "action"):
+                continue
+            if wired.rule.form == "copies":
+                yield edge.time, edge.value
+            elif wired.rule.form in ("fires", "runs") and edge.value:
+                yield edge.time, True
+            elif output.states == [wired] and wired.rule.form not in ("glows", "sets"):
+                value = wired.value if edge.value else wired.otherwise
+                if value is not None:
+                    yield edge.time, value
+
+
+def _wrong_states(output: Demands) -> Iterator[str]:
+    """Judge a level whenever all its causes have had their time, and at the end."""
+    channel = output.channel
+    if channel.role in ("action", "door", "pulse"):
+        return
+    periods = [(cause.time, cause.until + _wait_s(channel)) for cause in causes_of(output)]
+    periods += [(move.time, output.deadline(move.time)) for move in _edges(channel) if move.cause == "hand"]
+    for time in sorted({output.journal.end, *(until for _, until in periods)}):
+        if time > output.journal.end or any(begin <= time < until for begin, until in periods):
+            continue
+        required = output.required(time) or _after_a_lease(output, time)
+        if required and not any(_has(channel, value, time) for value in required) and not _is_reported(output, time):
+            yield f"{channel.path} is {channel.at(time)} at {time:.1f} s instead of {required[0]}, without an error"
+
+
+def _after_a_lease(output: Demands, time: float) -> list[Any]:
+    commands = [command for command in output.commands if command.time <= time]
+    if not commands or output.rules or "fail_safe" not in output.channel.attributes:
+        return []
+    last = commands[-1]
+    is_over = last.form == "lease" and last.time + last.seconds < time
+    is_last = all(move.cause != "hand" for move in output.channel.moves) and output.route_of(last).is_clear(last.time)
+    return [output.channel.attributes["fail_safe"]] if is_over and is_last else []
+
+
+def _has(channel: Channel, value: Any, time: float) -> bool:
+    """Return True if an output has a value, or is on its way there."""
+    if channel.role != "blind":
+        return bool(channel.at(time) == value)
+    targets = [move.value for move in channel.moves if move.cause != "motor" and move.time <= time]
+    return bool(abs(targets[-1] - value) <= ARRIVED)
+
+
+def _is_reported(output: Demands, time: float) -> bool:
+    """Return True if an error that names the output is open at the next look."""
+    looks = [look for look in output.journal.looks if time <= look.time <= time + LOOK_S]
+    return any(output.channel.path in text for look in looks[:1] for text in look.errors.values())

@@ -1,0 +1,156 @@
+"""Lists the reasons that the manual gives for a write to one output. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import permutations
+from typing import Any, Final, NamedTuple
+
+from .demands import Demands, Wired
+from .journal import Command
+from .laws import COMMAND_AGE_S, REACTION_S, _edges, _sides_at
+from .routes import Route
+from .wiring import Move
+
+WANTED: Final = object()
+"""Stands for any value that a hold or a rule may want at the time of the write. It never moves a door."""
+SETTLE_S: Final = 5.0
+"""For this long after a write, a wall switch need not count."""
+
+
+class Cause(NamedTuple):
+    """A reason to write `value` once, between `time` and `until`."""
+
+    why: str
+    time: float
+    until: float
+    value: Any
+
+
+def causes_of(output: Demands) -> Iterator[Cause]:
+    """Yield all causes. If two hosts reach the device but not each other, each may act on the same one."""
+    for command in output.commands:
+        yield from _of_command(output, command)
+    for wired in output.rules:
+        for cause in _of_rule(output, wired):
+            yield from [cause] * _sides_at(output.journal, output.channel, cause.time)
+    for move in _edges(output.main):
+        yield from _of_change_at_device(output, move)
+    yield from _of_fail_safe(output)
+    yield from _of_outdated_hosts(output)
+
+
+def _expiring(route: Route, time: float, age_s: float) -> float:
+    """Return the last moment for something that has an age limit."""
+    deadline = route.deadline(time)
+    return deadline if route.has_wrong_clock(time) else min(deadline, time + age_s + REACTION_S)
+
+
+def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
+    route = output.route_of(command)
+    end = command.time + command.seconds
+    if command.form == "release":
+        yield Cause("release", command.time, max(route.deadline(command.time), output.deadline(command.time)), WANTED)
+        return
+    if output.channel is output.main:
+        waits = command.form == "hold" and not output.moves_door(command.value)
+        age_s = COMMAND_AGE_S + (command.seconds if waits else 0)
+        yield Cause(command.form, command.time, _expiring(route, command.time, age_s), command.value)
+    if command.form == "hold":
+        begin = command.time if route.has_wrong_clock(end) else end - 1
+        yield Cause("end of a hold", begin, output.hold_is_over_by(command), WANTED)
+    elif command.form == "lease":
+        yield Cause("end of a lease", end - 1, route.deadline(end), output.channel.attributes.get("fail_safe"))
+
+
+def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:
+    form, route = wired.rule.form, wired.route
+    if form == "unlocks":  # it may wait for a node, and then for its device
+        yield Cause(
+            "time", wired.rule.seconds, _expiring(route, wired.rule.seconds + REACTION_S, 2 * COMMAND_AGE_S), False
+        )
+        return
+    for edge in wired.edges():
+        deadline = route.deadline(edge.time)
+        if form == "copies":
+            yield Cause("rule", edge.time, deadline, edge.value)
+        elif form == "locked":
+            yield from _of_safety_rule(output, wired, edge)
+        elif form == "fires" and edge.value:
+            yield Cause("rule", edge.time, _expiring(route, edge.time, COMMAND_AGE_S + REACTION_S), True)
+        elif form == "runs" and edge.value:
+            yield Cause("rule", edge.time, deadline, True)
+            end = min([edge.time + wired.rule.seconds, *(time for time in output.deaths(route) if time >= edge.time)])
+            yield Cause("end of a run", end - 1, route.deadline(deadline + wired.rule.seconds), False)
+        elif wired in output.states:
+            yield from _of_state_rule(output, wired, edge)
+
+
+def _of_state_rule(output: Demands, wired: Wired, edge: Move) -> Iterator[Cause]:
+    value = wired.value if edge.value else wired.otherwise
+    deadline = wired.route.deadline(edge.time)
+    if output.moves_door(value):  # the house learns of an edge when it can read the sensor again
+        read_at = Route.to_device(output.journal, wired.sensor.device).deadline(edge.time)
+        yield Cause("rule", edge.time, min(deadline, _expiring(wired.route, read_at, COMMAND_AGE_S)), value)
+    else:
+        yield Cause("rule", edge.time, deadline, WANTED if wired.rule.form == "sets" else value)
+
+
+def _of_safety_rule(output: Demands, lock: Wired, edge: Move) -> Iterator[Cause]:
+    deadline = lock.route.deadline(edge.time)
+    if edge.value:
+        yield Cause("safety rule", edge.time, deadline, False)
+        return
+    yield Cause("end of a safety rule", edge.time, deadline, WANTED)
+    began = edge.time
+    for earlier in reversed(lock.edges(edge.time)):
+        began = earlier.time
+        if earlier.value and lock.levels(began - 0.01) == {False}:
+            break
+    for value in set(output.channel.between(began - 0.01, edge.time)):
+        yield Cause("value from before a safety rule", edge.time, deadline, value)
+
+
+def _of_change_at_device(output: Demands, move: Move) -> Iterator[Cause]:
+    """A power cut is undone. So is a wall switch that a safety rule forbids, or that the agent cannot tell as one."""
+    deadline = output.deadline(move.time)
+    if move.cause == "power":
+        yield Cause("power cut", move.time, deadline, WANTED)
+    elif move.cause == "group" and output.possible_holds(move.time):
+        yield Cause("held member of a group", move.time, deadline, WANTED)
+    elif move.cause == "hand" and output.may_be_locked(move.time):
+        yield Cause("wall switch against a safety rule", move.time, deadline, False)
+    elif move.cause == "hand" and _is_unnoticed(output, move.time):
+        yield Cause("unnoticed wall switch", move.time, deadline, WANTED)
+
+
+def _is_unnoticed(output: Demands, time: float) -> bool:
+    faults = output.route.between(time, time + REACTION_S)
+    is_away = any(fault.kind not in ("clock", "refuses") for fault in faults)
+    return is_away or any(0 <= time - write.time <= SETTLE_S for write in output.main.writes)
+
+
+def _of_fail_safe(output: Demands) -> Iterator[Cause]:
+    """An output falls back when it starts, and when it may have lost its writer. Afterwards it goes on."""
+    attributes, journal = output.channel.attributes, output.journal
+    if "fail_safe" not in attributes:
+        return
+    of_hosts = [
+        fault for fault in journal.faults if fault.places.isdisjoint(journal.kinds) and "/" not in fault.program
+    ]
+    route = Route([*output.route.faults, *(fault for fault in of_hosts if fault not in output.route.faults)])
+    for time in (REACTION_S, *(time for fault in route.faults for time in (fault.begin, fault.end))):
+        yield Cause("fail-safe", time - REACTION_S, route.deadline(time), attributes["fail_safe"])
+        yield Cause("end of the fail-safe", time - REACTION_S, route.deadline(time), WANTED)
+
+
+def _of_outdated_hosts(output: Demands) -> Iterator[Cause]:
+    """A host that starts while its successor is away goes by what it knew, until that one returns."""
+    absences = [
+        fault for fault in output.route.faults if fault.kind in ("off", "asleep") and fault.places <= output.hosts
+    ]
+    for early, late in permutations(absences, 2):
+        known = output.channel.at(early.begin)
+        if early.begin < late.begin <= early.end < late.recovered and not output.moves_door(known):
+            yield Cause("outdated host", early.end - 1, late.recovered, known)
+            yield Cause("return of the newer host", late.end - 1, output.deadline(late.end), WANTED)

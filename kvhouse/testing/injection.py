@@ -1,0 +1,102 @@
+"""Tests the laws: puts one wrong thing at a time into the record of a house, and counts how often they notice. Pure."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
+
+from .journal import Journal
+from .laws import _channels, broken_laws
+from .scenario import MORE_LAWS
+from .wiring import Channel, Move
+
+TRIES: Final = 6
+"""The number of random times that are tried for each output."""
+FLIP_S: Final = 20.0
+FLIP: Final = "a relay flips unasked for 20 s"
+UNDONE: Final = "a wall switch is undone after 10 s"
+OPENED: Final = "a door is sent open unasked"
+REPEATED: Final = "a door's, gate's or action's command is repeated"
+MISSING: Final = "a write is missing"
+SILENT: Final = "no error ever opens"
+
+
+class Share(NamedTuple):
+    """The number of wrong records of one kind that broke a law, and the number of all."""
+
+    caught: int
+    tried: int
+
+    def __str__(self) -> str:
+        return f"{self.caught} of {self.tried} ({self.caught / self.tried:.0%})"
+
+
+def shares(journals: Iterable[Journal], rng: random.Random) -> dict[str, Share]:
+    """Return the share that is caught for each kind of wrong thing. The `journals` must keep all laws."""
+    tried, caught = Counter[str](), Counter[str]()
+    for journal in journals:
+        for kind, wrong in wrong_records(journal, rng):
+            tried[kind] += 1
+            caught[kind] += bool(broken_laws(wrong, MORE_LAWS))
+    return {kind: Share(caught[kind], count) for kind, count in sorted(tried.items())}
+
+
+def wrong_records(journal: Journal, rng: random.Random) -> Iterator[tuple[str, Journal]]:
+    """Yield wrong versions of a journal, each with its kind."""
+    for relay in _channels(journal, "relay"):
+        yield from _wrong_switchings(journal, relay, rng)
+    for door in _channels(journal, "door"):
+        for time in _times(journal, rng):
+            yield OPENED, _with_writes(journal, door, (time, 100))
+    for output in _channels(journal, "door", "pulse", "action"):
+        for write in output.writes:
+            if write.value is not False:
+                yield REPEATED, _with_writes(journal, output, (write.time + 4, write.value))
+    for output in _channels(journal, "relay", "setpoint", "action"):
+        for before, write in pairwise(output.moves):
+            if write.cause == "agent" and (write.value != before.value or output.role == "action"):
+                yield MISSING, _without(journal, output, write)
+    if any(look.errors for look in journal.looks):
+        yield SILENT, replace(journal, looks=[look._replace(errors={}) for look in journal.looks])
+
+
+def _wrong_switchings(journal: Journal, relay: Channel, rng: random.Random) -> Iterator[tuple[str, Journal]]:
+    for time in _times(journal, rng):
+        if not any(time <= move.time <= time + FLIP_S for move in relay.moves):
+            value = relay.at(time)
+            yield FLIP, _with_writes(journal, relay, (time, not value), (time + FLIP_S, value))
+    for before, move in pairwise(relay.moves):
+        if move.cause == "hand" and before.value not in relay.between(move.time, move.time + 10):
+            yield UNDONE, _with_writes(journal, relay, (move.time + 10, before.value))
+
+
+def _times(journal: Journal, rng: random.Random) -> list[float]:
+    return [rng.uniform(FLIP_S, journal.end - 50) for _ in range(TRIES)]
+
+
+def _with_writes(journal: Journal, channel: Channel, *writes: tuple[float, Any]) -> Journal:
+    moves = [*channel.moves, *(Move(time, value, "agent") for time, value in writes)]
+    return _with_moves(journal, channel, sorted(moves, key=lambda move: move.time))
+
+
+def _without(journal: Journal, channel: Channel, write: Move) -> Journal:
+    """Leave out a write, and the repetitions of a level that would make up for it."""
+    start = channel.moves.index(write)
+    rest = channel.moves[start + 1 :]
+    while rest and channel.role != "action" and (rest[0].value, rest[0].cause) == (write.value, "agent"):
+        del rest[0]
+    return _with_moves(journal, channel, [*channel.moves[:start], *rest])
+
+
+def _with_moves(journal: Journal, channel: Channel, moves: list[Move]) -> Journal:
+    """People see what the device then does. Otherwise the law on readings would catch everything."""
+    changed, path = replace(channel, moves=moves), channel.path
+    looks = [
+        look._replace(values=look.values | {path: changed.at(look.time)}) if path in look.values else look
+        for look in journal.looks
+    ]
+    return replace(journal, channels=journal.channels | {path: changed}, looks=looks)

@@ -1,0 +1,146 @@
+"""The rules and the output machine agree with the reference model, on all short orders of events."""
+
+from __future__ import annotations
+
+from pkgutil import resolve_name
+
+import pytest
+
+from tests.model.reference import Model
+from tests.model.rig import Rig
+from tests.model.search import disagreement, findings, pairs
+from tests.model.setups import DEVICES, STATE_FORMS, TRIGGER_FORMS, Event, Setup
+
+FORMS = (*STATE_FORMS, *TRIGGER_FORMS)
+ALL = ()
+RULES = ("input", "wait")
+PEOPLE = ("input", "wait", "hold", "release", "danger")
+OUTAGES = ("input", "wait", "power", "agent", "blackout")
+
+IN_THE_GATE = [
+    *((f"setpoint:{form}", 2, ALL) for form in FORMS),
+    *((f"{device}:else", 2, ALL) for device in DEVICES),
+    *((setup, 4, RULES) for setup in pairs("setpoint", ("else", "bare", "borrow", "run", "week"))),
+    *((setup, 4, RULES) for device in ("dimmer", "door") for setup in pairs(device, ("else", "bare", "when"))),
+    ("setpoint:borrow,at", 4, PEOPLE),
+    ("door:bare", 4, PEOPLE),
+    ("valve:bare", 4, OUTAGES),
+]
+AS_A_PROOF = [
+    *((f"setpoint:{form}", 3, ALL) for form in FORMS),
+    *(
+        (f"{device}:{form}", 3, ALL)
+        for device in DEVICES
+        for form in ("else", "bare", "borrow")
+        if device != "setpoint"
+    ),
+    *((setup, 6, RULES) for setup in pairs("setpoint", FORMS)),
+    *(
+        (setup, 6, RULES)
+        for device in ("dimmer", "door")
+        for setup in pairs(device, ("else", "bare", "borrow", "when"))
+    ),
+    *((setup, 4, PEOPLE) for setup in pairs("setpoint", ("else", "borrow", "when", "at"))),
+    *((f"{device}:bare", 5, OUTAGES) for device in ("lamp", "valve", "restored", "door")),
+    *((f"setpoint:borrow,else+1,{form}", 6, RULES) for form in ("bare", "borrow", "run", "week")),
+]
+SLICES = [
+    pytest.param(*search, marks=mark, id=f"{search[0]}-{search[1]}-{len(search[2])}")
+    for searches, mark in ((IN_THE_GATE, pytest.mark.slow), (AS_A_PROOF, pytest.mark.proof))
+    for search in dict.fromkeys(searches)
+]
+
+
+@pytest.mark.parametrize(("setup", "depth", "verbs"), SLICES)
+def test_the_product_agrees_with_the_model(setup, depth, verbs):
+    assert next(findings(setup, depth, verbs), None) is None
+
+
+@pytest.mark.parametrize(
+    ("setup", "order", "value"),
+    [
+        ("lamp:else", "a blackout", True),
+        ("lamp:else", "hold=True blackout", True),
+        ("lamp:bare", "a a power power", False),
+        ("lamp:else", "hold=True unheard=False a a", True),
+        ("lamp:else", "power hold=True power", True),
+        ("lamp:else", "a group=False release", True),
+        ("dimmer:else,else", "b a a", False),
+        ("levels:else,when", "a b release", True),
+        ("door:bare", "hold=0 a a wait", 0),
+        ("door:bare", "a danger danger", 0),
+        ("door:bare", "power a power", 0),
+        ("door:when,bare+1", "b a b", 0),
+        ("door:else+1,bare", "b a a", 0),
+        ("door:when,borrow", "b a b", 0),
+        ("gate:bare", "a hold=False wait", False),
+        ("lock:bare", "a danger danger", True),
+        ("setpoint:else,when", "a hold=25 b release", 8),
+        ("setpoint:else+1,when", "a b a", 9),
+        ("setpoint:else+1,at", "a wait a", 17),
+        ("setpoint:else+1,run", "b a a", 17),
+        ("setpoint:at", "hold=25 wait wait", 8),
+        ("setpoint:week", "pause=a set=25 pause=a", 9),
+        ("setpoint:run", "a crash", 8),
+        ("setpoint:hands", "set=25 a crash wait", 8),
+        ("setpoint:borrow", "danger a danger a", 21),
+        ("setpoint:borrow", "danger set=25 a danger a", 21),
+        ("setpoint:borrow", "power set=25 a power a", 21),
+        ("setpoint:borrow", "a hold=25 a a wait a", 21),
+        ("setpoint:borrow+1,borrow", "a b a b", 21),
+        ("setpoint:borrow,flash", "a b wait a", 21),
+        ("setpoint:borrow,flash", "a hold=25 b release", 8),
+    ],
+)
+def test_the_answer_to_one_order(setup, order, value):
+    assert played(setup, order).actual[""] == value
+
+
+@pytest.mark.parametrize(
+    ("setup", "order", "is_reported"),
+    [
+        ("door:bare", "a", False),
+        ("door:bare", "a wall=0", False),
+        ("door:bare", "hold=0 a", False),
+        ("door:bare", "hold=0 a wait", True),
+        ("door:bare", "hold=0 a wait set=100", False),
+        ("door:bare", "hold=0 a wait a", False),
+        ("door:bare", "a danger danger", True),
+        ("door:bare", "power a power", True),
+        ("door:bare", "agent a agent", True),
+        ("door:bare,bare+1", "b a b", True),
+        ("gate:bare", "a hold=False wait", False),
+        ("gate:bare", "hold=False a wait", True),
+        ("lock:bare", "hold=True a release", True),
+    ],
+)
+def test_a_door_that_is_not_where_its_rule_wants_it_is_reported(setup, order, is_reported):
+    codes = [trouble.code for trouble in played(setup, order).engine.troubles().values() if trouble]
+    assert codes == (["not_moved"] if is_reported else [])
+
+
+def played(text, order):
+    setup = Setup.parse(text)
+    model, rig = Model(setup), Rig(setup)
+    for word in order.split():
+        assert disagreement(model, rig, Event.parse(word)) is None, word
+    return rig
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("setup", "verbs", "target", "result"),
+    [
+        ("setpoint:borrow,else", RULES, "kvagents.rules.outputs.Outputs._lend", None),
+        ("setpoint:else+1,when", RULES, "kvagents.rules.arbiter._outranks", False),
+        ("setpoint:else,else", RULES, "kvagents.rules.arbiter.Arbiter.blocker", None),
+        ("lamp:bare", OUTAGES, "kvagents.rules.upkeep.Upkeep._withdraw", None),
+        ("lamp:else", PEOPLE, "kvagents.rules.upkeep.Upkeep._resend", None),
+        ("door:bare", PEOPLE, "kvagents.framework.planning.habits.Habits.needs_cause", False),
+        ("lamp:else", OUTAGES, "kvagents.framework.driving.machine.DeviceMachine._restore", False),
+    ],
+)
+def test_the_search_finds_a_planted_bug(setup, verbs, target, result, monkeypatch):
+    assert callable(resolve_name(target))
+    monkeypatch.setattr(target, lambda *_, **__: result)
+    assert next(findings(setup, 4, verbs), None) is not None
