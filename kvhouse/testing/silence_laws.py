@@ -25,6 +25,7 @@ def wrong_is_reported(journal: Journal) -> Iterator[str]:
             continue
         causes = {place for fault in troubles for place in fault.places}
         is_cut_off = any(one.kind in _CUTS and look.host in one.places for one in troubles)
+        is_cut_off |= _is_left_alone(journal, look, troubles)
         for path, what in _wrong_since(journal, look, since):
             names = {path, journal.channels[path].device, *causes}
             is_named = any(name in f"{where} {text}" for where, text in look.errors.items() for name in names)
@@ -55,6 +56,13 @@ LAWS: Final = (wrong_is_reported, sound_is_quiet)
 def _is_excused(fault: Fault, look: Look) -> bool:
     """A host that was off has not had its minute. ``kv up`` restarts and reports programs, and these hosts lack it."""
     return fault.kind in ("stopped", "killed") or (fault.kind in ("off", "asleep") and look.host in fault.places)
+
+
+def _is_left_alone(journal: Journal, look: Look, troubles: list[Fault]) -> bool:
+    """Return True for a host without agents, if all hosts with agents are down. To it, that is a cut."""
+    busy = {*journal.rule_hosts, *(host for hosts in journal.hosts_of.values() for host in hosts)}
+    down = {place for fault in troubles if fault.kind in ("off", "asleep") for place in fault.places}
+    return look.host not in busy and busy <= down
 
 
 def _wrong_since(journal: Journal, look: Look, since: float) -> Iterator[tuple[str, str]]:

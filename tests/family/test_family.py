@@ -23,7 +23,7 @@ __all__ = ["real_house"]
 pytestmark = pytest.mark.integration
 
 STORIES = ("morning", "leaving", "leak", "evening", "by_name", "stopped_gateway", "hung_program")
-ON_TWO_HOSTS = ("obstacle", "power_cut")
+ON_TWO_HOSTS = ("obstacle", "held_garage", "power_cut", "blackout")
 IN_THE_FAMILYS_HOUSE = [
     NEEDS,
     pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium", "g++", "micromamba"),

@@ -33,7 +33,7 @@ from kvnode.data._devices import find_devices
 from kvnode.data._health import HostHealth
 from kvnode.data._lead import CHOSEN, PREFERRED
 from kvnode.data.applied import hashes_in
-from kvnode.data.holds import Decision, Intent, Mark, SafetyHold
+from kvnode.data.holds import ENDED, Decision, Intent, Mark, SafetyHold
 from kvnode.data.hosts import Standing
 from kvnode.data.points import Points
 from kvnode.data.sources import PartOf, Quality, Source
@@ -300,3 +300,14 @@ async def test_the_entries_of_several_hosts() -> None:
     logins = Remembered(clock=SimpleNamespace(trusted=at("13:00").timestamp), kv=SimpleNamespace(get=get))
     await logins.refresh("cookie")
     assert logins.find("cookie") == ("eva", "made-up password")
+
+
+def test_the_bids_of_a_rule_and_an_ended_wish() -> None:
+    state, wish, record = map(parse_json, (FOLDER / "rule-bids.jsonl").read_text().splitlines())
+    assert State.from_value(state["value"]).wants == {
+        P("home.goal"): Want(17, at("12:00"), is_scheduled=True, is_done=True, replaced=at("12:05")),
+        P("home.garage"): Want(0, at("12:00"), is_wish=True, is_withheld=True, after=()),
+        P("home.lamp"): Want(False, at("12:00"), is_restored=True, postponed=at("14:00")),
+    }
+    assert Mark.of(wish["author"]) == Mark(Intent.WISH, ("cc42c99d", ENDED))
+    assert Decision.from_record(record["value"]) == Decision(goal=True, command_age=60)

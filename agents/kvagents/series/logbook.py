@@ -25,7 +25,7 @@ from kvagents.series.union import MS
 from kvnode.client import Change
 from kvnode.core.path import Path, PathError
 from kvnode.data._devices.roles import role_of
-from kvnode.data.holds import DEVICE, HOLDS, Intent, Mark, SafetyHold, is_automatic
+from kvnode.data.holds import DEVICE, ENDED, HOLDS, Intent, Mark, SafetyHold, is_automatic
 from kvnode.data.outcomes import unmarked
 from kvnode.data.points import Point
 from kvnode.data.sources import ACTION
@@ -187,6 +187,8 @@ class Logbook:
         return position in self._pages and points.point(position).kind_name == "cover"
 
     def _asked(self, command: _Command, item: Change) -> None:
+        if ENDED in Mark.of(command.author).after:
+            return
         point = self._catalogue.points.point(command.point)
         self._commands[point.path] = self._commands[_device_of(point)] = command
         for member in self._members_of(point):
