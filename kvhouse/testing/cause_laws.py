@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from .causes import WANTED, Cause, causes_of
+from .causes import ANSWER_S, WANTED, Cause, causes_of, is_confirmed
 from .demands import Demands
 from .journal import Journal
-from .laws import REACTION_S, _channels, _clear_edges, _edges, _is_allowed
+from .laws import POLL_S, REACTION_S, _channels, _clear_edges, _edges, _is_allowed
 from .mechanism_laws import ARRIVED, TRAVEL_S
 from .wiring import Channel, Move
 
@@ -24,14 +24,16 @@ def writes_have_causes(journal: Journal) -> Iterator[str]:
     for channel in _channels(journal, *OUTPUTS):
         output = Demands(journal, channel)
         unused = sorted(causes_of(output), key=lambda cause: (cause.value is WANTED, cause.until, cause.time))
-        for write in channel.writes:
-            if _is_harmless(output, write):
-                continue
-            cause = next((cause for cause in unused if _fits(output, cause, write)), None)
-            if cause is not None:
-                unused.remove(cause)
-                unused = [other for other in unused if not _is_superseded(output, other, cause)]
-            elif not _may_be_unrecorded(output, write):
+        ignored = [write for write in channel.ignored if output.moves_door(write.value)]
+        for write in sorted([*channel.writes, *ignored], key=lambda write: write.time):
+            fitting = [cause for cause in unused if _fits(output, cause, write)]
+            prompt = [cause for cause in fitting if cause.value is not WANTED and write.time <= cause.time + POLL_S]
+            is_harmless = _is_harmless(output, write)
+            if prompt or (fitting and not is_harmless):
+                used = prompt[0] if prompt else _likeliest(output, fitting, write)
+                unused.remove(used)
+                unused = [cause for cause in unused if not _is_superseded(output, cause, used)]
+            elif not is_harmless and not _may_be_unrecorded(output, write):
                 yield f"{channel.path} was set to {write.value} at {write.time:.1f} s without a cause"
 
 
@@ -53,9 +55,18 @@ LAWS: Final = (writes_have_causes, causes_have_writes)
 def _fits(output: Demands, cause: Cause, write: Move) -> bool:
     if not cause.time <= write.time <= cause.until + _wait_s(output.channel):
         return False
+    if write.value in cause.alternatives:
+        return True
     if cause.value is WANTED:
         return not output.moves_door(write.value) and write.value in _wanted_lately(output, write.time)
     return bool(write.value == cause.value)
+
+
+def _likeliest(output: Demands, fitting: list[Cause], write: Move) -> Cause:
+    """Return the cause that expires first. For a door, return the newest: it has replaced those that still waited."""
+    if output.moves_door(write.value):
+        return max(fitting, key=lambda cause: cause.time)
+    return fitting[0]
 
 
 def _wanted_lately(output: Demands, time: float) -> list[Any]:
@@ -70,10 +81,15 @@ def _wait_s(channel: Channel) -> float:
 
 def _is_superseded(output: Demands, cause: Cause, used: Cause) -> bool:
     """Return True for a cause that is clearly older than one that was used. Hosts that are apart know no order."""
-    if output.channel.role == "action" or cause.time >= used.time - REACTION_S or cause.why.startswith("end of"):
+    if cause.time >= used.time - REACTION_S or cause.why in ("end of a run", "end of a hold"):
         return False
+    if cause.sensor and cause.sensor == used.sensor:
+        return True
     faults = output.journal.troubles(cause.time, used.time)
-    return not any(fault.places.isdisjoint(output.journal.kinds) for fault in faults) and cause.until <= used.until
+    if output.moves_door(cause.value):
+        return all(fault.kind in ("clock", "radio") or fault.end + REACTION_S < used.time for fault in faults)
+    at_hosts = [fault for fault in faults if fault.places.isdisjoint(output.journal.kinds) and fault.kind != "clock"]
+    return not at_hosts and cause.until <= used.until + REACTION_S
 
 
 def _is_harmless(output: Demands, write: Move) -> bool:
@@ -108,6 +124,10 @@ def _may_be_unrecorded(output: Demands, write: Move) -> bool:
 
 def _ignored_requests(output: Demands) -> Iterator[str]:
     channel = output.channel
+    for command in output.commands:
+        values = channel.between(command.time, command.time + ANSWER_S)
+        if is_confirmed(output, command) and channel.role != "blind" and command.value not in values:
+            yield f"{channel.path} was not set to {command.value} at {command.time:.1f} s, although that was done"
     for time, value in _requests(output):
         end = time + REACTION_S
         is_locked = output.may_be_locked(time) or output.may_be_locked(end) or output.may_be_locked(time + 1)
@@ -124,9 +144,7 @@ def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
     if output.channel is not output.main:
         return
     for command in output.commands:
-        is_done = (command, "done") in output.journal.answers and command.path == output.channel.path
-        is_prompt = is_done and output.route.is_clear(command.time)
-        if command.form != "release" and (is_prompt or output.route_of(command).is_clear(command.time)):
+        if command.form != "release" and output.route_of(command).is_clear(command.time):
             yield command.time, command.value
     for wired in output.rules:
         for edge in _clear_edges(wired.sensor):

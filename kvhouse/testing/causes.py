@@ -7,24 +7,31 @@ from itertools import permutations
 from typing import Any, Final, NamedTuple
 
 from .demands import Demands, Wired
-from .journal import Command
-from .laws import COMMAND_AGE_S, REACTION_S, _edges, _sides_at
+from .journal import Command, Fault
+from .laws import COMMAND_AGE_S, POLL_S, REACTION_S, _edges, _sides_at
 from .routes import Route
 from .wiring import Move
 
 WANTED: Final = object()
 """Stands for any value that a hold or a rule may want at the time of the write. It never moves a door."""
+ANSWER_S: Final = 15.0
+"""The longest time for which a person waits for an outcome."""
 SETTLE_S: Final = 5.0
 """For this long after a write, a wall switch need not count."""
 
 
 class Cause(NamedTuple):
-    """A reason to write `value` once, between `time` and `until`."""
+    """A reason to write `value` once, between `time` and `until`. It may be used for one of the `alternatives`.
+
+    The causes from one `sensor` arrive in their order.
+    """
 
     why: str
     time: float
     until: float
     value: Any
+    alternatives: tuple[Any, ...] = ()
+    sensor: str = ""
 
 
 def causes_of(output: Demands) -> Iterator[Cause]:
@@ -33,7 +40,9 @@ def causes_of(output: Demands) -> Iterator[Cause]:
         yield from _of_command(output, command)
     for wired in output.rules:
         for cause in _of_rule(output, wired):
-            yield from [cause] * _sides_at(output.journal, output.channel, cause.time)
+            yield from [cause._replace(sensor=wired.sensor.path)] * _sides_at(
+                output.journal, output.channel, cause.time
+            )
     for move in _edges(output.main):
         yield from _of_change_at_device(output, move)
     yield from _of_fail_safe(output)
@@ -48,6 +57,8 @@ def _expiring(route: Route, time: float, age_s: float) -> float:
 
 def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
     route = output.route_of(command)
+    if output.moves_door(command.value):
+        route = route.without_retries()
     end = command.time + command.seconds
     if command.form == "release":
         yield Cause("release", command.time, max(route.deadline(command.time), output.deadline(command.time)), WANTED)
@@ -55,12 +66,22 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
     if output.channel is output.main:
         waits = command.form == "hold" and not output.moves_door(command.value)
         age_s = COMMAND_AGE_S + (command.seconds if waits else 0)
-        yield Cause(command.form, command.time, _expiring(route, command.time, age_s), command.value)
+        until = _expiring(route, command.time, age_s)
+        if is_confirmed(output, command):
+            until = min(until, command.time + ANSWER_S)
+        yield Cause(command.form, command.time, until, command.value)
     if command.form == "hold":
         begin = command.time if route.has_wrong_clock(end) else end - 1
         yield Cause("end of a hold", begin, output.hold_is_over_by(command), WANTED)
     elif command.form == "lease":
         yield Cause("end of a lease", end - 1, route.deadline(end), output.channel.attributes.get("fail_safe"))
+
+
+def is_confirmed(output: Demands, command: Command) -> bool:
+    """Return True if the person has seen the outcome ``done`` for this very output."""
+    journal = output.journal
+    is_done = (command, "done") in journal.answers or command in journal.acknowledged_holds
+    return is_done and command.path == output.channel.path and "src" not in output.channel.attributes
 
 
 def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:
@@ -77,7 +98,12 @@ def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:
         elif form == "locked":
             yield from _of_safety_rule(output, wired, edge)
         elif form == "fires" and edge.value:
-            yield Cause("rule", edge.time, _expiring(route, edge.time, COMMAND_AGE_S + REACTION_S), True)
+            yield Cause(
+                "rule",
+                edge.time,
+                _expiring(route.without_retries(), edge.time + POLL_S, COMMAND_AGE_S + REACTION_S),
+                True,
+            )
         elif form == "runs" and edge.value:
             yield Cause("rule", edge.time, deadline, True)
             end = min([edge.time + wired.rule.seconds, *(time for time in output.deaths(route) if time >= edge.time)])
@@ -90,8 +116,10 @@ def _of_state_rule(output: Demands, wired: Wired, edge: Move) -> Iterator[Cause]
     value = wired.value if edge.value else wired.otherwise
     deadline = wired.route.deadline(edge.time)
     if output.moves_door(value):  # the house learns of an edge when it can read the sensor again
-        read_at = Route.to_device(output.journal, wired.sensor.device).deadline(edge.time)
-        yield Cause("rule", edge.time, min(deadline, _expiring(wired.route, read_at, COMMAND_AGE_S)), value)
+        read_at = Route.to_device(output.journal, wired.sensor.device).without_retries().deadline(edge.time)
+        route = wired.route.without_retries()
+        until = min(route.deadline(edge.time) + POLL_S, _expiring(route, read_at, COMMAND_AGE_S))
+        yield Cause("rule", edge.time, until, value)
     else:
         yield Cause("rule", edge.time, deadline, WANTED if wired.rule.form == "sets" else value)
 
@@ -101,14 +129,13 @@ def _of_safety_rule(output: Demands, lock: Wired, edge: Move) -> Iterator[Cause]
     if edge.value:
         yield Cause("safety rule", edge.time, deadline, False)
         return
-    yield Cause("end of a safety rule", edge.time, deadline, WANTED)
     began = edge.time
     for earlier in reversed(lock.edges(edge.time)):
         began = earlier.time
         if earlier.value and lock.levels(began - 0.01) == {False}:
             break
-    for value in set(output.channel.between(began - 0.01, edge.time)):
-        yield Cause("value from before a safety rule", edge.time, deadline, value)
+    before = output.channel.between(began - 0.01, lock.route.deadline(began))
+    yield Cause("end of a safety rule", edge.time, deadline, WANTED, tuple(before))
 
 
 def _of_change_at_device(output: Demands, move: Move) -> Iterator[Cause]:
@@ -126,8 +153,16 @@ def _of_change_at_device(output: Demands, move: Move) -> Iterator[Cause]:
 
 def _is_unnoticed(output: Demands, time: float) -> bool:
     faults = output.route.between(time, time + REACTION_S)
-    is_away = any(fault.kind not in ("clock", "refuses") for fault in faults)
+    is_away = any(_hides_wall_switch(output, fault) for fault in faults)
     return is_away or any(0 <= time - write.time <= SETTLE_S for write in output.main.writes)
+
+
+def _hides_wall_switch(output: Demands, fault: Fault) -> bool:
+    """Return True if a device seems to be offline, its host seems to have lost its power, or a write is unconfirmed."""
+    if fault.kind in ("off", "killed", "radio", "disk") or len(output.hosts) > 1:
+        return True
+    kind = output.journal.kinds[output.channel.device]
+    return fault.kind not in ("clock", "refuses") and (kind == "mqtt" or (kind == "modbus" and not fault.program))
 
 
 def _of_fail_safe(output: Demands) -> Iterator[Cause]:

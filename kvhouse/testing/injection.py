@@ -20,7 +20,8 @@ FLIP_S: Final = 20.0
 FLIP: Final = "a relay flips unasked for 20 s"
 UNDONE: Final = "a wall switch is undone after 10 s"
 OPENED: Final = "a door is sent open unasked"
-REPEATED: Final = "a door's, gate's or action's command is repeated"
+REPEATED: Final = "a door's or gate's command is repeated"
+TWICE: Final = "an action runs twice"
 MISSING: Final = "a write is missing"
 SILENT: Final = "no error ever opens"
 
@@ -55,7 +56,8 @@ def wrong_records(journal: Journal, rng: random.Random) -> Iterator[tuple[str, J
     for output in _channels(journal, "door", "pulse", "action"):
         for write in output.writes:
             if write.value is not False:
-                yield REPEATED, _with_writes(journal, output, (write.time + 4, write.value))
+                kind = TWICE if output.role == "action" else REPEATED
+                yield kind, _with_writes(journal, output, (write.time + 4, write.value))
     for output in _channels(journal, "relay", "setpoint", "action"):
         for before, write in pairwise(output.moves):
             if write.cause == "agent" and (write.value != before.value or output.role == "action"):

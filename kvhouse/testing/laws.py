@@ -136,8 +136,22 @@ def errors_tell(journal: Journal) -> Iterator[str]:
                 yield f"{look.host} shows no error at {look.time:.1f} s, although {device} is off"
     for path, text in journal.looks[-1].errors.items() if journal.looks else ():
         is_of_command = path.endswith((".command", ".clock")) or text.startswith(("late: ", "missed: "))
+        if text.startswith("not_moved: ") and _has_unmoved_door(journal, text):
+            continue
         if not is_of_command or not (journal.faults or _channels(journal, "setpoint")):
             yield f"{path} is still open: {text}"
+
+
+def _has_unmoved_door(journal: Journal, error: str) -> bool:
+    """Return True if an error names a door whose rule is active, and was held, outranked or hindered by a fault."""
+    rules = [(door, sensor) for _, door, sensor in _rules(journal, "closes", "pulses", "sets") if door.path in error]
+    for door, sensor in rules:
+        if sensor.value:
+            began = _edges(sensor)[-1].time
+            is_commanded = any(command.path == door.path for command in journal.commands)
+            if is_commanded or len(rules) > 1 or journal.troubles(began, began + REACTION_S):
+                return True
+    return False
 
 
 def counters_grow(journal: Journal) -> Iterator[str]:

@@ -15,7 +15,7 @@ from . import mechanisms
 from .devices import POLL_S, STALE_AFTER_S, Device
 from .network import HOST
 from .programs import Place, Program
-from .wiring import Channel, Role
+from .wiring import Channel, Move, Role
 
 if TYPE_CHECKING:
     from kvagents.mqtt.io.client import MqttClient
@@ -136,6 +136,7 @@ class Mqtt(Device):
             self._report(channel)
         self._has_lost = self.habit == "loses" and not self._has_lost
         if self.refuses or self._has_lost:
+            channel.ignored.append(Move(anyio.current_time(), value, "agent"))
             return
         if self.habit == "lags" or kind == "lock":
             await anyio.sleep(SLOW_S)

@@ -44,6 +44,10 @@ class Route:
                 faults.append(fault)
         return cls(faults)
 
+    def without_retries(self) -> Self:
+        """Return the way of something that is sent only once. A device that does not take it gives it no more time."""
+        return type(self)(fault for fault in self.faults if fault.kind not in _OF_OUTPUTS)
+
     def between(self, begin: float, end: float) -> list[Fault]:
         """Return the faults that can have had an effect between two times."""
         return [fault for fault in self.faults if fault.begin <= end and begin <= fault.recovered]

@@ -47,6 +47,8 @@ class Channel:
     number: int
     attributes: dict[str, Any]
     moves: list[Move] = field(default_factory=list)
+    ignored: list[Move] = field(default_factory=list)
+    """The writes that the agent has sent, and that the device has lost or refused."""
 
     @property
     def value(self) -> Any:
