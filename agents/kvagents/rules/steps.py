@@ -146,6 +146,7 @@ class Steps:
                 if not self._is_over(running, running.steps[0], running.step_at, now):
                     return
                 running.step_at = now
+                running.late_by = timedelta()  # what it has waited for is a cause of its own
             step, since = running.steps.popleft(), running.step_at
             running.is_delayed |= step.wait_s > 0
             if asking.reads_answer(running.rule, step.until) or not running.steps:

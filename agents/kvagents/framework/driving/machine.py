@@ -512,7 +512,7 @@ class DeviceMachine:
                 delivery.cause = Cause.COMMAND
                 delivery.command = notice
                 delivery.expires = self._now
-            else:
+            elif delivery is not None or slots.fail_safe is not None or part.needs_restoring:
                 self._sender.give_up(part)
                 slots.request = None
         if part.traits.rules.restore and not self._choices.is_held:

@@ -56,6 +56,6 @@ def note_decision(part: Part, choice: Decision, ruling: SafetyHold | None) -> No
         outdated=part.outdated,
         busy=is_busy,
         fail_safe=traits.rules.fail_safe is not NOTHING and traits.takes_wishes,
-        command_age=min(traits.rules.command_age_s, DEFAULT_COMMAND_AGE_S),
+        command_age=min(traits.rules.command_age_s, DEFAULT_COMMAND_AGE_S) if traits.takes_wishes else None,
     )
     part.record = Record(part.record.time, part.record.dot, part.record.last, decision)
