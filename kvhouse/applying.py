@@ -28,6 +28,7 @@ from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, Put, Refused
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
 from kvnode.data._health import Gateway
+from kvnode.data._weeks import WEEK
 from kvnode.data.about import ABOUT
 from kvnode.data.applied import PAUSED, PROVIDED, RECORD, digest, record_of, record_with, without_state
 from kvnode.data.holds import HOLDS
@@ -116,6 +117,8 @@ class ApplyPlan:
                 lines += found.kinds[root].meaning(spec)
             meanings[path] = lines
         for sign, path in self.counted:
+            if path.is_below(ABOUT) and (lines := _week_as_read(house.entries.get(path))):
+                meanings[path] = lines
             if sign == CHANGE and (lines := _what_changes(path, self.tree.rows[path].value, house.entries[path])):
                 meanings[path] = [*lines, *meanings.get(path, ())]
         return meanings
@@ -124,6 +127,13 @@ class ApplyPlan:
     def size(self) -> int:
         """The number of things to change."""
         return len(self.counted) + len(self.repairs)
+
+
+def _week_as_read(about: Any) -> list[str]:
+    """Return a line for each group of days, if an annotation gives a week its first value."""
+    if not isinstance(about, dict) or about.get("kind") != WEEK or not about.get("initial"):
+        return []
+    return str(about["initial"]).split("; ")
 
 
 def _what_changes(path: Path, old: Any, new: Any) -> list[str]:

@@ -7,18 +7,14 @@ A week is stored as text, ``mon-fri 06:00 21, 22:00 17; sat-sun 08:00 21``. Peop
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable
 from datetime import UTC, datetime, time, timedelta
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
+from ._times_of_day import DAY_NAMES
+
 WEEK: Final = "week"
-MAX_CHARS: Final = 10_000
-_DAYS: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_TIME: Final = re.compile(r"(?<![\w:])([0-9]{1,2}:[0-9]{2})(?![\w:])")
-_AWAY: Final = re.compile(r"away\s+([^.]+?)\s*\.\.\s*(\S+[ T]\d\d:\d\d)\s+(.+)", re.IGNORECASE)
-_EXPECTED: Final = "expected a week such as mon-fri 06:00 21, 22:00 17; sat-sun 08:00 21"
 
 
 class Slot(NamedTuple):
@@ -37,7 +33,7 @@ class Away(NamedTuple):
     value: Any
 
     def __str__(self) -> str:
-        return f"away {self.begin:%Y-%m-%dT%H:%M}..{self.end:%Y-%m-%dT%H:%M} {_word(self.value)}"
+        return f"away {self.begin:%Y-%m-%dT%H:%M}..{self.end:%Y-%m-%dT%H:%M} {value_text(self.value)}"
 
 
 class Week(NamedTuple):
@@ -88,14 +84,14 @@ def days_text(days: Iterable[int]) -> str:
             runs[-1].append(day)
         else:
             runs.append([day])
-    return ",".join("-".join(_DAYS[day][:3] for day in dict.fromkeys((run[0], run[-1]))) for run in runs)
+    return ",".join("-".join(DAY_NAMES[day][:3] for day in dict.fromkeys((run[0], run[-1]))) for run in runs)
 
 
 def week_text(slots: Iterable[Slot], away: Away | None = None) -> str:
     """Write a week, with one group for the days that are alike."""
     by_day: dict[int, list[str]] = {}
     for slot in sorted(slots, key=lambda slot: (slot.day, slot.time)):
-        by_day.setdefault(slot.day, []).append(f"{slot.time:%H:%M} {_word(slot.value)}")
+        by_day.setdefault(slot.day, []).append(f"{slot.time:%H:%M} {value_text(slot.value)}")
     alike: dict[str, list[int]] = {}
     for day, words in by_day.items():
         alike.setdefault(", ".join(words), []).append(day)
@@ -122,73 +118,8 @@ def _local_time(text: str) -> datetime:
     return parsed.replace(second=0, microsecond=0)
 
 
-def read_week(given: Any, fit: Callable[[str], Any]) -> Week:
-    """Parse a week. `fit` reads one value. Raises ValueError."""
-    text = _as_text(given) if isinstance(given, dict) else given
-    if not isinstance(text, str) or len(text) > MAX_CHARS:
-        raise ValueError(_EXPECTED)
-    slots: dict[tuple[int, time], Any] = {}
-    groups = []
-    away = None
-    for group in filter(str.strip, re.split("[;\n]", text)):
-        if group.strip().lower().startswith("away"):
-            found = _AWAY.fullmatch(group.strip())
-            if found is None or away is not None:
-                raise ValueError("expected one absence, such as away 2027-01-02T08:00..2027-01-09T16:00 15")
-            away = read_away(found[1], found[2], fit(found[3]))
-            continue
-        days, *rest = (piece.strip(" \t\r,=") for piece in _TIME.split(group))
-        if not rest or not all(rest):
-            raise ValueError(f"{_EXPECTED}, not {group.strip()!r}")
-        own = sorted(
-            ((_time(at), fit(value)) for at, value in zip(rest[::2], rest[1::2], strict=True)), key=lambda one: one[0]
-        )
-        for day in _days(days):
-            for at, value in own:
-                if (day, at) in slots:
-                    raise ValueError(f"{_DAYS[day]} has {at:%H:%M} twice")
-                slots[day, at] = value
-        groups.append(f"{days.lower()} " + ", ".join(f"{at:%H:%M} {_word(value)}" for at, value in own))
-    if not slots:
-        raise ValueError(_EXPECTED)
-    if away is not None:
-        groups.append(str(away))
-    return Week("; ".join(groups), tuple(Slot(day, at, slots[day, at]) for day, at in sorted(slots)), away)
-
-
-def _as_text(week: dict[Any, Any]) -> str:
-    groups = []
-    for days, slots in week.items():
-        if not isinstance(slots, dict) or not all(isinstance(value, (str, int, float)) for value in slots.values()):
-            raise ValueError(f'{days}: expected times and values, such as {{"06:00": 21}}')
-        for at in slots:
-            _time(str(at))
-        groups.append(f"{days} " + ", ".join(f"{at} {_word(value)}" for at, value in slots.items()))
-    return "; ".join(groups)
-
-
-def _word(value: Any) -> str:
-    return ("on" if value else "off") if isinstance(value, bool) else str(value)
-
-
-def _time(text: str) -> time:
-    hour, _, minute = text.partition(":")
-    if not _TIME.fullmatch(text) or int(hour) > 23 or int(minute) > 59:
-        raise ValueError(f"{text} is not a time of day such as 06:30")
-    return time(int(hour), int(minute))
-
-
-def _days(text: str) -> Iterator[int]:
-    for part in text.split(","):
-        first, dash, last = part.partition("-")
-        start = _day(first)
-        length = (_day(last) - start) % 7 if dash else 0
-        yield from ((start + number) % 7 for number in range(length + 1))
-
-
-def _day(text: str) -> int:
-    name = text.strip().lower()
-    for number, day in enumerate(_DAYS):
-        if len(name) >= 3 and day.startswith(name):
-            return number
-    raise ValueError(f"expected days such as mon-fri or sat,sun, not {text.strip()!r}")
+def value_text(value: Any) -> str:
+    """Write the value of a slot."""
+    if isinstance(value, bool):
+        return "on" if value else "off"
+    return str(value)

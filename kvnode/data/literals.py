@@ -20,7 +20,9 @@ from kvnode.data.checking.bounded_schema import shown as summary
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.times import DurationError, parse_duration
 
-from ._weeks import WEEK, Week, read_week
+from ._times_of_day import DAY_S, read_time
+from ._week_reader import read_week, refuse_leftover
+from ._weeks import WEEK, Week
 from .kinds import Kind
 from .points import Point
 from .units import conversion
@@ -33,7 +35,6 @@ UNMATCHED: Final = "unmatched"
 TIME_OF_DAY: Final = "time_of_day"
 _QUANTITY: Final = re.compile(r"([-+]?[0-9]{1,18})(?:(?:\.|,(?![0-9]{3}))([0-9]{1,18}))? *([^-+\s\d.,]\S*)?")
 """A comma before three digits is not read, because it may separate thousands."""
-_CLOCK: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9]))?")
 _ENDS: Final = {"open": 100, "closed": 0, "close": 0}
 _ROUNDING: Final = 1e-6
 FORMULA: Final = re.compile(r"[a-z_]\w*\s*[-+*/(<>]|[-+*/<>]\s*[a-z_]|^(not |!)")
@@ -61,9 +62,14 @@ def literal_text(value: Any) -> str:
 
 
 def time_of_day(value: Any) -> time | None:
-    """Parse ``6:30`` or ``06:30:00``. Return None for anything else."""
-    found = _CLOCK.fullmatch(value.strip()) if isinstance(value, str) else None
-    return None if found is None else time(int(found[1]), int(found[2]), int(found[3] or 0))
+    """Parse a time before 24:00, such as ``6:30``, ``06:30:00`` or ``6pm``. Return None for anything else."""
+    if not isinstance(value, str):
+        return None
+    try:
+        seconds = read_time(value)
+    except ValueError:
+        return None
+    return time(seconds // 3600, seconds // 60 % 60, seconds % 60) if seconds < DAY_S else None
 
 
 def quantity(text: str) -> tuple[float, str | None] | None:
@@ -203,10 +209,15 @@ def week_of(given: Any, domain: Domain) -> Week:
     of_slots = replace(domain, kind=None)
 
     def fit(text: str) -> Any:
-        if of_slots.type is not None:
+        if of_slots.type is None:
+            refuse_leftover(text)
+            number, unit = quantity(text) or (None, "")
+            return number if unit is None else WORDS.get(text.lower(), text)
+        try:
             return of_slots.fit(text)
-        number, unit = quantity(text) or (None, "")
-        return number if unit is None else WORDS.get(text.lower(), text)
+        except Misfit:
+            refuse_leftover(text)  # that is the more helpful complaint
+            raise
 
     try:
         return read_week(given, fit)

@@ -9,6 +9,7 @@ from typing import Any
 from kvagents.framework import AttributeProblem, attribute_path
 from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
+from kvnode.data.literals import time_of_day
 
 
 def required(attributes: Mapping[str, Any], key: str) -> Any:
@@ -27,7 +28,9 @@ def path_of(attributes: Mapping[str, Any], key: str, default: Path | None = None
 
 def clock_of(key: str, text: object) -> time:
     """A time of day such as ``7:30``, found in the attribute `key`."""
-    try:
+    if (clock := time_of_day(text)) is not None:
+        return clock
+    try:  # earlier releases took any two numbers, such as 7:5
         hour, minute = map(int, str(text).split(":"))
         return time(hour, minute)
     except ValueError:

@@ -16,6 +16,7 @@ from kvagents.framework.toolbox.http_client import Origin
 from kvagents.notify.message import DEFAULT_EVENTS, MAX_TEXT_BYTES, METHODS
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import Severity
+from kvnode.data.literals import time_of_day
 
 SUBMISSION_PORT: Final = 587
 TLS_PORT: Final = 465
@@ -137,10 +138,10 @@ def read_alive(given: Any) -> time | None:
     """Parse the attribute ``alive``. Raises AttributeProblem."""
     if given is False:
         return None
-    found = re.fullmatch(r"([01]?\d|2[0-3]):([0-5]\d)", str(given).strip())
-    if not found:
+    clock = time_of_day(given)
+    if clock is None:
         raise AttributeProblem("alive", "expected a time of day, such as 09:00")
-    return time(int(found[1]), int(found[2]))
+    return clock
 
 
 def _texts(given: Any) -> list[str]:

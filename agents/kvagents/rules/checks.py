@@ -12,6 +12,7 @@ from kvagents.rules.order import with_orders
 from kvagents.rules.references import References
 from kvagents.rules.rule import Rule
 from kvagents.rules.unused import unused_attributes
+from kvagents.rules.weeks import misfitting_weeks
 from kvnode.core.path import Path
 
 SCHEMA: Final = "agent-rules"
@@ -31,6 +32,7 @@ def read_plan(config: Config) -> Plan[Rule]:
     rules = {path: references.without_missing_parts(rule) for path, rule in plan.bindings.items()}
     for rule in plan.bindings.values():
         problems += [*rule.problems, *references.problems(rule), *unused_attributes(rule, config.own(rule.path))]
+        problems += [*misfitting_weeks(rule, config), *rule.warnings]
     for path, message in loops(rules, config.oldest_first):
         problems.append(Problem(path, message, None, "conflict"))
         del rules[path]

@@ -11,6 +11,7 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.moments import Moment, Place
 from kvagents.framework.planning.time_attributes import read_seconds, read_times
+from kvnode.data._times_of_day import partition_days
 
 DAY_S: Final = 86_400
 HOUR_S: Final = 3_600
@@ -45,6 +46,11 @@ def read_schedule(attributes: Mapping[str, Any], key: str) -> tuple[tuple[str, M
     """Read an interval, or else times of day. Raises AttributeProblem."""
     given = attributes.get(key)
     if not isinstance(given, str) or not given.lower().startswith("every "):
+        return read_times(attributes, key)
+    rest, days = partition_days(given)
+    if days and rest.lower().startswith("every "):
+        raise AttributeProblem(key, "an interval takes no days; test day_of_week in if")
+    if days:  # as in every Monday 07:00
         return read_times(attributes, key)
     interval_s = read_seconds({key: given.partition(" ")[2].strip()}, key)
     if interval_s < 1 or interval_s % 1 or DAY_S % interval_s:

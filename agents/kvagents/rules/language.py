@@ -29,7 +29,7 @@ FRESH_S: Final = 60.0
 MIN_REPEAT_S: Final = 0.1
 MAX_OFFSET_S: Final = 86_400
 _NAMED_TIME: Final = re.compile(
-    r"(?!sunrise\b|sunset\b)(?P<name>[^\W\d][\w.]*)(?:\s*(?P<sign>[+-])\s*(?P<offset>.+))?", re.I
+    r"(?!sunrise\b|sunset\b)(?P<name>[^\W\d]\w*(?:\.\w+)*)(?:\s*(?P<sign>[+-])\s*(?P<offset>.+))?", re.I
 )
 CAUSES: Final = ("while", "during", "when", "at", "compute")
 INHERITED: Final = ("in", "zone", "place", "hands", "late", "stale", "alone", "enabled")
@@ -101,6 +101,7 @@ class _Reader:
             weeks=self._names.weeks(),
             recent=self._names.recent,
             problems=tuple(self._names.problems),
+            warnings=tuple(self._names.warnings),
             written=self._config.written.get(self._path),
             undeclared=self._names.undeclared,
             unused_names=self._names.unused(),
@@ -200,7 +201,7 @@ class _Reader:
 
     def _times(self, spread_s: float) -> tuple[tuple[str, Moment | Every | FromValue], ...]:
         given = self._own.get("at")
-        if not isinstance(given, (list, str, Path)) or not given:
+        if not isinstance(given, (list, str, float, Path)) or not given:
             return read_schedule(self._own, "at")
         times: list[tuple[str, Moment | Every | FromValue]] = []
         for one in as_list(given):
@@ -216,7 +217,12 @@ class _Reader:
 
     def _time_from_value(self, text: str) -> FromValue | None:
         """Parse ``alarm - 20 min mon-fri``. Return None unless it begins with a path or a known name."""
-        text, days = split_days(text)
+        name, _, rest = text.strip().partition(" ")
+        if name.isidentifier() and not rest[:1].isdigit() and self._names.is_known(name):
+            offset, days = split_days(rest)  # the value may be called weekend
+            text = f"{name} {offset}".strip()
+        else:
+            text, days = split_days(text)
         found = _NAMED_TIME.fullmatch(text)
         if found is None or not ("." in found["name"] or self._names.is_known(found["name"])):
             return None

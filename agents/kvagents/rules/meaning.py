@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kvagents.framework.planning.expression import Expression, with_names
+from kvagents.framework.planning.moments import Moment
 from kvagents.rules.rule import Earlier, Rule, Send, Step, Write
 from kvnode.data.literals import literal_text
 
@@ -58,6 +59,6 @@ def _causes(rule: Rule) -> Iterator[str]:
         first = ", from the first value on" if rule.takes_first else ""
         yield f"when {', '.join(map(str, rule.when.values()))}{first}"
     if rule.at:
-        yield f"at {', '.join(text for text, _ in rule.at)}"
+        yield "at " + ", ".join(str(time) if isinstance(time, Moment) else text for text, time in rule.at)
     if rule.during:
-        yield f"during {rule.during_text}"
+        yield "during " + " or ".join(map(str, rule.during))

@@ -9,15 +9,17 @@ from functools import partial
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
-from kvagents.framework.planning.expression import Expression, names_in
+from kvagents.framework.planning.expression import Expression, names_in, with_names
 from kvagents.framework.planning.moments import DAYS
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.catalogue import PARTS, Catalogue, Selection, pattern_of
+from kvagents.rules.never_true import NEVER_TRUE, never_true
 from kvagents.rules.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.rooms import HOME, Match
 from kvagents.rules.rule import AGGREGATES, ANSWER, CAUSE, FIELD, MAX_MEMBERS, OWN_NAMES, UNANSWERED, Aggregate
 from kvnode.core.path import Path
 from kvnode.data._devices.lookup import commanded_part
+from kvnode.data._times_of_day import time_text
 from kvnode.data._weeks import WEEK
 from kvnode.data.kinds import COUNTER
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
@@ -51,6 +53,7 @@ class Names:
         self.inputs: Final[dict[str, Path | Aggregate]] = {}
         self.recent: Final[dict[str, Recent]] = {}
         self.problems: Final[list[Problem]] = []
+        self.warnings: Final[list[Problem]] = []
         self.undeclared: Final[dict[Path, str]] = {}
         self._mentioned: Final[set[str]] = set()
         self.answers: list[str | None] = []
@@ -64,7 +67,8 @@ class Names:
         self.when: Final = {str(name): self.reading("when", name) for name in items if not isinstance(name, dict)}
         self.edges: Final = [(str(one.get("as", one.get("becomes"))), one) for one in items if isinstance(one, dict)]
         """The conditions among the items of ``when``, each with its name."""
-        self._causes: Final = (*self.when, *dict(self.edges), *map(str, as_list(own.get("at", []))))
+        with attribute_errors("at"):
+            self._causes: Final = (*self.when, *dict(self.edges), *map(time_text, as_list(own.get("at", []))))
 
     def report(self, key: str, message: str, code: str = MISFIT) -> None:
         """Note a problem below the rule's entry, because one at the entry would mean that the rule does not run."""
@@ -256,7 +260,15 @@ class Names:
                 self.inputs[name] = self._find(key, name)
             elif name in ("value", "old") and not self.when:
                 raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
+        if not found.misfits:
+            self._warn_if_never_true(key, found)
         return found
+
+    def _warn_if_never_true(self, key: str, expression: Expression) -> None:
+        calls = {name: recent.text for name, recent in self.recent.items()}
+        for mistake in never_true(expression, expression.used.difference(self.inputs)):
+            message = with_names(mistake, lambda name: calls.get(name, name))
+            self.warnings.append(Problem(self._path / key, message, code=NEVER_TRUE, is_warning=True))
 
     def _name_of_recent(self, key: str, call: re.Match[str]) -> str:
         """Make an input of a call such as ``mean_over(temp, 1 h)``, and return its name."""

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework import Link
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.rule import Rule, Send, Write
+from kvagents.rules.weeks import followers
 from kvnode.core.path import Path
 
 MAX_LISTED: Final = 100
@@ -60,22 +61,14 @@ def weeks_of(rule: Rule) -> list[dict[str, Any]]:
     """Describe each week that a rule reads: its zone, and the values that the rule sets to it."""
     pause = {} if rule.paused_until is None else {"paused": rule.paused_until}
     return [
-        {"path": str(week), "zone": rule.place.zone, "sets": sorted(_followers(rule, week)), **pause}
+        {
+            "path": str(week),
+            "zone": rule.place.zone,
+            "sets": sorted({str(write.path) for write in followers(rule, week)}),
+            **pause,
+        }
         for week in rule.weeks
     ]
-
-
-def _followers(rule: Rule, week: Path) -> set[str]:
-    def is_the_week(value: Any) -> bool:
-        if not isinstance(value, Expression):
-            return False
-        name = value.text.strip()
-        return rule.inputs.get(name) == week or (name == "value" and list(rule.when.values()) == [week])
-
-    writes = [act for step in rule.do for act in step.acts if isinstance(act, Write)]
-    if is_the_week(rule.condition):
-        return {str(write.path) for write in writes if write.value is True}
-    return {str(write.path) for write in writes if is_the_week(write.value)}
 
 
 def scratch_of(rule: Rule) -> list[str]:

@@ -209,6 +209,8 @@ class Rule:
     """The names of those inputs that stand for a function of a value's past."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
+    warnings: tuple[Problem, ...] = field(default=(), compare=False)
+    """Conditions that can never be true."""
     undeclared: Mapping[Path, str] = field(default_factory=dict, compare=False)
     """The values that it names and that nothing declares, each with the attribute that names it."""
     unused_names: tuple[str, ...] = field(default=(), compare=False)

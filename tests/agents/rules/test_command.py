@@ -104,7 +104,7 @@ def test_import(kv: Kv, fake: FakeClient, tmp_path: FilePath, data: bytes):
     ("text", "complaint"),
     [
         ("hall: {while: motion, do: {lamp: true}}", "unknown name motion"),
-        ("hall: {in: home, at: 750, do: {lamp: true}}", 'write "12:30", in quotes'),
+        ("hall: {in: home, at: 750, do: {lamp: true}}", 'write "07:50" or "12:30", in quotes'),
         ("hall: {in: home, while: motion, du: {lamp: true}}", "unknown key"),
         ("", "is empty"),
         ("zone:\xa0UTC\nhall: {}", "no-break spaces"),

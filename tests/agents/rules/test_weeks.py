@@ -16,7 +16,7 @@ from kvnode.core.path import Path
 from kvnode.data.kinds import kind
 from kvnode.data.literals import Domain, Misfit
 from kvnode.data.text.value_text import parse_json
-from tests.agents.rules.house import BERLIN, ROOT, House, at, plan
+from tests.agents.rules.house import BERLIN, ROOT, House, at, plan, problems
 
 FIXTURE = FilePath(__file__).parents[2] / "fixtures/house-entries/week.jsonl"
 WEEK, STATE = (parse_json(line)["value"] for line in FIXTURE.read_text().splitlines())
@@ -48,11 +48,13 @@ def test_a_week_is_stored_as_text(unit: str | None, given: Any, stored: str) -> 
         (21, "expected a week such as"),
         ("", "expected a week such as"),
         ("mon 06:00", "not 'mon 06:00'"),
-        ("mo 06:00 21", "expected days"),
+        ("m 06:00 21", "expected days"),
         ("mon 25:00 21", "25:00 is not a time"),
         ("mon 06:00 warm", "expected a number in °C"),
         ("mon-fri 06:00 21; fri 06:00 19", "friday has 06:00 twice"),
-        ({"mon": {"6 am": 21}}, "6 am is not a time"),
+        ({"mon": {"dawn": 21}}, "'dawn' is not a time"),
+        ("mon 06:00-08:00", "the range from 06:00 has no value"),
+        ("mon 06:00 21, 22:00 17, sat-sun 08:00 21", "put a semicolon"),
         ("mon 06:00 21; away sunday 15", "expected one absence"),
         ("mon 06:00 21; away 2027-01-09T08:00..2027-01-02T08:00 15", "must end after it begins"),
         ({"mon": 21}, "mon: expected times and values"),
@@ -125,3 +127,72 @@ def test_both_changes_of_the_clocks_in_a_replay(day: tuple[int, int], expected: 
     replay.feed(PastChange(time=start, path=HEATING, value="sun 02:30 1, 03:00 2, 06:00 3, 22:00 4"))
     lines = replay.finish(start.replace(hour=12))
     assert [f"{line.time.astimezone(BERLIN):%H:%M} {line.value}" for line in lines] == expected
+
+
+@pytest.mark.parametrize(
+    ("typed", "stored"),
+    [
+        ("mon-sun 06:00-08:00 on", "mon-sun 06:00 on, 08:00 off"),
+        ("6:00 on, 10pm off", "mon-sun 06:00 on, 22:00 off"),
+        ("Mo-Fr 06.00 21.50, 22.00 17.00", "mon-fri 06:00 21.5, 22:00 17.0"),
+        ("Sa, So: 6.00 = 21,5 22.00 = 17", "sat-sun 06:00 21.5, 22:00 17"),
+        ("6 a.m. to 8 a.m. on weekdays", "mon-fri 06:00 on, 08:00 off"),
+        ("daily 6.00-8.00, 17.00-19.00", "mon-sun 06:00 on, 08:00 off, 17:00 on, 19:00 off"),
+        ("sat 6:00 - 8:00 and 17:00 - 19:00 on", "sat 06:00 on, 08:00 off, 17:00 on, 19:00 off"),
+        ("sun 22:00-6:00 on", "mon 06:00 off; sun 22:00 on"),
+        ("weekends 00:00-24:00", "mon 00:00 off; sat-sun 00:00 on"),
+        ("fri 18:00 on, 24:00 off", "fri 18:00 on; sat 00:00 off"),
+        ("fri 6pm on, midnight off", "fri 18:00 on; sat 00:00 off"),
+        ("daily 6-22 21, 22-6 17", "mon-sun 06:00 21, 22:00 17"),
+        ("mon 06:00 -18, 22:00 -20.50", "mon 06:00 -18, 22:00 -20.5"),
+        ("sat 06:00 weekend, 09:00 Radio 1, 12:00 off peak", "sat 06:00 weekend, 09:00 Radio 1, 12:00 off peak"),
+        (
+            {"weekdays": "6am-8am", "sat": {6.3: True, "9pm": False}},
+            "mon-fri 06:00 on, 08:00 off; sat 06:30 on, 21:00 off",
+        ),
+    ],
+)
+def test_a_week_is_read_as_people_type_it(typed: Any, stored: str) -> None:
+    domain = Domain(kind("week"))
+    assert domain.fit(typed) == domain.fit(stored) == stored
+
+
+@pytest.mark.parametrize(
+    ("typed", "cause"),
+    [
+        ("mon 06:00-08:00 21", "ends on monday 08:00, and no value follows"),
+        ("mon 06:00-08:00 off", "no value follows"),
+        ("mon 06:00-08:00, 17:00-19:00 21", "the range from 06:00 has no value"),
+        ("sun 22:00-06:00 on; mon 05:00-07:00 on", "monday 05:00 lies within the range from sunday 22:00"),
+        ("mon 06:00 on; 22:00 off", "22:00 has no days"),
+        ("mon 06:00 on, 22 off", "write each time as in 22:00"),
+        ("mon 06:00 on, sunset off", "write each time as in 22:00"),
+        ("mon 06:00 on sat 08:00 off", "put a semicolon"),
+        ("mon 6-8pm on", "6 may be am or pm"),
+        ("mon 06:00 -, 08:00 on", "'-' is not a value"),
+        ("mon 06:00 / 08:00 on", "'/' is not a value"),
+        ("mon 06:00-sunset on", "is not a value"),
+        ("mon sunset on", "a week has fixed times"),
+        pytest.param("mon 06:00 on; " * 1000, "too large", id="large"),
+    ],
+)
+def test_an_unclear_week_is_refused_with_its_cause(typed: str, cause: str) -> None:
+    with pytest.raises(Misfit, match=cause):
+        Domain(kind("week")).fit(typed)
+
+
+@pytest.mark.parametrize("rule", [FOLLOW["it"], {"in": "home", "while": "heating", "do": {"goal": True}}])
+def test_a_week_with_a_value_that_its_target_cannot_take_switches_nothing_on(rule: dict[str, Any]) -> None:
+    week = "mon-sun 06:00 on, 08:00 of"
+    (problem,) = problems(
+        {"it": rule}, about={"home.heating": {"kind": "week", "initial": week}, "home.goal": "switch"}
+    )
+    assert "monday 08:00 does not fit" in problem
+    home = House({"it": rule}, "07:00", {"home.heating": "week", "home.goal": "switch"}, heating=week)
+    assert 'expected on or off, not "of"' in home.engine.troubles()[IT].message
+    assert home.log() == []
+
+
+def test_a_rule_may_keep_some_values_of_a_week_from_its_target() -> None:
+    about = {"home.heating": {"kind": "week", "initial": "mon 06:00 21, 08:00 manual"}, "home.goal": "setpoint"}
+    assert problems({"it": FOLLOW["it"] | {"if": "value != 'manual'"}}, about=about) == []

@@ -9,13 +9,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, Self
 
-from kvagents.energy.times import DAY_S, HOUR_S
-from kvagents.framework.planning.moments import split_days
+from kvagents.energy.times import DAY_S
+from kvnode.data._times_of_day import read_days, read_range
 
 WEEK_S: Final = 7 * DAY_S
 _FIRST_MONDAY: Final = 4 * DAY_S
-_CLOCK: Final = r"\s*(\d{1,2})(?:[:.]([0-5]\d))?\s*"
-_PERIOD: Final = re.compile(f"{_CLOCK}[-\N{EN DASH}]{_CLOCK}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,9 +27,7 @@ class Weekly:
         """Read ``{"mon-fri": "06:00-08:00, 16:00-22:00"}``. A period may pass midnight. Raises ValueError."""
         periods = []
         for key, text in times.items():
-            rest, days = split_days(f"on {key}".replace("\N{EN DASH}", "-").strip())
-            if rest.strip() != "on" or not key.strip():
-                raise ValueError(f"expected days such as mon-fri or sat,sun, not {key!r}")
+            days = read_days(key)
             for start, end in map(_period, filter(str.strip, re.split("[,;]", text))):
                 midnights = (day * DAY_S + week * WEEK_S for day in days for week in (-1, 0, 1))
                 periods += [(midnight + start, midnight + end) for midnight in midnights]
@@ -51,8 +47,7 @@ class Weekly:
 
 
 def _period(text: str) -> tuple[int, int]:
-    if found := _PERIOD.fullmatch(text):
-        start, end = (int(found[n]) * HOUR_S + int(found[n + 1] or 0) * 60 for n in (1, 3))
-        if start < DAY_S and end <= DAY_S:
-            return start, end if end > start else end + DAY_S
-    raise ValueError(f"expected times such as 06:00-22:00, not {text.strip()!r}")
+    start, end = read_range(text, is_24_hour=True)
+    if start == DAY_S:
+        raise ValueError(f"expected times such as 06:00-22:00, not {text.strip()!r}")
+    return start, end if end > start else end + DAY_S

@@ -199,6 +199,11 @@ class Expression:
         return tuple(map(self._part, node.elts))
 
     @property
+    def tree(self) -> ast.AST:
+        """The parsed expression, which must not be changed."""
+        return self._node
+
+    @property
     def literals(self) -> list[Any]:
         """The constants that it can yield as they are: ``'a'`` and ``'b'`` in ``'a' if x else 'b'``."""
         results = [self._node]

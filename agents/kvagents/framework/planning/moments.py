@@ -15,12 +15,13 @@ from functools import lru_cache
 from typing import Final, Self
 from zoneinfo import ZoneInfo
 
+from kvnode.data._times_of_day import EVERY_DAY, clock_text, range_ends, read_range, read_time
+from kvnode.data._times_of_day import split_days as split_days
+from kvnode.data._weeks import days_text
 from kvnode.data.text.times import DurationError, parse_duration
 
 DAYS: Final = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
-_DAY: Final = r"(?:mon|tues?|wed(?:nes)?|thu(?:rs)?|fri|sat(?:ur)?|sun)(?:day)?s?"
-_DAYS: Final = re.compile(rf"\s+({_DAY}(?:\s*[-,]\s*{_DAY})*)$", re.IGNORECASE)
-_CLOCK: Final = re.compile(r"(sunrise|sunset|(\d{1,2}):(\d\d)(?::(\d\d))?)(?:\s*([+-])\s*(.+))?", re.IGNORECASE)
+_SOLAR: Final = re.compile(r"(sunrise|sunset)(?:\s*([+-])\s*(.+))?", re.IGNORECASE)
 _RANGE: Final = {"sunrise": (3.0, 10.0), "sunset": (14.5, 24.0)}
 """The usual ranges of sunrise and sunset, in hours. They decide whether a span crosses midnight: ``sunset..01:00`` ends
 the next day, while ``sunset..23:00`` is empty if the sun sets later than that.
@@ -74,18 +75,20 @@ class Clock:
     @classmethod
     def parse(cls, text: str) -> Self:
         """Parse a time of day. Raises :class:`MomentError`."""
-        found = _CLOCK.fullmatch(text.strip())
-        if found is None:
-            raise MomentError(f"{text.strip()!r} is not a time of day; write 07:30, sunset or sunrise - 20 min")
-        sun, hours, minutes, seconds, sign, offset = found.groups()
-        if hours is None:
+        if solar := _SOLAR.fullmatch(text.strip()):
+            sun, sign, offset = solar.groups()
             return cls(_offset(sign, offset), sun.lower())
-        if offset is not None or int(hours) > 24 or int(minutes) > 59 or int(seconds or 0) > 59:
-            raise MomentError(f"{text.strip()!r} is not a time of day; write 07:30, sunset or sunrise - 20 min")
-        offset_s = int(hours) * 3600 + int(minutes) * 60 + int(seconds or 0)
-        if offset_s > 86400:
-            raise MomentError(f"{text.strip()!r} is not a time of day: it ends at 24:00")
-        return cls(offset_s)
+        try:
+            return cls(read_time(text, "07:30, sunset or sunrise - 20 min"))
+        except ValueError as error:
+            raise MomentError(str(error)) from None
+
+    def __str__(self) -> str:
+        if self.sun is None:
+            return clock_text(int(self.offset_s))
+        if not self.offset_s:
+            return self.sun
+        return f"{self.sun} {'-' if self.offset_s < 0 else '+'} {abs(self.offset_s) / 60:g} min"
 
     def on(self, day: date, place: Place) -> datetime:
         """Return this time on the given day, in UTC."""
@@ -117,7 +120,14 @@ class Moment:
     def parse(cls, text: str) -> Self:
         """Parse a moment. Raises :class:`MomentError`."""
         text, days = split_days(text)
+        if not text:
+            raise MomentError("the time of day is missing; write 07:30 mon-fri")
+        if text.lower() == "midnight" and days != EVERY_DAY:
+            raise MomentError("midnight may begin or end those days; write 00:00 or 24:00")
         return cls(Clock.parse(text), days)
+
+    def __str__(self) -> str:
+        return _with_days(str(self.clock), self.days)
 
     @property
     def needs_sun(self) -> bool:
@@ -152,10 +162,18 @@ class Span:
     def parse(cls, text: str) -> Self:
         """Parse a span. Raises :class:`MomentError`."""
         text, days = split_days(text)
-        begin, dots, end = text.partition("..")
-        if not dots:
+        if not range_ends(text):
             raise MomentError(f"{text!r} is not a part of the day; write 22:00..06:00 or sunset..23:00")
-        return cls(Clock.parse(begin), Clock.parse(end), days)
+        if _SOLAR.search(text):
+            return cls(*_solar_range(text), days)
+        try:
+            begin_s, end_s = read_range(text)
+        except ValueError as error:
+            raise MomentError(str(error)) from None
+        return cls(Clock(begin_s), Clock(end_s), days)
+
+    def __str__(self) -> str:
+        return _with_days(f"{self.begin}..{self.end}", self.days)
 
     @property
     def needs_sun(self) -> bool:
@@ -186,20 +204,23 @@ def _offset(sign: str | None, text: str | None) -> float:
         raise MomentError(str(error)) from None
 
 
-def split_days(text: str) -> tuple[str, frozenset[int]]:
-    """Split the trailing weekdays from the text, and return both parts."""
-    found = _DAYS.search(text.rstrip())
-    if found is None:
-        return text.strip(), frozenset(range(7))
-    days: set[int] = set()
-    for part in found[1].split(","):
-        first, _, last = (name.strip().lower()[:3] for name in part.partition("-"))
-        number = DAYS.index(first)
-        days.add(number)
-        while last and DAYS[number] != last:
-            number = (number + 1) % 7
-            days.add(number)
-    return text[: found.start()].strip(), frozenset(days)
+def _solar_range(text: str) -> tuple[Clock, Clock]:
+    """Parse a range in which a dash may also be the minus of an offset."""
+    splits = range_ends(text)
+    if len(splits) == 1:
+        begin, end = splits[0]
+        return Clock.parse(begin), Clock.parse(end)
+    readings = []
+    for begin, end in splits:
+        with suppress(MomentError):
+            readings.append((Clock.parse(begin), Clock.parse(end)))
+    if len(readings) != 1:
+        raise MomentError(f"{text!r} has no clear beginning and end; write it as in sunset - 20 min..23:00")
+    return readings[0]
+
+
+def _with_days(text: str, days: frozenset[int]) -> str:
+    return text if days == EVERY_DAY else f"{text} {days_text(days)}"
 
 
 @lru_cache(256)

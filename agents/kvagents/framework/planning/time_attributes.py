@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 
 from kvagents.framework.planning.convert import AttributeProblem, attribute_errors
 from kvagents.framework.planning.moments import Moment, Place, Span
+from kvnode.data._times_of_day import time_text
 from kvnode.data.text.times import parse_duration
 
 MAX_DURATION_S: Final = 366 * 86_400
@@ -44,12 +45,8 @@ def read_times(attributes: Mapping[str, Any], key: str) -> tuple[tuple[str, Mome
     texts = given if isinstance(given, list) else [given]
     if key in attributes and not texts:
         raise AttributeProblem(key, "the list of times is empty")
-    for text in texts:
-        if isinstance(text, int):
-            hint = f'write "{text // 60:02}:{text % 60:02}", in quotes'
-            raise AttributeProblem(key, f"{text!r} is a number, as some programs read a time without quotes; {hint}")
     with attribute_errors(key):
-        return tuple((text, Moment.parse(str(text))) for text in texts)
+        return tuple((text, Moment.parse(text)) for text in map(time_text, texts))
 
 
 def read_span(attributes: Mapping[str, Any], key: str) -> Span | None:

@@ -236,7 +236,7 @@ def test_quarter_hours_keep_flexible_consumers_apart():
         ({"battery": {"paths": {"charge": "a"}}}, "paths: unknown name 'charge'"),
         ({"shed": {"type": "pv", "at": "shed"}}, "shed: peak: is required"),
         ({"grid": {"enabled": False}}, "exactly one"),
-        ({"car": {**CAR, "by": "7am"}}, "by: expected a time of day"),
+        ({"car": {**CAR, "by": "early"}}, "by: expected a time of day"),
         ({f"pv{number}": HOME["roof"] for number in range(30)}, "at most 32 devices"),
     ],
 )
