@@ -17,6 +17,7 @@ from kvagents.rules.names import Names, as_list
 from kvagents.rules.page import shapes
 from kvagents.rules.page.shapes import Action, Change, Condition, Form, Test
 from kvagents.rules.rule import CAUSE, OWN_NAMES
+from kvnode.data._times_of_day import time_text
 from kvnode.data._weeks import WEEK
 from kvnode.data.literals import WORDS, Domain, Misfit
 from kvnode.data.points import Point
@@ -160,7 +161,7 @@ class _Reader:
     def form(self, entry: Mapping[str, Any]) -> Form:
         clauses = _split(_text(entry["if"]), "and") if "if" in entry else []
         when = as_list(entry.get("when", []))
-        at = [str(text) for text in as_list(entry.get("at", []))]
+        at = [time_text(text) for text in as_list(entry.get("at", []))]
         has_several = len(when) + len(at) > 1
         changes: list[Change | shapes.WrittenCause] = []
         for item in when:
