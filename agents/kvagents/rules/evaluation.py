@@ -341,7 +341,8 @@ class Evaluator:
         rule, state = running.rule, running.state
         if now - time > timedelta(seconds=max(rule.late_s, ON_TIME_S)):
             local = rule.place.local(time).strftime("%Y-%m-%d %H:%M")
-            running.trouble = Trouble("missed", f"the run at {local} was missed")
+            if not self._facts.is_recording(rule, now):
+                running.trouble = Trouble("missed", f"the run at {local} was missed")
         elif (holds := self._holds(running, given, now)) is None:
             running.is_in_doubt = True
             return

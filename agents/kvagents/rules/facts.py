@@ -14,11 +14,12 @@ from kvagents.rules.catalogue import label_of
 from kvagents.rules.own_writes import OwnWrites
 from kvagents.rules.recent import Recent, Record
 from kvagents.rules.rule import CAUSE, CONSTANTS, FIELD, TIME_NAMES, UNANSWERED, Aggregate, Rule
+from kvagents.rules.weeks import checked_week
 from kvnode.core.path import Path
 from kvnode.data._weeks import InForce, in_force
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.kinds import weighted_mean
-from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true, week_of
+from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true
 from kvnode.data.sources import Quality
 
 NOT_SET: Final = "the clock has not been set"
@@ -156,12 +157,19 @@ class Facts:
         if (recent := rule.recent.get(name)) is not None:
             fact = self[recent.path]
             result = None if fact.trouble else self.record(recent, now).result(recent.how)
+            if result is None and not fact.trouble:  # a number only needs more time
+                fact = replace(fact, is_explained=isinstance(fact.value, (int, float)))
             return replace(
                 fact, value=result, trouble=fact.trouble or (UNRECORDED if result is None else ""), at_rest=None
             )
         if isinstance(what, Path) and what in rule.weeks:
             return self.week(rule, what, now)[0]
         return _fitted(self._seen_by(rule, what), rule.domains.get(what, ANYTHING))
+
+    def is_recording(self, rule: Rule, now: datetime) -> bool:
+        """Return True while the rule's ``if`` waits for a period to be recorded."""
+        names = () if rule.only_if is None else rule.only_if.used
+        return any(fact.trouble == UNRECORDED for fact in self.of_names(rule, names, now).values())
 
     def week(self, rule: Rule, path: Path, now: datetime) -> tuple[Fact, InForce | None]:
         """Return what a week reads as, and its present slot if it has one."""
@@ -171,7 +179,7 @@ class Facts:
         if now < self.first_date:
             return Fact(trouble=Quality.FAULT, reason=NOT_SET), None
         try:
-            slot = in_force(week_of(fact.value, rule.weeks[path]), now, rule.place.zone)
+            slot = in_force(checked_week(rule, path, fact.value), now, rule.place.zone)
         except Misfit as error:
             return replace(fact, trouble=Quality.FAULT, reason=str(error)), None
         return replace(fact, value=slot.value, time=max(slot.since, fact.time or slot.since)), slot

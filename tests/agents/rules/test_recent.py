@@ -37,7 +37,7 @@ def test_functions_of_a_period(function: str, expected: int, restarts: bool) -> 
     home.set("00:10", "home.temp", 18)
     home.until("00:50")
     assert home.value(RESULT) is None
-    assert home.engine.troubles()[IT] == ("input", "home.temp is not recorded for the whole period yet")
+    assert home.engine.troubles()[IT] == ("explained", "home.temp is not recorded for the whole period yet")
     for clock, value in {"01:20": 24, "01:40": 12, "01:50": 12}.items():
         home.set(clock, "home.temp", value)
         if restarts:
@@ -126,3 +126,12 @@ def test_the_sun_is_in_the_south_at_noon_unless_a_value_has_that_name() -> None:
 def test_mistakes(condition: str, complaint: str) -> None:
     (found,) = problems({"it": {"in": "home", "while": condition, "do": {"x": 1}}}, about={"home.mode": "text"})
     assert complaint in found
+
+
+def test_a_time_within_the_first_period_is_not_reported_as_missed() -> None:
+    rule = {"in": "home", "at": "06:00", "if": "max_over(temp, 24 h) > 25", "do": {"valve": True}}
+    home = House({"it": rule}, temp=30)
+    home.until("23:00")
+    assert (home.engine.troubles()[IT].code, home.log()) == ("explained", [])
+    home.advance(at("07:00", day=5))
+    assert (home.engine.troubles()[IT], home.log()) == (None, ["06:00:00 home.valve = True"])
