@@ -13,7 +13,7 @@ from kvagents.web.visitors import Visitor
 from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import STATUS, state_of
 
-FIELDS: Final = ("_type", "tst", "event", "desc", "inregions", "lat", "lon")
+FIELDS: Final = ("_type", "tst", "event", "desc", "inregions", "lat", "lon", "acc", "t")
 MAX_BYTES: Final = 1 << 20
 
 
