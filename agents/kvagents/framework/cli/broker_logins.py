@@ -47,7 +47,7 @@ PROGRAMS: Final = {
     ),
     "owntracks": Program(
         ("owntracks/{user}",),
-        f"In the app, add a region called home. For the mode MQTT:\n{_FORM}\n"
+        f"In the app, add a region called home. For the mode MQTT:\n{_FORM}\n  TLS       {{tls}}\n"
         "For the mode HTTP, give the same user and password, and the page's address followed by api/v1/owntracks.\n"
         "In the house file, the person gets inv: {{owntracks: {user}}}",
     ),
@@ -90,5 +90,6 @@ async def make_login(
     if host in ("::", "0.0.0.0"):  # noqa: S104  # nothing is bound
         host = house_address(statuses.values()) or platform.node()
     fields = {"host": host, "port": address.port, "user": user, "password": password}
-    settings = PROGRAMS[program].settings.format(**fields).replace("mqtt://", "mqtts://" if tls else "mqtt://")
+    settings = PROGRAMS[program].settings.format(**fields, tls="on" if tls else "off (the app starts with it on)")
+    settings = settings.replace("mqtt://", "mqtts://" if tls else "mqtt://")
     return BrokerLogin(fields, label, settings, address.is_loopback)
