@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from kvagents.framework import AttributeProblem
+from kvagents.framework import AttributeProblem, attribute_errors
 from kvagents.framework.planning import moments
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.rules.catalogue import is_selection
@@ -161,7 +161,8 @@ class _Reader:
     def form(self, entry: Mapping[str, Any]) -> Form:
         clauses = _split(_text(entry["if"]), "and") if "if" in entry else []
         when = as_list(entry.get("when", []))
-        at = [time_text(text) for text in as_list(entry.get("at", []))]
+        with attribute_errors("at"):
+            at = [time_text(text) for text in as_list(entry.get("at", []))]
         has_several = len(when) + len(at) > 1
         changes: list[Change | shapes.WrittenCause] = []
         for item in when:
