@@ -194,7 +194,8 @@ class _Member:
             self._set_doubt(None)
         else:
             self._set_doubt((Quality.MISSING if last is None else Quality.UNKNOWN, verdict.reason))
-        faults = [sign for sign in signs if sign.is_fault and last is not None]
+        is_set_up = last is not None or bool(self._whereabouts.other_region)
+        faults = [sign for sign in signs if sign.is_fault and is_set_up]
         if overdue := [sign for sign in faults if now - sign.since >= PATIENCE_S]:
             self._link.failed(self._link.path / ("source",), "source", f"{self.person.input.dest}: {overdue[0].reason}")
         else:

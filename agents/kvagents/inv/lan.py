@@ -36,6 +36,8 @@ _NDA_CACHEINFO: Final = 3
 _NUD_REACHABLE: Final = 0x02
 _NUD_PERMANENT: Final = 0x80
 _NUD_STALE_DELAY_PROBE: Final = 0x1C
+_IP_UNICAST_IF: Final = 50
+_BY_ROUTE: Final = 0
 _SIOCGIFFLAGS: Final = 0x8913
 _IFF_RUNNING: Final = 0x40
 _IFF_LOOPBACK_NOARP: Final = 0x88
@@ -54,10 +56,25 @@ def look(now: float) -> Look:
 
 
 def probe(addresses: Sequence[str]) -> None:
-    """Send an empty UDP packet to each address."""
+    """Send an empty UDP packet to each address.
+
+    A host with cable and Wi-Fi in one network has entries on both, but routes through one. The kernel would never ask
+    for the other entry again, so that gets a packet through its own interface.
+    """
+    _send(addresses, _BY_ROUTE)
+    wanted = set(addresses)
+    with suppress(OSError):  # the next look reports a table that cannot be read
+        for neighbour in list(_neighbours(0.0)):
+            if neighbour.answers is None and neighbour.address in wanted:
+                _send([neighbour.address], neighbour.interface)
+
+
+def _send(addresses: Sequence[str], interface: int) -> None:
     for start in range(0, len(addresses), PER_SOCKET):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
             sender.setblocking(False)
+            if interface != _BY_ROUTE:
+                sender.setsockopt(socket.IPPROTO_IP, _IP_UNICAST_IF, struct.pack("!I", interface))
             for address in addresses[start : start + PER_SOCKET]:
                 with suppress(OSError):  # the next look shows that it has not answered
                     sender.sendto(b"", (address, PORT))
@@ -108,7 +125,7 @@ def _neighbours(now: float) -> Iterator[Neighbour]:
 
 
 def _neighbour(message: bytes, now: float) -> Neighbour:
-    state = _NEIGHBOUR.unpack_from(message)[2]
+    _, interface, state, _, _ = _NEIGHBOUR.unpack_from(message)
     attributes, rest = {}, message[_NEIGHBOUR.size :]
     while len(rest) >= _ATTRIBUTE.size:
         size, kind = _ATTRIBUTE.unpack_from(rest)
@@ -117,11 +134,12 @@ def _neighbour(message: bytes, now: float) -> Neighbour:
     address = socket.inet_ntoa(attributes[_NDA_DST])
     mac = attributes[_NDA_LLADDR].hex(":") if _NDA_LLADDR in attributes else None
     if state & _NUD_PERMANENT:
-        return Neighbour(address, mac, True, now)
+        return Neighbour(address, mac, True, now, interface)
     if not state & (_NUD_REACHABLE | _NUD_STALE_DELAY_PROBE):
-        return Neighbour(address, mac, False, -math.inf)
+        return Neighbour(address, mac, False, -math.inf, interface)
     ticks = struct.unpack_from("=I", attributes[_NDA_CACHEINFO])[0]
-    return Neighbour(address, mac, True if state & _NUD_REACHABLE else None, now - ticks / os.sysconf("SC_CLK_TCK"))
+    confirmed = now - ticks / os.sysconf("SC_CLK_TCK")
+    return Neighbour(address, mac, True if state & _NUD_REACHABLE else None, confirmed, interface)
 
 
 def _aligned(size: int) -> int:

@@ -2,6 +2,12 @@
 
 A ``transition`` says that the phone has entered or left a region, and a ``location`` may list the regions that it is
 in. A last will says nothing, because phones drop their connection whenever the app sleeps.
+
+The apps have these habits:
+
+* iOS lists a region with the suffix that switches its monitoring mode, as in ``home|1|2``.
+* Older apps leave out an empty list. That is told from an app that never lists regions by its earlier messages.
+* Android enters a region as soon as the circle of uncertainty touches it. A cell tower's position covers a whole town.
 """
 
 from __future__ import annotations
@@ -12,6 +18,8 @@ from typing import Any, Final
 
 import msgspec
 
+MAX_UNCERTAINTY_M: Final = 500
+_MAX_NAME_CHARS: Final = 200
 _SAME_TIME: Final = timedelta(milliseconds=100)
 """The times at which messages arrived are this exact."""
 
@@ -23,6 +31,13 @@ class Whereabouts(msgspec.Struct, frozen=True, omit_defaults=True):
     time: datetime | None = None
     heard: datetime | None = None
     is_encrypted: bool = False
+    region: str = ""
+    """The name of the home region, once the app has shown that it has one."""
+    other_region: str = ""
+    """Until then, a region that it has named instead."""
+    lists_regions: bool = False
+    is_imprecise: bool = False
+    """True if its last message was ignored, because the position was too uncertain."""
 
 
 def parse(payload: Any) -> dict[str, Any]:
@@ -45,9 +60,13 @@ def after(known: Whereabouts, message: dict[str, Any], region: str, now: datetim
         return known
     arrived = now - timedelta(seconds=age_s)
     is_repeated = known.heard is not None and arrived + _SAME_TIME < known.heard <= now
+    known = _with_regions(known, message, _plain_name(region))
+    if _is_imprecise(message):
+        return known if is_repeated else msgspec.structs.replace(known, is_imprecise=True)
     if not is_repeated:
-        known = msgspec.structs.replace(known, heard=arrived, is_encrypted=kind == "encrypted")
-    inside, stamp = _is_inside(message, region.casefold()), message.get("tst")
+        known = msgspec.structs.replace(known, heard=arrived, is_encrypted=kind == "encrypted", is_imprecise=False)
+    inside = _is_inside(known, message, _plain_name(region))
+    stamp = message.get("tst")
     time = arrived.replace(microsecond=0)
     if isinstance(stamp, (int, float)) and 0 < stamp < time.timestamp():
         time = datetime.fromtimestamp(stamp, UTC)
@@ -57,12 +76,41 @@ def after(known: Whereabouts, message: dict[str, Any], region: str, now: datetim
     return known if inside is None or is_outdated else msgspec.structs.replace(known, inside=inside, time=time)
 
 
-def _is_inside(message: dict[str, Any], region: str) -> bool | None:
+def _plain_name(region: Any) -> str:
+    return str(region).partition("|")[0].strip().casefold()
+
+
+def _regions_in(message: dict[str, Any]) -> list[str]:
+    regions = [message.get("desc")] if message["_type"] == "transition" else message.get("inregions")
+    return [str(name) for name in regions if name] if isinstance(regions, list) else []
+
+
+def _with_regions(known: Whereabouts, message: dict[str, Any], region: str) -> Whereabouts:
+    """Note what a message shows about the app's regions."""
+    if isinstance(message.get("inregions"), list):
+        known = msgspec.structs.replace(known, lists_regions=True)
+    names = _regions_in(message)
+    was_inside_before_upgrade = known.inside and not known.region
+    if region in map(_plain_name, names) or known.region == region or was_inside_before_upgrade:
+        return msgspec.structs.replace(known, region=region, other_region="")
+    if names:
+        return msgspec.structs.replace(known, other_region=names[0].partition("|")[0][:_MAX_NAME_CHARS])
+    return known
+
+
+def _is_imprecise(message: dict[str, Any]) -> bool:
+    """Return True if a message rests on a vague position. A phone leaves only when it is sure, and a beacon is near."""
+    if message.get("event") == "leave" or message.get("t") == "b":
+        return False
+    uncertainty_m = message.get("acc")
+    return isinstance(uncertainty_m, (int, float)) and uncertainty_m > MAX_UNCERTAINTY_M
+
+
+def _is_inside(known: Whereabouts, message: dict[str, Any], region: str) -> bool | None:
+    names_home = region in map(_plain_name, _regions_in(message))
     if message["_type"] == "transition":
-        is_ours = str(message.get("desc", "")).strip().casefold() == region
-        return {"enter": True, "leave": False}.get(str(message.get("event"))) if is_ours else None
-    regions = message.get("inregions")
-    return any(str(one).strip().casefold() == region for one in regions) if isinstance(regions, list) else None
+        return {"enter": True, "leave": False}.get(str(message.get("event"))) if names_home else None
+    return names_home if message["_type"] == "location" and known.lists_regions else None
 
 
 def position(message: dict[str, Any]) -> tuple[float, float] | None:
@@ -77,8 +125,14 @@ def doubt(known: Whereabouts, region: str, silence_s: float, now: datetime) -> s
     """Return the reason why the app's word cannot be taken, or an empty text."""
     if known.is_encrypted:
         return "OwnTracks encrypts its messages; remove the key in the app"
-    if known.inside is None or known.heard is None:
+    if known.other_region and _plain_name(known.other_region) != _plain_name(region):
+        advice = "if that is the home, rename it in the app or set region"
+        return f"OwnTracks has reported the region {known.other_region!r}, but never {region}; {advice}"
+    is_silent = known.heard is None or (now - known.heard).total_seconds() > silence_s
+    if is_silent and known.is_imprecise:
+        return f"OwnTracks' positions are uncertain by more than {MAX_UNCERTAINTY_M} m; allow it the precise location"
+    if known.inside is None or known.heard is None or known.other_region:
         return f"OwnTracks has not reported the region {region} yet"
-    if (now - known.heard).total_seconds() > silence_s:
+    if is_silent:
         return f"OwnTracks has been silent since {known.heard:%Y-%m-%d %H:%M} UTC"
     return ""

@@ -36,6 +36,8 @@ class Neighbour(NamedTuple):
     answers: bool | None
     confirmed: float = -math.inf
     """When it last answered, by the clock of the event loop."""
+    interface: int = 0
+    """The kernel's number of the interface. A device can have an entry on each."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,7 +43,7 @@ def test_people_come_and_go(real_house: RealHouse, monkeypatch: pytest.MonkeyPat
         login = json.loads(house.kv("--format", "json", "mqtt", "login", "owntracks", "--user", "eva-phone"))
         monkeypatch.setenv("KV_MQTT_PASSWORD", login["password"])
         publish = ("mqtt", "pub", "-p", house.ports["broker"], "-u", "eva-phone", "-q", "1", "-t")
-        located, left = message("location", inregions=["Home"]), message("transition", event="leave", desc="Home")
+        located, left = message("location", inregions=["Home|1|2"]), message("transition", event="leave", desc="Home")
         house.kv(*publish, "owntracks/eva-phone/pixel", "-r", "-m", json.dumps(located))
         house.until("home.people.eva", True)
         house.kv(*publish, "owntracks/eva-phone/pixel/event", "-m", json.dumps(left))
@@ -58,6 +58,8 @@ def test_people_come_and_go(real_house: RealHouse, monkeypatch: pytest.MonkeyPat
         entered = message("transition", event="enter", desc="home")
         refused = [post(eva, entered, "tom"), post(tom, entered, "eva-phone"), post(tom, entered, "nobody")]
         assert [reply.status_code for reply in refused] == [403, 403, 404]
+        post(eva, entered | {"acc": 3000}, "eva-phone")
+        house.until("@.presence.house.home-people-eva", lambda state: state["owntracks"].get("is_imprecise"))
         assert [post(auth, entered, auth[0]).json() for auth in (eva, tom)] == [[], []]
         house.until("home.people.eva", True)
         house.until("home.people.tom", True)

@@ -75,9 +75,9 @@ async def after(seconds: float, tree: VirtualNode) -> Any:
     return reading.value if verdict.is_fresh else str(verdict.quality)
 
 
-def transition(event: str, desc: str = "Home", ago_s: int = 0) -> bytes:
+def transition(event: str, desc: str = "Home", ago_s: int = 0, acc: int = 10) -> bytes:
     fields = {"_type": "transition", "event": event, "desc": desc, "tst": int(wall().timestamp()) - ago_s}
-    return json.dumps(fields | {"lat": 52.51234, "lon": 13.4, "acc": 10, "wtst": 1}).encode()
+    return json.dumps(fields | {"lat": 52.51234, "lon": 13.4, "acc": acc, "wtst": 1}).encode()
 
 
 @pytest.mark.parametrize("phone", [MAC.replace(":", "-"), "192.0.2.7", "Evas-iPhone"])
@@ -173,6 +173,54 @@ async def test_owntracks_is_heard_across_a_restart_and_is_lost_when_silent():
         assert tree.written(EVA)[-1] is False
         assert await after(700, tree) == "unknown"
         assert "OwnTracks has been silent" in tree.errors()[0]
+
+
+def location(*regions: str, acc: int = 10) -> bytes:
+    """Like the older apps, this leaves out an empty list."""
+    fields = {"_type": "location", "tst": int(wall().timestamp()), "lat": 52.5, "lon": 13.4, "acc": acc}
+    return json.dumps(fields | ({"inregions": regions} if regions else {})).encode()
+
+
+async def test_owntracks_lists_regions_with_a_suffix_or_not_at_all():
+    tree = house(owntracks="eva", grace=0)
+    async with running(Inv(), tree):
+        for regions, state in ((["Home|1|2"], True), ([], False), (["Work"], False), (["Town", "home"], True)):
+            await tree.send(TOPIC, location(*regions))
+            assert await after(60, tree) is state
+        assert tree.errors() == []
+
+
+async def test_a_region_with_another_name_is_reported_and_is_not_away():
+    tree = house(owntracks="eva", grace=0)
+    async with running(Inv(), tree):
+        await tree.send(TOPIC, location("Zuhause"))
+        assert await after(60, tree) == "missing"
+        assert "the region 'Zuhause', but never home" in tree.errors()[0]
+        tree.put(ENTRY, tree.at(ENTRY) | {"region": "Zuhause"})
+        await anyio.sleep(5)
+        await tree.send(TOPIC, location("Zuhause"))
+        assert (await after(60, tree), tree.written(EVA), tree.errors()) == (True, [True], [])
+
+
+async def test_the_position_of_a_cell_tower_is_not_an_arrival():
+    tree = house(owntracks="eva", grace=0, silence="10 min")
+    async with running(Inv(), tree):
+        for payload in (transition("leave", acc=2000), transition("enter", acc=2000), location("home", acc=2000)):
+            await tree.send(TOPIC, payload)
+            assert await after(10, tree) is False
+        assert await after(700, tree) == "unknown"
+        assert "uncertain by more than 500 m" in tree.errors()[0]
+        await tree.send(TOPIC, location("home"))
+        assert await after(1, tree) is True
+
+
+@pytest.mark.parametrize(("fixture", "regions"), [("presence", ["Work"]), ("presence-regions", [])])
+async def test_the_regions_of_the_app_are_known_after_a_restart(fixture: str, regions: list[str]):
+    row = parse_json(FIXTURE.with_stem(fixture).read_text())
+    tree = house({row["path"]: row["value"]}, owntracks="eva", grace=0)
+    async with running(Inv(), tree):
+        await tree.send(TOPIC, location(*regions))
+        assert await after(2, tree) is False
 
 
 async def test_the_stored_whereabouts_and_address_are_used(kernel: Kernel):
