@@ -15,7 +15,7 @@ from kvagents.framework.testing.contract import until
 from kvagents.mqtt.io.cluster_users import ClusterUsers
 from kvagents.mqtt.io.listeners import is_overheard
 from kvagents.mqtt.io.own_certificate import CERTIFICATES
-from kvnode.client import connect
+from kvnode.client import NotFound, connect
 from kvnode.core.path import Path as KvPath
 from kvnode.security.logins import new_token
 from kvnode.security.statements import GRANT, LOGIN, USER
@@ -65,12 +65,18 @@ class Client:
         self.paho.loop_stop()
 
 
+def subscribe_once(client: Client, *filters: str) -> None:
+    client.paho.subscribe([(wanted, 0) for wanted in filters])
+    assert client.answers.get(timeout=WAIT_S) == "subscribed"
+    client.close()
+
+
 async def test_tokens_and_rights(tmp_path: Path) -> None:
     trust, keys = cluster("a")
     token, login = new_token()
     trust.sign(ADMIN_KEY, USER, "lamp", {}, 5)
     trust.sign(ADMIN_KEY, LOGIN, "lamp.device", login, 5)
-    rules = [[["mqtt.lamp.#", "mqtt.news"], [], "read"], [["mqtt.lamp.#"], [], "write"]]
+    rules = [[["mqtt.lamp.#", "mqtt.news", "mqtt.owntracks.lamp.#"], [], "read"], [["mqtt.lamp.#"], [], "write"]]
     trust.sign(ADMIN_KEY, GRANT, "lamp", {"rules": rules}, 5)
     with NodeProcess("a", tmp_path, socket=tmp_path / "a.sock") as node:
         async with connect(node.address) as kv:
@@ -92,10 +98,8 @@ async def test_tokens_and_rights(tmp_path: Path) -> None:
             client.paho.subscribe("#", 1)
             assert client.answers.get(timeout=WAIT_S) == "subscribed"
             assert {client.heard.get(timeout=WAIT_S)[0] for _ in range(2)} == {"lamp/state", "news"}
-            reader = Client(broker.port, "lamp", token, name="reader")
-            reader.paho.subscribe("cellar/+")
-            assert reader.answers.get(timeout=WAIT_S) == "subscribed"
-            reader.close()
+            subscribe_once(Client(broker.port, "lamp", token, name="phone"), "owntracks/+/+", "owntracks/+/+/event")
+            subscribe_once(Client(broker.port, "lamp", token, name="reader"), "cellar/+")
             willing = Client(broker.port, "lamp", token, name="willing", will="cellar/state")
             willing.close()
             assert willing.code == "Not authorized"
@@ -105,9 +109,16 @@ async def test_tokens_and_rights(tmp_path: Path) -> None:
                     await until(kv, KvPath.parse(place), lambda found, words=words: words in str(found))
                 await until(kv, CERTIFICATES / "a", lambda found: isinstance(found, str))
                 (tmp_path / "brokers.pem").write_text(run_kv("cluster", "certificates", "--node", node.address).stdout)
+                with pytest.raises(NotFound):
+                    await kv.get("@.errors.broker.a.client.phone")
+                with pytest.raises((anyio.BrokenResourceError, anyio.EndOfStream, OSError)):
+                    await anyio.connect_tcp("127.0.0.1", broker.port, tls=True)
+                warning = KvPath.parse("@.errors.broker.a.client.unexpected_tls")
+                await until(kv, warning, lambda found: "127.0.0.1 uses TLS on a port without it" in str(found))
                 encrypted = Client(tls, "lamp", token, str(tmp_path / "brokers.pem"))
                 encrypted.close()
                 assert encrypted.code == "Success"
+                await until(kv, warning, lambda found: found.get("resolved"))
                 await kv.trust.put([trust.sign(ADMIN_KEY, LOGIN, "lamp.device", None, 6)])
             assert client.answers.get(timeout=WAIT_S) == "disconnected"
             client.close()

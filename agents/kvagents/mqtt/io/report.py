@@ -19,8 +19,9 @@ from kvagents.mqtt.session import Broker, Connection, Session
 from kvnode.client import Client, KvError
 from kvnode.client.identity import Identity
 from kvnode.core.path import Path
-from kvnode.data._dialling import ADDRESS, NODES, hosts_by_address
+from kvnode.data._dialling import ADDRESS, NODES, host_in, hosts_by_address
 from kvnode.data.clock import SYSTEM, until_next
+from kvnode.data.errors import Severity
 from kvnode.data.system.wakeup import Wakeup
 
 from .origins import Origins, container_networks
@@ -38,6 +39,7 @@ ASSIGNED: Final = "auto-"
 """The prefix of client ids that the broker assigns."""
 NAMELESS: Final = "nameless"
 """Clients without an id of their own share a record."""
+UNEXPECTED_TLS: Final = "unexpected_tls"
 MAX_REPORTED: Final = 10_000
 SETTLE_S: Final = 2.0
 """Clients that come and go within this time change the status once."""
@@ -55,8 +57,9 @@ class BrokerReporter:
         self._root = Path(("agent", KIND))
         self._reporter: Reporter | None = None
         self._reported: dict[tuple[str, str], float] = {}
+        self._tls_host: str | None = None
 
-    def problem(self, client: str, code: str, message: str) -> None:
+    def problem(self, client: str, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
         """See :data:`kvagents.mqtt.tree.wills.Problem`."""
         client = _name_of(client)
         now, key = SYSTEM.steady(), (client, code)
@@ -68,7 +71,20 @@ class BrokerReporter:
         if self._reporter is None:
             log.warning("%s", message, extra={"client": client})
         else:
-            self._reporter.failed(self._root / ("client", client), code, message)
+            self._reporter.failed(self._root / ("client", client), code, message, severity)
+
+    def unexpected_tls(self, peer: str) -> None:
+        """Warn of a client that speaks TLS to a plain port. It has not logged in, so all such share one record."""
+        self._tls_host = host_in(peer)
+        advice = "turn TLS off in the client, or give it a port of tls-listen"
+        message = f"a client at {self._tls_host} uses TLS on a port without it: {advice}"
+        self.problem(UNEXPECTED_TLS, UNEXPECTED_TLS, message, Severity.WARNING)
+
+    def admitted(self, peer: str) -> None:
+        """Close the warning about TLS when that client has got in."""
+        if host_in(peer) == self._tls_host:
+            self._tls_host = None
+            self.mended(UNEXPECTED_TLS)
 
     def mended(self, client: str) -> None:
         """Close a client's error, since what was refused has now been accepted."""

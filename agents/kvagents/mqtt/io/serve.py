@@ -86,6 +86,8 @@ class Parts:
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
         self.report: Final = BrokerReporter(self.broker, self.server.flush, self.server.clients_changed)
         upstream.mended = self.report.mended
+        self.broker.on_unexpected_tls = self.report.unexpected_tls
+        self.broker.on_admitted = self.report.admitted
 
     def cluster_users(self, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""

@@ -87,6 +87,9 @@ class Broker:
         """Called for each new subscription."""
         self.on_denied: Callable[[str, str], None] = lambda client, why: None
         """Called for a will or a subscription for which a client lacks the right."""
+        self.on_unexpected_tls: Callable[[str], None] = lambda peer: None
+        """Called for a client that begins a TLS handshake at a port without TLS."""
+        self.on_admitted: Callable[[str], None] = lambda peer: None
         self.is_replay_paused: Callable[[], bool] = lambda: False
         self._dirty: list[Connection] = []
         self._filters: FilterIndex[Granted | Group] = FilterIndex()
@@ -239,13 +242,24 @@ class Broker:
             granted = Granted(wanted.qos, wanted.no_local or bridge, wanted.retain_as_published or bridge, ids)
             self.add(session, wanted.filter, parsed, granted)
             reasons.append(wanted.qos)
-            is_named = parsed.levels[0] not in ("+", "#") and not parsed.levels[0].startswith("$")
-            sample = "/".join("any" if level in ("+", "#") else level for level in parsed.levels)
-            if is_named and self.access is not None and not self.access.may(session.user, sample, write=False):
+            if self._lacks_right(session.user, parsed):
                 self.on_denied(session.client_id, f"{session.user} may not read all of {wanted.filter[:200]}")
             if not parsed.group and _wants_retained(wanted, is_new):
                 self._replay_later(connection, parsed, granted)
         return Suback(packet.packet_id, tuple(reasons))
+
+    def _lacks_right(self, user: str, wanted: Filter) -> bool:
+        """Return True if a subscription is likely to miss what it is meant for.
+
+        It is enough to read one's own share of a topic for all users: OwnTracks always asks for ``owntracks/+/+``.
+        """
+        if self.access is None or wanted.levels[0].startswith(("+", "#", "$")):
+            return False
+        for name in ("any", user):
+            sample = "/".join(name if level in ("+", "#") else level for level in wanted.levels)
+            if self.access.may(user, sample, write=False):
+                return False
+        return True
 
     def add(self, session: Session, text: str, parsed: Filter, granted: Granted) -> None:
         """Add or replace a subscription."""

@@ -37,6 +37,8 @@ from .connection import Connection
 from .message import Message
 from .session import PUBACK, PUBCOMP, PUBREC, PUBREL
 
+_TLS_HANDSHAKE: Final = b"\x16\x03"
+
 
 class ClientProtocol(Connection):
     """A connection that decodes its input and applies it to a broker.
@@ -52,6 +54,7 @@ class ClientProtocol(Connection):
         self._aliases: dict[int, str] = {}
         self._pending: list[Packet] = []
         self._decoder = Decoder(max_packet=broker.limits.connect_bytes)
+        self._is_new = True
         broker.connections[self] = None
 
     # -- input -------------------------------------------------------------------------------------------------
@@ -62,6 +65,10 @@ class ClientProtocol(Connection):
         if self.over:
             return False
         self.heard = now
+        if self._is_new:
+            self._is_new = False
+            if data.startswith(_TLS_HANDSHAKE):
+                self.broker.on_unexpected_tls(self.peer)
         packets = self._decoder.feed(data)
         self._pending = self._pending + packets if self._pending else packets
         return self.proceed(now)
@@ -143,6 +150,7 @@ class ClientProtocol(Connection):
         self.session = session
         self._send(Connack(present and packet.level > 3, 0, granted if packet.level == 5 else NONE))
         self.broker.upstream.connected(self)
+        self.broker.on_admitted(self.peer)
         session.resume(self, now)
         if session.is_behind:
             session.is_behind = False
