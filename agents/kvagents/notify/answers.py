@@ -2,25 +2,33 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Any, Final
 
 import anyio
 
 from kvagents.framework import Failed, Link
 from kvagents.framework.toolbox.http_client import HttpClient, HttpError
-from kvagents.framework.toolbox.inbox import Answer
+from kvagents.framework.toolbox.inbox import Answer, Button
 from kvagents.framework.toolbox.inbox_writes import Closed, answer_question
 from kvagents.notify import ntfy, telegram
 from kvagents.notify.config import Ntfy, PushService
+from kvagents.notify.message import Notification
+from kvagents.notify.phone_address import server_for_phones
 from kvagents.notify.questions import Questions
 from kvnode.client import KvError
 from kvnode.core.path import Path
+from kvnode.data.errors import Severity
 from kvnode.data.system.wakeup import Wakeup
 
 LINGER_S: Final = 60.0
 """Listening goes on this long after the last question, to tell those who press too late."""
 MAX_PAUSE_S: Final = 15.0
 """The longest pause between two attempts to listen, since someone is waiting."""
+QUOTED_CHARS: Final = 200
+"""A confirmation repeats this much of its question."""
+MAX_CONFIRMED: Final = 100
+"""The number of ntfy's buttons that are remembered, so that each is confirmed once."""
 
 
 class Answers:
@@ -36,6 +44,7 @@ class Answers:
         self._shown: Final[dict[str, int]] = {}
         """The ID of the Telegram message that shows each question."""
         self._failures = 0
+        self._confirmed: Final[deque[str]] = deque(maxlen=MAX_CONFIRMED)
 
     def take(self, entry: Path, value: Any) -> None:
         """Record a change below ``@.inbox``."""
@@ -51,6 +60,7 @@ class Answers:
         """Listen whenever a question is open, until cancelled."""
         if isinstance(self._target, PushService):
             self._link.shared.channels[self._press] = self._target.receiver
+        self._link.works(self._link.path / ("buttons",))
         try:
             while True:
                 self._link.works(self._place)
@@ -87,7 +97,8 @@ class Answers:
             pause_s = 0.0
             try:
                 if isinstance(target, Ntfy):
-                    await ntfy.listen(target, self._http, self._press, self._works)
+                    self._check_buttons(target)
+                    await ntfy.listen(target, self._http, self._press_in_ntfy, self._works)
                 else:
                     await link.shared.listen(target, self._http, self._works)
             except (Failed, KvError) as error:
@@ -100,17 +111,45 @@ class Answers:
     def _works(self) -> None:
         self._link.works(self._place)
 
+    def _check_buttons(self, target: Ntfy) -> None:
+        place = self._link.path / ("buttons",)
+        if server_for_phones(target, target.url) is None:
+            message = "the buttons post to loopback, which phones cannot reach: set server to the URL in their ntfy app"
+            self._link.failed(place, "buttons", message, Severity.WARNING)
+        else:
+            self._link.works(place)
+
     async def _press(self, token: str, by: str = "") -> str | None:
-        """Store the answer that a token stands for. ntfy does not say who has pressed, so the channel's name does."""
+        """Store an answer from Telegram, and return the notice for the person."""
         pressed = self._questions.pressed(token)
         if pressed is None:
             return None
         entry, button = pressed
-        via = "ntfy" if isinstance(self._target, Ntfy) else "Telegram"
-        answer = Answer(button.action, by or str(self._link.path[-1]), via, self._link.wall())
         try:
-            await answer_question(self._link.kv, entry, answer)
+            await self._store(entry, button, by, "Telegram")
         except Closed as closed:
             return closed.message
-        self._failures = 0
         return button.title
+
+    async def _press_in_ntfy(self, token: str, is_live: bool = False) -> Notification | None:
+        """See :data:`ntfy.Press`. The server repeats old presses to each listener, and those get no reply."""
+        pressed = self._questions.pressed(token)
+        if pressed is None or token in self._confirmed:
+            return None
+        entry, button = pressed
+        question = self._questions.text_of(entry)
+        outcome = f"\N{CHECK MARK} {button.title}"
+        try:
+            await self._store(entry, button, "", "ntfy")
+        except Closed as closed:
+            if not is_live:
+                return None
+            outcome = closed.message
+        self._confirmed.append(token)
+        return Notification(self._link.wall(), f"{outcome}\n{question[:QUOTED_CHARS]}")
+
+    async def _store(self, entry: Path, button: Button, by: str, via: str) -> None:
+        """Store an answer. ntfy does not say who has pressed, so the channel's name does. Raises Closed."""
+        answer = Answer(button.action, by or str(self._link.path[-1]), via, self._link.wall())
+        await answer_question(self._link.kv, entry, answer)
+        self._failures = 0

@@ -33,9 +33,10 @@ _TOPIC: Final = re.compile(r"[\w-]{1,64}|[\w-]*\{secret:\w+\}[\w-]*", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Ntfy:
-    """The URL of a topic."""
+    """The URL of a topic, and that of its server for phones if they need another."""
 
     url: str
+    public_url: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,8 +121,11 @@ def read_channel(config: Config, path: Path) -> Channel | None:
     patterns = _texts(attributes.get("events", str(DEFAULT_EVENTS)))
     events = tuple(attribute_pattern("events", text).text for text in patterns)
     alive = read_alive(attributes.get("alive", False))
+    target = _mail(attributes) if methods == ["mail"] else _web(methods[0], attributes)
+    if isinstance(target, Ntfy) and "server" in config.own(path):  # an inherited one is meant for another service
+        target = Ntfy(target.url, _public_url(attributes["server"]))
     return Channel(
-        target=_mail(attributes) if methods == ["mail"] else _web(methods[0], attributes),
+        target=target,
         events=events,
         severity=Severity.parse(attributes.get("errors", "error")),
         after_s=read_seconds(attributes, "after", 300),
@@ -142,6 +146,15 @@ def read_alive(given: Any) -> time | None:
     if clock is None:
         raise AttributeProblem("alive", "expected a time of day, such as 09:00")
     return clock
+
+
+def _public_url(given: str) -> str:
+    url = given.strip().rstrip("/")
+    with attribute_errors("server"):
+        Origin.of(url)
+    if urlsplit(url).path or "?" in url or "#" in url:
+        raise AttributeProblem("server", "give the server as the phones know it, without a topic: https://ntfy.lan")
+    return url
 
 
 def _texts(given: Any) -> list[str]:

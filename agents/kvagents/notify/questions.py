@@ -83,6 +83,10 @@ class Questions:
                     return entry, button
         return None
 
+    def text_of(self, entry: Path) -> str:
+        """Return the message of a question that :meth:`pressed` has just found."""
+        return self._known[str(entry)][1].message
+
     def _tokens(self, entry: Path, question: Question) -> Iterator[tuple[str, Button]]:
         for number, button in enumerate(question.actions):
             digest = hmac.new(str(entry[-1]).encode(), f"{self._channel} {number}".encode(), sha256)

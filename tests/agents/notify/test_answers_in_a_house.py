@@ -128,17 +128,22 @@ def test_the_real_ntfy_and_a_restart(real_house: RealHouse):
         def buttons(count: int) -> list[dict[str, Any]]:
             url, login = f"http://{host}/family/json", {"Authorization": f"Bearer {token}"}
             with phone.stream("GET", url, params={"since": "all"}, headers=login, timeout=60) as stream:
-                messages = (item for item in map(json.loads, stream.iter_lines()) if item["event"] == "message")
+                messages = (item for item in map(json.loads, stream.iter_lines()) if "actions" in item)
                 last = [next(messages) for _ in range(count)][-1]
             assert token not in str(last)
             return last["actions"]
+
+        def confirmations() -> list[str]:
+            reply = phone.get(f"http://{host}/family/json?poll=1", headers={"Authorization": f"Bearer {token}"})
+            items = map(json.loads, reply.text.splitlines())
+            return [item["message"].splitlines()[0] for item in items if item["message"].startswith("✓")]
 
         def press(button: dict[str, Any], body: str | None = None) -> None:
             phone.request(
                 button.get("method", "POST"), button["url"], content=body or button["body"]
             ).raise_for_status()
 
-        channels = {"notify.house.eva": {"ntfy": f"http://{host}/{{secret:topic}}"}}
+        channels = {"notify.house.eva": {"ntfy": f"http://{host}/{{secret:topic}}", "server": f"http://{host}"}}
         write_house(house, channels, host, {"token": token, "topic": "family"})
         with house.up():
             open_garage(house)
@@ -160,4 +165,5 @@ def test_the_real_ntfy_and_a_restart(real_house: RealHouse):
             press(buttons(3)[1])
             house.until("@.rules.house.garage", lambda state: "progress" not in state)
             assert house.kv("get", "home.closed") == "1"
+            wait_for(lambda: confirmations() == [f"✓ {OTHER}", "✓ Close", f"✓ {OTHER}"], "one confirmation each")
             assert house.kv("--format", "jsonl", "errors", "list") == ""

@@ -21,9 +21,10 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
+from kvagents.notify import phone_address
 from kvagents.notify.delivery import deliver
 from kvagents.notify.mail import send_mail
-from kvagents.notify.message import Deferred, Notification, Paused, Rejected
+from kvagents.notify.message import Deferred, Notification, Paused, Rejected, ShownButton
 from kvagents.web.certificate import OWN, context_of
 from kvnode.testing.processes import free_port
 from tests.agents.notify.test_agent import T0, plan
@@ -252,3 +253,24 @@ def test_a_real_ntfy_server_shows_what_was_sent(tmp_path: FilePath):
             server.kill()
     assert [(one["message"], one.get("title", "")) for one in got] == [(one.text, one.title) for one in messages]
     assert [one.get("priority", 3) for one in got] == [4, 5, 3]
+
+
+@pytest.mark.parametrize(
+    ("listens_at", "more", "expected"),
+    [
+        ("00000000", {}, "http://192.0.2.5:{port}"),
+        ("0100007F", {}, "http://127.0.0.1:{port}"),
+        ("0100007F", {"server": "https://ntfy.invalid/"}, "https://ntfy.invalid"),
+    ],
+)
+def test_buttons_post_to_where_phones_reach_a_local_ntfy(tmp_path: FilePath, monkeypatch, listens_at, more, expected):
+    monkeypatch.setattr(phone_address, "SOCKET_TABLES", [tmp_path / "tcp"])
+    monkeypatch.setattr(phone_address, "lan_address", lambda: "192.0.2.5")
+    question = Notification(T0, "Close it?", buttons=(ShownButton("Yes", "token"),))
+    with LocalServer(lambda _: Response()) as server:
+        (tmp_path / "tcp").write_text(
+            f"sl local remote st\n0: {listens_at}:{server.server_port:04X} 00000000:0000 0A\n"
+        )
+        send({"ntfy": f"{server.url}/family", **more}, server.host, tmp_path, question)
+    (button,) = json.loads(server.requests[0].query["actions"])
+    assert button["url"] == expected.format(port=server.server_port) + "/family-answers"

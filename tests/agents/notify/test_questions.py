@@ -136,3 +136,31 @@ def test_the_plan_names_each_channel_without_buttons():
         "the channel gotify has no buttons",
         "the channel hook has no buttons",
     ]
+
+
+@pytest.mark.anyio
+async def test_a_press_is_confirmed_once(phone: Phone, monkeypatch: pytest.MonkeyPatch):
+    replies = []
+
+    async def listen(target, http, press, works) -> None:
+        await anyio.sleep(5)
+        close, leave = phone.got[0].buttons
+        for button, is_live in ((close, False), (close, True), (leave, False), (leave, True)):
+            reply = await press(button.token, is_live)
+            replies.append(reply and reply.text.splitlines()[0])
+        await anyio.sleep_forever()
+
+    monkeypatch.setattr(ntfy, "listen", listen)
+    async with phone.agent():
+        await phone.tree.send("home.notify", GARAGE)
+        await anyio.sleep(10)
+    assert replies == ["✓ Close", None, None, "phone has answered already."]
+
+
+@pytest.mark.anyio
+async def test_buttons_that_phones_cannot_reach_are_reported(phone: Phone, topic: list[str], monkeypatch):
+    monkeypatch.setattr("kvagents.notify.answers.server_for_phones", lambda *_: None)
+    async with phone.agent():
+        await phone.tree.send("home.notify", GARAGE)
+        await anyio.sleep(5)
+        assert "set server" in phone.tree.error("notify.house.phone.buttons")
