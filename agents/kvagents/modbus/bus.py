@@ -1,7 +1,7 @@
 """Requests to Modbus units, through ``pymodbus``. All I/O with devices is here.
 
-The library runs on asyncio and starts tasks of its own; reconnecting is left to the framework, and retrying to
-the caller, so that neither happens unnoticed. This module adds the checks that the library lacks: that a reply
+The library runs on asyncio and starts tasks of its own; reconnecting is left to the framework, and retrying after
+silence to the caller, so that neither happens unnoticed. This module adds checks that the library lacks: that a reply
 belongs to its request (see :mod:`.late`) and has the requested length, and that a lost connection is noticed
 immediately.
 """
@@ -50,6 +50,9 @@ MAX_PIECES: Final = 20
 """The maximum number of quiet periods to wait while stray data keeps arriving."""
 DEAF_S: Final = 20.0
 """Some devices ignore a new connection for several seconds, so reconnecting sooner would never get an answer."""
+BUSY: Final = 6
+BUSY_PAUSES_S: Final = (0.1, 0.4)
+"""The pauses before a request is repeated to a unit that is busy."""
 ADDRESSES: Final = 0x10000
 _READS: Final[Mapping[Table, Callable[..., ModbusPDU]]] = {
     Table.COIL: ReadCoilsRequest,
@@ -94,6 +97,11 @@ class Refused(Failed):
     def is_from_gateway(self) -> bool:
         """True if the unit itself did not answer."""
         return self.exception in (10, 11)
+
+    @property
+    def is_transient(self) -> bool:
+        """True if the unit is busy or out of reach, which says nothing about the request."""
+        return self.exception in (5, BUSY) or self.is_from_gateway
 
     @property
     def is_unknown_function(self) -> bool:
@@ -278,6 +286,17 @@ class Master:
                 self._unsupported.add(known)
 
     async def _ask(self, request: ModbusPDU) -> ModbusPDU:
+        """Send a request, and repeat it if the unit is busy. A busy unit has not acted, so a write is repeated too."""
+        for pause_s in BUSY_PAUSES_S:
+            try:
+                return await self._ask_once(request)
+            except Refused as error:
+                if error.exception != BUSY:
+                    raise
+            await anyio.sleep(pause_s)
+        return await self._ask_once(request)
+
+    async def _ask_once(self, request: ModbusPDU) -> ModbusPDU:
         answer: ModbusPDU | None = None
         if self._line.connect_delay_s:
             await anyio.sleep_until(self._connected_at + self._line.connect_delay_s)

@@ -192,7 +192,7 @@ class Poller:
         except NoAnswer as error:
             self._no_answer(unit, request, error, began)
         except Refused as error:
-            if error.is_from_gateway:
+            if error.is_transient:
                 self._no_answer(unit, request, error, began)
                 return
             self._answered(unit, request, began)
@@ -266,13 +266,14 @@ class Poller:
         for reader in readers:
             reader.words = {}
             reader.failures += 1
-        given_up = [reader for reader in readers if reader.failures >= TRIES or not isinstance(error, NoAnswer)]
+        is_transient = isinstance(error, NoAnswer) or (isinstance(error, Refused) and error.is_transient)
+        given_up = [reader for reader in readers if reader.failures >= TRIES or not is_transient]
         self._schedule.failed([reader.point.path for reader in given_up], began, anyio.current_time())
         for reader in given_up:
             reader.link.failed(reader.point.path, error.code, error.message)
 
     def _no_answer(self, unit: Unit, request: ReadRequest, error: Failed, began: float) -> None:
-        """Handle a missing reply: a frame was lost, a register is never answered, or the unit is off."""
+        """Handle a missing reply: a frame was lost, a register is never answered, or the unit is off or busy."""
         self._unanswered += isinstance(error, NoAnswer)
         unit.no_answer(request)
         readers = self._of_unit(request.unit)

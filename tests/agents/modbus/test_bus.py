@@ -169,3 +169,23 @@ async def test_a_new_connection_is_given_time_until_it_has_answered():
             before = master.returns(1)
             await master.renew()
             assert (master.may_be_waking, master.returns(1)) == (True, before + 1)
+
+
+async def test_a_write_to_a_busy_unit_is_repeated():
+    requests: list[bytes] = []
+
+    async def serve(stream: Any) -> None:
+        async with stream:
+            async for frame in stream:
+                requests.append(frame[6:])
+                busy = frame[:4] + bytes([0, 3, frame[6], frame[7] | 0x80, 6])
+                await stream.send(busy if len(requests) == 1 else frame)
+
+    port = free_port()
+    listener = await anyio.create_tcp_listener(local_host="127.0.0.1", local_port=port)
+    async with listener, anyio.create_task_group() as tasks:
+        tasks.start_soon(listener.serve, serve)
+        async with open_master(Settings(host="127.0.0.1", tcp_port=port, timeout_s=30)) as master:
+            await master.write(1, Table.HOLDING, 7, [1])
+            tasks.cancel_scope.cancel()
+    assert requests == [bytes([1, 6, 0, 7, 0, 1])] * 2

@@ -168,3 +168,18 @@ async def test_a_coil_that_resets_itself_is_written_once(device, monkeypatch):
         world.kv.put("bell.set", True, author="rules/house.bell [wish]")
         await anyio.sleep(100)
         assert (device.writes, world.kv.errors()) == ([[1]], ["bell.set: was set to True but reports False"])
+
+
+@pytest.mark.parametrize("exception", [5, 6, 11])
+async def test_a_busy_device_is_asked_again_and_then_reported_once(device, exception):
+    async with running(meter={"device": "eastron-sdm120", "dest": "meter", "interval": 5}) as world:
+        replies = iter([exception])
+        device.habit = lambda _: next(replies, None)
+        await anyio.sleep(30)
+        assert [path for path, _ in world.kv.writes if path[:2] == ("@", "errors")] == []
+        device.habit = lambda _: exception
+        await anyio.sleep(30)
+        assert len(world.kv.errors()) == 1
+        device.habit = lambda _: None
+        await anyio.sleep(60)
+        assert world.kv.errors() == []
