@@ -152,6 +152,26 @@ async def test_a_batch_that_is_rejected_whole_loses_only_the_bad_points(tmp_path
     assert len(server.requests) < 60
 
 
+@pytest.mark.parametrize(
+    ("cause", "is_kept"),
+    [
+        ("error from wal: wal is shutdown and not accepting writes", True),
+        ("error from wal: error writing wal file: No space left on device", True),
+        ("catalog update error: object store error: Generic", True),
+        ("line protocol parse failed: invalid column type", False),
+    ],
+)
+async def test_points_wait_while_influxdb_3_cannot_write(tmp_path: FilePath, cause: str, is_kept: bool):
+    samples = [Sample("temp", (), T0, 1)]
+    with LocalServer(lambda _: Response({"code": "invalid", "message": f"write buffer error: {cause}"}, 400)) as server:
+        async with client("influx", server, tmp_path, url=f"{server.url}/api/v2/write?bucket=b") as remote:
+            if is_kept:
+                with pytest.raises(Failed, match="write buffer error"):
+                    await remote.write(samples)
+            else:
+                assert "parse failed" in (await remote.write(samples) or "")
+
+
 async def test_a_server_that_answers_everything_with_nothing_gets_text(tmp_path: FilePath):
     with LocalServer(lambda _: Response(b"")) as server:
         async with client("influx", server, tmp_path) as remote:

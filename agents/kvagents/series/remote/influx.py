@@ -20,6 +20,13 @@ _BAD_REQUEST: Final = re.compile(
     rb"|(missing|invalid) (\w+ ){0,2}\W?(database|bucket|org|db|precision)|unsupported path|HTTP request"
 )
 """Replies with status 400 that blame the URL. No point would get through, so the points wait until it is corrected."""
+_SERVER_FAULT: Final = re.compile(
+    rb"write buffer error: (?!line protocol parse failed|column type mismatch|incoming write was empty|catalog update)"
+    rb"|catalog update error: (object store error|catalog internal error)|error from (wal|persister): "
+)
+"""At ``/api/v2/write``, InfluxDB 3 answers 400 to any failure of its write buffer, also if it is full or stopping."""
+_QUOTES_A_LINE: Final = re.compile(rb"unable to parse|line protocol pars|original_line")
+"""Such a reply may repeat a point's text, which says nothing about the server."""
 _FLAGS: Final = re.compile(rb"-\w[\w.]*=")
 
 
@@ -85,6 +92,8 @@ class Influx(Remote):
                 await self.http.request("POST", url.geturl(), params=params, content=body)
         except HttpError as error:
             status, body = (error.reply.status, error.reply.body) if error.reply else (0, b"")
+            if status == 400 and _SERVER_FAULT.search(body) and not _QUOTES_A_LINE.search(body):
+                raise HttpError("server_error", error.message, error.reply) from None
             if status in (413, 422) or (status == 400 and not _BAD_REQUEST.search(body)):
                 return error
             raise
