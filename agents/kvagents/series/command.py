@@ -162,6 +162,12 @@ series = AgentGroup(
                 click.Option(["--map"], multiple=True, metavar="NAME=PATH", help="Like --only, under another path."),
                 _EVER,
                 click.Option(["--until"], type=_TIME, metavar="TIME", help="End (default: that of the file)."),
+                click.Option(
+                    ["--time-column"],
+                    multiple=True,
+                    metavar="COLUMN",
+                    help="The column with the time (default: detected); twice for a date and a time of day.",
+                ),
                 click.Option(["--time-format"], metavar="FORMAT", help="As for strptime: '%d/%m/%Y %H:%M'."),
                 click.Option(
                     ["--decimal"], type=click.Choice((".", ",")), help="The decimal mark (default: detected)."

@@ -44,6 +44,20 @@ def read(tmp_path: Path, zone: Callable[[str], None]) -> Read:
             "Time,Phase A\n2024-01-18 11:00,900\n2024-01-18 11:00,1.5 K",
             [("Phase A", n, None, None) for n in (900, 1500)],
         ),
+        ("Hour Start,Use (Dutch: low)\n2024-01-18T11:00+01:00,1.5", [("Use (Dutch: low)", 1.5, None, None)]),
+        (
+            "From (date);From (time);Until (date);Until (time);Volume;Unit\n18/01/2024;11:00;18/01/2024;11:15;1,5;KWH",
+            [("Volume", 1.5, "kWh", "amount")],
+        ),
+        ("Customer;Eva\n\nMeter;Taken (UTC);Gas\n1234567890;18.01.2024 10:00;7", [("Gas", 7, None, None)]),
+        ("Giorno;Time;Gas\n18.01.2024;11:00;7", [("Gas", 7, None, None)]),
+        (",Yield,Feed\n,Analog,Analog\nDD.MM.YYYY,[Wh],[Wh]\n18.01.2024 11:00,7,", [("Yield", 7, "Wh", None)]),
+        ("Time,P (L1) (W),P (L2) (W)\n1705572000,1,2", [("P (L1)", 1, "W", None), ("P (L2)", 2, "W", None)]),
+        ("Time,P (L1),P [W] (L2)\n1705572000,1,2", [("P (L1)", 1, None, None), ("P [W] (L2)", 2, "W", None)]),
+        ("Time,P (A),P (B)\n1705572000,1,2", [("P (A)", 1, None, None), ("P (B)", 2, None, None)]),
+        ("Time,PV (W),PV (kWh)\n1705572000,1,2", [("PV (W)", 1, "W", None), ("PV (kWh)", 2, "kWh", None)]),
+        ("Time,Note,Unit,Use\n1705572000,ok,kWh,2", [("Note", "ok", None, None), ("Use", 2, "kWh", None)]),
+        ("Time,Use (Wh)\n,-\n1705572000,2", [("Use", 2, "Wh", None)]),
         ("time,meter,value\n1705572000,a,1\n1705572000,b,2", [("a", 1, None, None), ("b", 2, None, None)]),
         (
             "#datatype,string,long,dateTime:RFC3339,double,string,string,string\n"
@@ -105,3 +119,25 @@ def test_influx_csv_keeps_spaces_and_names_a_quote_that_is_never_closed(read: Re
     assert [row.value for row in read(f"{head},0,{TEN}, ajar ,door\n")] == [" ajar "]
     with pytest.raises(ValueError, match="line 3: a quote is never closed"):
         read(f'{head},0,{TEN},"ajar,door\n,0,{TEN},shut,door\n')
+
+
+def test_a_time_of_day_under_an_unknown_title_completes_the_date(read: Read):
+    rows = read("Datum;Alku;Loppu;Use (kWh)\n18.01.2024;11:00;11:15;1\n18.01.2024;11:15;11:30;2")
+    assert [(iso(row.time)[11:16], row.record) for row in rows] == [("10:00", "amount"), ("10:15", "amount")]
+
+
+def test_the_option_chooses_between_two_columns_of_times(read: Read, tmp_path: Path):
+    with pytest.raises(ValueError, match=r"Billed.* and .*Taken.* --time-column"):
+        read("Billed,Taken,Gas\n2024-02-01 08:00,2024-01-18 11:00,7")
+    (row,) = read_file(tmp_path / "f", Hints(time_columns=("taken",)))
+    assert (row.name, iso(row.time)) == ("Gas", TEN)
+
+
+def test_different_columns_of_one_title_are_named(read: Read):
+    with pytest.raises(ValueError, match=r"column 2.*column 3"):
+        read("time,a,a\n1705572000,1,2")
+
+
+def test_utf_16_needs_no_byte_order_mark(tmp_path: Path):
+    (tmp_path / "f").write_text("Zeit;Wärme\n1705572000;7\n", "utf-16-le")
+    assert [(row.name, row.value) for row in read_file(tmp_path / "f", Hints())] == [("Wärme", 7)]

@@ -110,7 +110,9 @@ async def import_(console: Console, *, file: str, since: datetime, until: dateti
         source = _rereadable(file, stack)
 
         def rows(skip: Callable[[str], None]) -> Iterator[Row]:
-            hints = Hints(given["time_format"], given["decimal"], given["zone"], given["label"], skip)
+            hints = Hints(
+                given["time_format"], given["decimal"], given["zone"], given["label"], skip, given["time_column"]
+            )
             for row in read_file(source, hints, lambda name: bool(target(name))) if history is None else history:
                 if (path := target(row.name)) and start <= row.time and (end is None or row.time < end):
                     if problem := _problem(row, latest):

@@ -33,6 +33,8 @@ class Hints:
     """The titles of the columns that say which series a row belongs to."""
     skip: Callable[[str], None] | None = None
     """Takes the reason for each thing that is left out. Without it, a bad record is an error."""
+    time_columns: tuple[str, ...] = ()
+    """The title of the column with the time, or those of the date and the time of day."""
 
     @contextmanager
     def record(self, line: int) -> Iterator[None]:

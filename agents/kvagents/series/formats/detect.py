@@ -33,12 +33,17 @@ def read_file(file: FilePath, hints: Hints, wanted: Callable[[str], bool] = lamb
         raise ValueError(getattr(error, "strerror", None) or str(error)) from None
 
 
+def _encoding(start: bytes) -> str:
+    """Detect the encoding. Some grid operators save UTF-16 without a byte order mark."""
+    return "utf-16-le" if re.fullmatch(rb"([^\0]\0){4}", start) else encoding_of(start)
+
+
 def _read_text(file: FilePath, is_compressed: bool, hints: Hints) -> Iterator[Row]:
     def binary() -> io.BufferedReader | gzip.GzipFile:
         return gzip.GzipFile(file) if is_compressed else file.open("rb")
 
     with binary() as raw:
-        encoding = encoding_of(raw.read(8))
+        encoding = _encoding(raw.read(8))
         raw.seek(0)
         try:
             for _ in codecs.iterdecode(iter(partial(raw.read, 1 << 20), b""), encoding):

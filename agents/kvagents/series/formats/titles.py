@@ -13,7 +13,7 @@ from kvagents.series.formats.cells import UNIT
 _TIME_WORDS: Final = {
     "date": "date|datum|day",
     "time": "time(?:stamp)?|lastchanged|(?:uhr)?zeit(?:stempel|punkt|raum)?|tijd(?:stip)?|horodat(?:ag)?e|heure",
-    "start": "start|from|von|ab|beginn?|van|début",
+    "start": "start|from|von|ab|beginn?|van(?:af)?|début",
     "end": "ende?|to|bis|until|stop|tot|fin",
     "filler": "intervall?|period|local|reading|mess|ablese|unix|epoch|of|and|de|at|utc|gmt|ces?t|mes?z",
 }
@@ -27,6 +27,11 @@ _LABEL: Final = re.compile(
     r"(meter|sensor|device|series|metric|register|channel|zähler|zählpunkt|obis|ean)(id|name|nummer|number|code)?|name|tags"
 )
 _BRACKETS: Final = re.compile(r"(.*?)\s*[(\[](.+)[)\]]", re.DOTALL)
+_LAST_BRACKETS: Final = re.compile(r"(.*?)\s*[(\[]([^()\[\]]+)[)\]]", re.DOTALL)
+_UNIT_WITHIN: Final = re.compile(rf"[(\[]({UNIT})[)\]]| ((?![ABJKLglms] )(?:{UNIT})) [(\[]")
+_QUALIFIER: Final = re.compile(r"(?i)[LT][1-3]|[HN]T|(phase|tariff?) ?\w|.*: .*")
+"""Text in brackets that is a part of the name, and not a unit."""
+_TOTAL: Final = re.compile(rf"\d+[.,]\d+ ({UNIT})")
 _UNIT_AT_END: Final = re.compile(rf"(.+?)(?: in|,| /)? ((?![ABJKLglms]$)(?:{UNIT}))")
 _TIME_DETAIL: Final = re.compile(r"(?i).*(utc|gmt|local|lokal|ces?t|mes?z|yy|jj|hh|iso|unix|epoch).*|[mn]?s")
 _SHELLY_AMOUNT: Final = re.compile(
@@ -48,10 +53,12 @@ class Title(NamedTuple):
 @lru_cache(256)
 def read_title(cell: str) -> Title:
     """Interpret one cell of a header."""
-    found = _BRACKETS.fullmatch(cell) or _UNIT_AT_END.fullmatch(cell)
+    found = _LAST_BRACKETS.fullmatch(cell) or _BRACKETS.fullmatch(cell) or _UNIT_AT_END.fullmatch(cell)
     name, detail = (found[1], found[2]) if found else (cell, None)
     word = re.sub(r"[\s_/&.:-]|(?<=utc)[-+][\d:]+", "", name.lower())
     time = _TIME_TITLE.fullmatch(word[:60])
+    if detail is not None and _QUALIFIER.fullmatch(detail) and not time:
+        return whole_title(cell)
     if time and (detail is None or _TIME_DETAIL.fullmatch(detail) or _zone(cell)):
         if time["end"] and not time["start"]:
             return Title(cell, "end", zone=_zone(cell))
@@ -64,11 +71,28 @@ def read_title(cell: str) -> Title:
     return Title(name, unit=_unit(name, detail))
 
 
+def whole_title(cell: str) -> Title:
+    """Return a column of values that is named by its whole title, as ``Power (W) (L1)`` must be."""
+    return Title(cell, unit=_unit(cell, None))
+
+
+def time_title(cell: str, role: str) -> Title:
+    """Return a column that is known to hold times, whatever its title says."""
+    return Title(cell, role, zone=_zone(cell))
+
+
+def usual_spelling(unit: str) -> str:
+    """Write the forms of kWh alike."""
+    return "kWh" if unit.lower() == "kwh" or unit.endswith("kilowatt-hours") else unit
+
+
 def _unit(name: str, detail: str | None) -> str | None:
-    if detail is None:
-        return "Wh" if "_" in name and _SHELLY_AMOUNT.fullmatch(name) else None
-    detail = detail.removeprefix("in ")
-    return "kWh" if detail.lower() == "kwh" else detail
+    if detail is not None:
+        total = _TOTAL.fullmatch(detail)
+        return usual_spelling(total[1] if total else detail.removeprefix("in "))
+    if within := _UNIT_WITHIN.search(name):
+        return usual_spelling(within[1] or within[2])
+    return "Wh" if "_" in name and _SHELLY_AMOUNT.fullmatch(name) else None
 
 
 def holds_amounts(name: str, unit: str | None, has_periods: bool) -> bool:
@@ -79,7 +103,7 @@ def holds_amounts(name: str, unit: str | None, has_periods: bool) -> bool:
 
 
 def _zone(title: str) -> tzinfo | None:
-    if found := re.search(r"(?i)(?:utc|gmt)(?: ?([-+])(\d\d?)(?::?(\d\d))?)?", title):
+    if found := re.search(r"(?i)(?:utc(?!h)|gmt)(?: ?([-+])(\d\d?)(?::?(\d\d))?)?", title):
         offset = timedelta(hours=int(found[2] or 0) % 24, minutes=int(found[3] or 0) % 60)
         return timezone(-offset if found[1] == "-" else offset) if offset else UTC
     if found := re.search(r"[(\[]([A-Z]\w+/[\w/-]+)[)\]]", title):
