@@ -14,7 +14,7 @@ from typing import Any
 from kvagents.rules.home_assistant.definitions import sections
 from kvagents.rules.home_assistant.folder import MAIN, Folder, load_folder
 from kvagents.rules.home_assistant.loading import load_data
-from kvagents.rules.home_assistant.storage import MAX_BYTES
+from kvagents.rules.home_assistant.storage import read_limited
 from kvagents.rules.home_assistant.syntax import Secret, Unreadable, listed
 from kvnode.cli.errors import usage
 
@@ -67,8 +67,7 @@ def read_source(place: FilePath) -> Source:
 
 def _bytes_of(file: FilePath) -> bytes:
     try:
-        with file.open("rb") as stream:
-            return stream.read(MAX_BYTES)
+        return read_limited(file)
     except (FileNotFoundError, NotADirectoryError):
         return b""
     except OSError as error:

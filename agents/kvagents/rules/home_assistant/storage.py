@@ -5,6 +5,7 @@ The folder also holds passwords and tokens. Only the files that are named here a
 
 from __future__ import annotations
 
+import errno
 import json
 from collections.abc import Callable
 from functools import partial
@@ -15,6 +16,15 @@ from kvagents.rules.home_assistant.definitions import GROUPED, HELPERS, Definiti
 from kvagents.rules.home_assistant.registries import Records, add_registries
 
 MAX_BYTES: Final = 64 << 20
+
+
+def read_limited(file: FilePath) -> bytes:
+    """Read a whole file. Raises OSError, also if it is too large."""
+    with file.open("rb") as stream:
+        data = stream.read(MAX_BYTES + 1)
+    if len(data) > MAX_BYTES:
+        raise OSError(errno.EFBIG, f"it is too large; the limit is {MAX_BYTES >> 20} MiB")
+    return data
 
 
 def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
@@ -36,14 +46,13 @@ def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
     for name, add in readers.items():
         file = folder / ".storage" / name
         try:
-            with file.open("rb") as stream:
-                add(json.loads(stream.read(MAX_BYTES))["data"])
+            add(json.loads(read_limited(file))["data"])
         except (FileNotFoundError, NotADirectoryError):
             continue
         except OSError as error:
             problems.append(f"{file} is left out: {error.strerror}")
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
-            problems.append(f"{file} is left out: it has an unknown format, or more than {MAX_BYTES >> 20} MiB")
+            problems.append(f"{file} is left out: it has an unknown format")
     return problems
 
 
