@@ -24,7 +24,7 @@ import sqlite3
 import stat
 import tarfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path as FilePath
 from pathlib import PurePosixPath
@@ -85,6 +85,7 @@ def write_backup(
     folders: Mapping[str, FilePath],
     store: FilePath,
     show: Callable[[str], None],
+    left_out: Collection[FilePath] = (),
 ) -> None:
     """Write a backup, and read it back before it replaces `target`. Raises CliError.
 
@@ -92,7 +93,7 @@ def write_backup(
     """
     part = store.with_name("backup.part")
     with os.fdopen(new_file(str(part)), "w+b") as out:
-        stream_backup(out, layout, folders, store, show)
+        stream_backup(out, layout, folders, store, show, left_out)
         os.fsync(out.fileno())
         if hasattr(os, "posix_fadvise"):  # so that it is read from the disk, and not from memory
             os.posix_fadvise(out.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
@@ -117,14 +118,19 @@ def _reads_back(source: BinaryIO) -> bool:
 
 
 def stream_backup(
-    out: BinaryIO, layout: Layout, folders: Mapping[str, FilePath], store: FilePath, show: Callable[[str], None]
+    out: BinaryIO,
+    layout: Layout,
+    folders: Mapping[str, FilePath],
+    store: FilePath,
+    show: Callable[[str], None],
+    left_out: Collection[FilePath] = (),
 ) -> None:
     """Write a backup to a stream, which may be a pipe. `store` is in a private scratch folder."""
     members = {}
     for top, folder in folders.items():
         for file in _files(folder, links=int(top == "agents")):
             inner = file.relative_to(folder)
-            if _is_wanted(top, folder, inner.parts[0]):
+            if _is_wanted(top, folder, inner.parts[0]) and file not in left_out:
                 members[f"{top}/{inner}"] = file
     databases = {name: file for name, file in members.items() if _is_sqlite(file)}
     skipped = {*databases, *(name + suffix for name in databases for suffix in _BESIDE_SQLITE)}

@@ -115,7 +115,7 @@ class Backups:
         return True
 
     async def _write(self, target: FilePath) -> None:
-        words = ["backup", str(target), "--force", f"--node=unix:{self._socket}", "--timeout=60"]
+        words = ["backup", str(target), "--force", "--no-recovery-code", f"--node=unix:{self._socket}", "--timeout=60"]
         done = await anyio.run_process(["nice", sys.executable, "-m", "kvnode", *words], check=False)
         if done.returncode:
             said = done.stderr.decode(errors="replace").strip().rpartition("\n")[2].removeprefix("kv: ")

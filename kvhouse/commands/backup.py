@@ -35,29 +35,34 @@ _LARGE_SCRATCH: Final = "/var/tmp"  # noqa: S108  # only the parent of a private
 @click.argument("file", type=_FILE)
 @click.option("--data", type=FOLDER, metavar="DIR", help="The node's data folder, if it is not in the usual place.")
 @click.option("--force", is_flag=True, help="Replace FILE, once the new backup is complete.")
-async def backup(console: Console, file: FilePath, data: FilePath | None, force: bool) -> None:
+@click.option("--no-recovery-code", is_flag=True, help="Leave out the recovery code, as the nightly backups do.")
+async def backup(
+    console: Console, file: FilePath, data: FilePath | None, force: bool, no_recovery_code: bool = False
+) -> None:
     """Write a backup of this whole host to FILE, or with - to standard output, while it runs.
 
     It holds the store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can read it;
     keep it as safe as the keys themselves. The files of the house are not in it.
     """
     from kvhouse import archive
+    from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
 
+    left_out = [admin_folder() / RECOVERY_FILE] if no_recovery_code else []
     if file == _PIPE:
-        await _back_up_to_pipe(console, data)
+        await _back_up_to_pipe(console, data, left_out)
         return
     _check_target(file, force=force)
     with tempfile.TemporaryDirectory(prefix=f".kv-backup-{file.name[:100]}-", dir=file.parent) as scratch:
         store = FilePath(scratch, archive.STORE)
         layout = _layout_of(await fetch_backup(console, str(store), force=False), data)
         with Progress() as progress:
-            archive.write_backup(file, layout, archive.folders_of(layout, data), store, progress.show)
+            archive.write_backup(file, layout, archive.folders_of(layout, data), store, progress.show, left_out)
     size = _size(file)
     text = printable(f"{file}: backup of {layout.name}, {size_text(size)}")
     console.output().one({"backup": str(file), "of": layout.name, "bytes": size}, lambda: text)
 
 
-async def _back_up_to_pipe(console: Console, data: FilePath | None) -> None:
+async def _back_up_to_pipe(console: Console, data: FilePath | None, left_out: list[FilePath]) -> None:
     from kvhouse import archive
 
     if sys.stdout.isatty():
@@ -66,7 +71,9 @@ async def _back_up_to_pipe(console: Console, data: FilePath | None) -> None:
         store = FilePath(scratch, archive.STORE)
         layout = _layout_of(await fetch_backup(console, str(store), force=False), data)
         with Progress() as progress:
-            archive.stream_backup(sys.stdout.buffer, layout, archive.folders_of(layout, data), store, progress.show)
+            archive.stream_backup(
+                sys.stdout.buffer, layout, archive.folders_of(layout, data), store, progress.show, left_out
+            )
 
 
 def _scratch() -> tempfile.TemporaryDirectory[str]:

@@ -81,6 +81,8 @@ def test_backups_are_made_pruned_and_reported(real_house: RealHouse, monkeypatch
         piped = subprocess.run([*KV, "backup", "-"], env=house.env, capture_output=True, check=True).stdout
     with tarfile.open(fileobj=io.BytesIO(piped)) as from_pipe, tarfile.open(newest) as nightly:
         assert "node/key.pem" in set(from_pipe.getnames()) & set(nightly.getnames())
+        assert "config/admin/recovery-code" in from_pipe.getnames()
+        assert [name for name in nightly.getnames() if "recovery-code" in name] == []
     spare = RealHouse(house.root / "spare")
     subprocess.run([*KV, "restore", "-"], env=spare.env, input=piped, check=True)
     assert (spare.root / "kvnode/house/key.pem").read_bytes() == Path(key).read_bytes()
