@@ -158,7 +158,7 @@ def read_range(text: str, *, is_24_hour: bool = False) -> tuple[int, int]:
     unclear = [end for end in ends if _EITHER_HALF.fullmatch(end)]
     if unclear and re.search(HALF_DAY, text, re.IGNORECASE):
         raise ValueError(f"in {text.strip()!r}, {unclear[0]} may be am or pm; say which")
-    has_named_time = any(end.lower() in _NAMED_TIMES for end in ends)
-    counts_to_24 = is_24_hour or (len(unclear) < 2 and not has_named_time)
+    has_late_hour = any(re.match(r"1[3-9]|2[0-4]", end) for end in ends)
+    counts_to_24 = is_24_hour or has_late_hour or not unclear
     begin_s, end_s = (read_time(f"{end}:00" if counts_to_24 and end.isdigit() else end) for end in ends)
     return begin_s, end_s

@@ -41,7 +41,7 @@ _ITEM_START: Final = (
 _NEXT_ITEM: Final = rf"""(?ix)
     (?: \b(?:and|und|from|at)\s )?
       (?<![\w:.]) [0-9]{{1,2}} (?: :[0-9]{{2}} | (?:\.[0-9]{{2}})? \s? (?:{HALF_DAY}|uhr\b) )
-    | (?<=[^\s=:]) [\s,]+ [0-9]{{1,2}}\.[0-9]{{2}} (?= [\s=:] | {THROUGH} )
+    | (?<=[^\s,=:]) [\s,]++ [0-9]{{1,2}}\.[0-9]{{2}} (?= [\s=:] | {THROUGH} )
     | ,\s (?: noon\b | midnight\b | [0-9.]+ \s? {THROUGH} )
 """
 """A time that cannot be a value; a time with a dot after a value; or a named time or a range after a comma."""
@@ -98,6 +98,7 @@ def read_week(given: Any, fit: Callable[[str], Any]) -> Week:
         first = clock_text(without_days[0].items[0].begin_s)
         raise ValueError(f"{first} has no days: name them, or join it to the times before it with a comma")
     slots = _slots(groups, fit)
+    _refuse_remarks([slot.value for slot in slots])
     if any(item.end_s is not None or item.begin_s == DAY_S for group in groups for item in group.items):
         return Week(week_text(slots, away), slots, away)
     parts = groups if away is None else [*groups, away]
@@ -108,6 +109,8 @@ def refuse_leftover(value: str) -> None:
     """Raise ValueError if the text of a value has swallowed days, a time or half a range."""
     if re.match(rf"(?i)(?:{THROUGH}|[/~>&+→])+(?: [0-9]| ?sun| o(?:n|ff)$|$)", value):
         raise ValueError(f"{value!r} is not a value; write a time as in 06:00 on, or a range as in 06:00-08:00 on")
+    if re.search(r" [-/|&+\u2013]$", value):
+        raise ValueError(f"{value!r} is not a value; separate the times with commas")
     _, days = partition_days(value)
     if value == days:
         return  # a mode may be called weekend
@@ -116,6 +119,15 @@ def refuse_leftover(value: str) -> None:
         raise ValueError(f"{value!r} is not a value; put a semicolon between the times of different days")
     if tail and re.search("[0-9]|sunrise|sunset|noon|midnight", tail[1]):
         raise ValueError(f"{value!r} is not a value; write each time as in 22:00, followed by one value")
+
+
+def _refuse_remarks(values: Sequence[Any]) -> None:
+    """Refuse ``off again`` in a week that switches. As a text, it would count as on."""
+    if not any(isinstance(value, bool) for value in values):
+        return
+    for value in values:
+        if isinstance(value, str) and (word := re.match(r"(?i)(on|off)\W", value)):
+            raise ValueError(f"{value!r} is not a value; remove the text after {word[1]}")
 
 
 def _lines(given: Any) -> list[str]:

@@ -61,7 +61,8 @@ def _targets(rule: Rule, path: Path, week: Week) -> list[tuple[str, Domain]]:
     """Return the name and the domain of all that gets every value of the week."""
     conditions = [condition for condition in (rule.condition, rule.only_if, *rule.branches) if condition is not None]
     has_on = any(slot.value is True for slot in week.slots)
-    if has_on and not rule.weeks[path].options and _is_week(rule, path, rule.condition):
+    is_never_off = all(isinstance(slot.value, str) for slot in week.slots)  # any text counts as true
+    if (has_on or is_never_off) and not rule.weeks[path].options and _is_week(rule, path, rule.condition):
         return [("while", Domain(kind("switch")))]
     is_filtered = any(_names_week(rule, path, name) for condition in conditions for name in condition.used)
     if is_filtered:

@@ -172,6 +172,9 @@ def test_a_week_is_read_as_people_type_it(typed: Any, stored: str) -> None:
         ("mon 06:00 -, 08:00 on", "'-' is not a value"),
         ("mon 06:00 / 08:00 on", "'/' is not a value"),
         ("mon 06:00-sunset on", "is not a value"),
+        ("mon 06:00 on, 08:00 off again", "remove the text after off"),
+        ("mon 06:00 21 / 22:00 17", "separate the times with commas"),
+        ("mon 08:00-5 on", 'write "05:00" or "17:00"'),
         ("mon sunset on", "a week has fixed times"),
         pytest.param("mon 06:00 on; " * 1000, "too large", id="large"),
     ],
@@ -196,3 +199,9 @@ def test_a_week_with_a_value_that_its_target_cannot_take_switches_nothing_on(rul
 def test_a_rule_may_keep_some_values_of_a_week_from_its_target() -> None:
     about = {"home.heating": {"kind": "week", "initial": "mon 06:00 21, 08:00 manual"}, "home.goal": "setpoint"}
     assert problems({"it": FOLLOW["it"] | {"if": "value != 'manual'"}}, about=about) == []
+
+
+def test_a_week_of_unknown_words_does_not_keep_a_state_rule_active() -> None:
+    about = {"home.heating": {"kind": "week", "initial": "Mo-Fr 6:00 an, 22:00 aus"}}
+    (problem,) = problems({"it": {"in": "home", "while": "heating", "do": {"goal": True}}}, about=about)
+    assert 'expected on or off, not "an"' in problem
