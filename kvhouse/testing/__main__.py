@@ -30,6 +30,7 @@ from . import (
     generate_meetings,
     generate_rivals,
     generate_standbys,
+    twin,
 )
 from .generate import generate
 from .laws import Broken
@@ -67,12 +68,17 @@ def main(argv: list[str] | None = None) -> int:
     )
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
+    parser.add_argument("--twin", action="store_true", help="play the files with each fault, and compare the devices")
     args = parser.parse_args(argv)
     try:
         seeds = seed_range(args.seeds)
     except SystemExit as refusal:
         parser.error(str(refusal))
     _set_up_logging(args.log)
+    if args.twin:
+        if not args.files:
+            parser.error("--twin needs a FILE")
+        return max([_compare_twins(file) for file in args.files])
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
     make = _FAMILIES.get(args.only, generate_any)
@@ -102,6 +108,21 @@ def _play(file: FilePath, seed: int) -> int:
         return 1
     say(f"{file}: ok")
     return 0
+
+
+def _compare_twins(file: FilePath) -> int:
+    differences = 0
+    try:
+        text = file.read_text(encoding="utf-8-sig")
+        for fault in twin.FAULTS:
+            findings = list(twin.findings(text, [fault]))
+            differences += len(findings)
+            for line in findings or [f"{fault}: ok"]:
+                say(f"{file}: {line}")
+    except (ScenarioError, OSError, ValueError) as error:
+        say(f"{file}: {error}")
+        return 1
+    return int(differences > 0)
 
 
 def _one(text: str, seed: int, budget: int) -> int:

@@ -299,6 +299,10 @@ class _Player:
     async def _run(self, length: str) -> None:
         await self._run_until(anyio.current_time() + parse_duration(length))
 
+    @_step("run until TIME")
+    async def _run_to(self, age: str) -> None:
+        await self._run_until(parse_duration(age))
+
     async def _run_until(self, end: float) -> None:
         while self._watches and anyio.current_time() + LOOK_EVERY_S < end:
             await anyio.sleep(LOOK_EVERY_S)

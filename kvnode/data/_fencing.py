@@ -12,11 +12,16 @@ from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
 from kvnode.data.holds import is_automatic
 from kvnode.data.outcomes import COMMANDS, Outcome, Result
-from kvnode.data.sources import STATUS
+from kvnode.data.sources import STATUS, Source
 
 DEPOSED: Final = Result(Outcome.OVERRULED, "its host had lost the lead")
 """The result of a void command."""
 _RECORDS: Final = (STATUS, ERRORS, COMMANDS)
+
+
+def is_inferred(source: Source) -> bool:
+    """Return True for a point that is a decision, although it looks like a reading: a person leaves by silence."""
+    return source.device_class == "person" and source.agent.startswith("inv/")
 
 
 def is_decision(path: Path, author: str) -> bool:

@@ -155,10 +155,8 @@ class _Member:
         self._link: Final = link
         self._state: Final = state
         self._inputs: Final = inputs
-        try:
-            stored = msgspec.convert(state.value, Stored)
-        except msgspec.ValidationError:
-            stored = Stored()
+        stored = _stored(state.value)
+        state.on_deposed = self._merge
         self.phones: Final = [Phone(given, stored.phones.get(given), anyio.current_time()) for given in person.phones]
         self._whereabouts = stored.owntracks
         self._tracked = Sign()
@@ -205,6 +203,11 @@ class _Member:
             await self._inputs.changed()
         return last
 
+    def _merge(self, value: Any) -> None:
+        """Take what the app has told another host. Whether the person is at home is then decided again."""
+        self._whereabouts = owntracks.newer(self._whereabouts, _stored(value).owntracks)
+        self.wake()
+
     def _set_doubt(self, doubt: tuple[Quality, str] | None) -> None:
         if doubt is None:
             self._link.reporter.trust(self._link.path)
@@ -247,6 +250,13 @@ class _Member:
             async with self._link.kv.events(self.person.topic, back=self.person.silence_s) as events:
                 async for event in events:
                     self._hear(event)
+
+
+def _stored(value: Any) -> Stored:
+    try:
+        return msgspec.convert(value, Stored)
+    except msgspec.ValidationError:
+        return Stored()
 
 
 def _sign_of(name: str, known: Known, before: Sign, now: float) -> Sign:

@@ -40,6 +40,12 @@ class Whereabouts(msgspec.Struct, frozen=True, omit_defaults=True):
     """True if its last message was ignored, because the position was too uncertain."""
 
 
+def newer(own: Whereabouts, other: Whereabouts) -> Whereabouts:
+    """Merge what two hosts know. The phone's own time of a place counts first."""
+    never = datetime.min.replace(tzinfo=UTC)
+    return max(own, other, key=lambda known: (known.time or never, known.heard or never))
+
+
 def parse(payload: Any) -> dict[str, Any]:
     """Return the fields of a message, or none if it is not a JSON object."""
     if isinstance(payload, (str, bytes)):

@@ -1,0 +1,57 @@
+"""The faults that a house must outlive, as steps of a scenario. Pure."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+LONG_S: Final = 1200
+"""The length of a long power cut. It exceeds the time for which a rule makes up for a step."""
+
+
+class Fault(NamedTuple):
+    """Steps, each with its time after the input that opens the gap. The last one heals the house.
+
+    They name the ``{lead}``, its ``{standby}``, and the ``{driver}``, which is the agent of the first device.
+    """
+
+    steps: tuple[tuple[float, str], ...]
+    has_standby: bool = False
+    desk: str = "{lead}"
+    """The host at which people give that input."""
+
+
+def _restart(verb: str, program: str) -> Fault:
+    return Fault(((15, f"{verb} {program}"), (20, f"start {program}")))
+
+
+def _power_cut(length_s: int, clock: str = "right") -> Fault:
+    boot_s = 15 + length_s
+    return Fault(
+        (
+            (15, "power off {lead}"),
+            (boot_s, f"clock of {{lead}} is {clock}"),
+            (boot_s, "power on {lead}"),
+            (boot_s + 20, "clock of {lead} is right"),
+        )
+    )
+
+
+FAULTS: Final = {
+    "rules-killed": _restart("kill", "rules/house"),
+    "rules-stopped": _restart("stop", "rules/house"),
+    "driver-killed": _restart("kill", "{driver}"),
+    "node-killed": _restart("kill", "node@{lead}"),
+    "cut-short": _power_cut(25),
+    "cut-1970": _power_cut(25, "1970-01-01"),
+    "cut-long": _power_cut(LONG_S),
+    "cut-long-old-clock": _power_cut(LONG_S, f"{LONG_S} s behind"),
+    "lead-dies": Fault(((15, "power off {lead}"), (40, "power on {lead}")), has_standby=True),
+    "split": Fault(((15, "split off {standby} router"), (40, "heal")), has_standby=True),
+    "split-across-an-input": Fault(
+        ((-18, "split off {standby} router"), (7, "heal")), has_standby=True, desk="{standby}"
+    ),
+    "standby-first": Fault(
+        ((-10, "power off {standby}"), (15, "power off {lead}"), (20, "power on {standby}"), (60, "power on {lead}")),
+        has_standby=True,
+    ),
+}
