@@ -78,10 +78,15 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
 
 
 def is_confirmed(output: Demands, command: Command) -> bool:
-    """Return True if the person has seen the outcome ``done`` for this very output."""
+    """Return True if the person has seen the outcome ``done`` for this very output. A new card may not know it yet."""
     journal = output.journal
     is_done = (command, "done") in journal.answers or command in journal.acknowledged_holds
-    return is_done and command.path == output.channel.path and "src" not in output.channel.attributes
+    has_new_card = any(
+        host == command.host and time <= command.time <= output.route.deadline(time) for time, host in journal.cards
+    )
+    return (
+        is_done and not has_new_card and command.path == output.channel.path and "src" not in output.channel.attributes
+    )
 
 
 def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:

@@ -183,6 +183,8 @@ class Demands:
         values = self.wished(time)
         if self.channel is self.main:
             values += [hold.value for hold in self.possible_holds(time)]
+        if self.journal.kinds[self.channel.device] == "ocpp":  # a wallbox gets its last limit again
+            values += [command.value for command in self.commands if command.time <= time][-2:]
         if self.may_be_locked(time) or any(wired.rule.form == "runs" and wired.edges(time) for wired in self.rules):
             values.append(False)
         return values

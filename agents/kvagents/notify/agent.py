@@ -113,7 +113,7 @@ class _Sender:
         self._state: Final = state
         self._deliver: Final = partial(deliver, channel.target, machine=link.machine, http=http)
         self._outbox: Final = Outbox(channel, state.value)
-        self._troubles: Final = Troubles(link.path, link.wall())
+        self._troubles: Final = Troubles(link.path, link.wall(), link.node)
         self._patterns: Final = [Pattern(text) for text in channel.events]
         self._questions: Final = Questions(link.path, self._patterns)
         self._answers: Answers | None = None

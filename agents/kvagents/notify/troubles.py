@@ -36,8 +36,9 @@ class Trouble:
 class Troubles:
     """The troubles that the channel configured at `channel` can report, which excludes its own failures."""
 
-    def __init__(self, channel: Path, now: datetime) -> None:
+    def __init__(self, channel: Path, now: datetime, host: str = "") -> None:
         self._channel: Final = channel
+        self._host: Final = host
         self._entries: Final[dict[Path, Any]] = {}
         self._nodes: Final[dict[Path, str]] = {}
         """The node at which each entry was written."""
@@ -78,6 +79,7 @@ class Troubles:
                 is_muted |= bool(outages) and value.code in _SYMPTOMS
                 since = value.resolved or value.opened
                 is_host = value.code == HOST_DOWN
+                is_muted |= is_host and self._host in _hosts_named_in(value)  # the other side's view of a split
                 key = text if is_host else str(path)  # a node has one record for whichever hosts are down
                 found[key] = Trouble(text, value.is_open, since, value.severity, is_muted, is_host)
             elif path.is_below(STATUS) and isinstance(value, dict):
@@ -94,6 +96,12 @@ class Troubles:
 
     def _link_trouble(self, is_up: bool, now: datetime) -> Trouble:
         return Trouble(f"{Path(self._channel[1:3])}: cannot reach a node", not is_up, now)
+
+
+def _hosts_named_in(outage: ErrorRecord) -> list[str]:
+    """Return the hosts that a record such as "attic and cellar are down" reports."""
+    names, _, _ = outage.message.partition(" down ")
+    return names.split()[::2]
 
 
 def _is_outage(value: Any, now: datetime) -> bool:

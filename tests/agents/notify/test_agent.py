@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path as FilePath
 from typing import Any
 
@@ -20,6 +20,7 @@ from kvagents.framework.toolbox.http_client import parse_allowed
 from kvagents.notify import agent
 from kvagents.notify.message import MAX_TEXT_BYTES, PRIORITIES, Deferred, Notification, Rejected
 from kvagents.notify.outbox import BURST, MAX_QUEUE, Outbox
+from kvagents.notify.troubles import Troubles
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, Clock, running_on
@@ -320,3 +321,15 @@ async def test_the_death_of_another_host_is_news(phone: Phone):
                 record = ErrorRecord("host", Path(("host",)), "host_down", text, Severity.ERROR, 1, *times)
                 phone.tree.put("@.errors.host", record.value())
                 assert await phone.after(15) == ([] if resolved else [f"Error host: {text}"] * news)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_muted"),
+    [("attic and shed are down or cut off", True), ("barn is down or cut off; shed runs the house", False)],
+)
+def test_a_host_does_not_report_that_it_is_down_itself(text, is_muted):
+    now = datetime(2027, 3, 1, tzinfo=UTC)
+    troubles = Troubles(Path.parse("agent.notify.house.phone"), now, "shed")
+    record = ErrorRecord("host", Path(("host",)), "host_down", text, Severity.ERROR, 1, now, now, now, None)
+    troubles.take(Path.parse("@.errors.host"), record.value(), "cellar")
+    assert troubles.current(now)[f"host: {text}"].is_muted == is_muted
