@@ -40,6 +40,10 @@ class Narrowing:
         """Process the subranges of a query, each as (low, high, one side's fingerprint, the other's)."""
         self._ranges += [(low, high) for low, high, one, other in compared if one != other]
 
+    def ask_about(self, ranges: Iterable[KeyRange]) -> None:
+        """Add ranges to query, in place of one that was too large to list."""
+        self._ranges += ranges
+
     def leaf(self, one: Mapping[bytes, int], other: Mapping[bytes, int]) -> None:
         """Compare both sides' keys and fingerprints for one range."""
         for key in sorted(key for key in one.keys() | other.keys() if one.get(key) != other.get(key)):

@@ -1,4 +1,4 @@
-"""Wall-clock deadlines at which entries expire or may be forgotten."""
+"""Deadlines by key: the times at which entries expire, or the ticks for which they wait."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Deadlines:
         return len(self._heap)
 
     def expect(self, when: int, key: bytes) -> None:
-        """Schedule `key` for this wall-clock time (milliseconds), unless it is already due earlier."""
+        """Schedule `key` for this time, unless it is already due earlier."""
         due = self._due.get(key)
         if due is not None and due <= when:
             return

@@ -8,12 +8,31 @@ import msgspec
 
 from .entry import plain
 from .path import Pattern
+from .pattern_index import PatternIndex
+from .tree import Tree
 
 SYSTEM_PATTERNS: Final = ("@.nodes.#", "@.partial.#", "@.policy.#", "@.volatile.#", "@.history.#")
 """The patterns that the core itself reads. The rest of ``@`` would fill a slow line with agents' heartbeats."""
 VIEW_META: Final = "view"
 """A store keeps its patterns under this name, as a list. Nil or absent means the whole tree."""
 WHOLE_TREE: Final = msgspec.msgpack.encode(None)
+
+
+class ViewFilter:
+    """Selects the keys in a view without decoding them."""
+
+    def __init__(self, view: tuple[Pattern, ...]) -> None:
+        self._prefixes: Final = tuple(pattern.key for pattern in view)
+        self._index: Final[PatternIndex[None]] = PatternIndex()
+        for pattern in view:
+            self._index.add(pattern, None)
+
+    def __contains__(self, key: bytes) -> bool:
+        return key.startswith(self._prefixes) and bool(self._index.of(key))
+
+    def prints(self, tree: Tree, low: bytes, high: bytes) -> list[tuple[bytes, int]]:
+        """Return those of :meth:`Tree.prints` that are in the view."""
+        return [(key, print_) for key, print_ in tree.prints(low, high) if key in self]
 
 
 def encode_view(view: tuple[Pattern, ...] | None) -> bytes:

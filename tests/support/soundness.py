@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kvnode.core.policy import in_conflict
+from kvnode.core.policy import in_conflict, is_undecided
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Incarnation, Known
 from kvnode.core.tree import entry_print
@@ -35,6 +35,9 @@ def unsound(replica: Replica) -> list[str]:
         ("live ticks", {inc: at.count for inc, at in state.live.items()}, {inc: len(at) for inc, at in live.items()}),
         ("tombstones", state.tombstones, tombstones),
         ("conflicts", set(state.conflicts), conflicts),
+        ("undecided", state.undecided, {key for key in conflicts if is_undecided(replica.tree.get(key))}),
+        ("values", replica.tree.count_values(), len({k for k, v in replica.tree.versions() if not v.is_tombstone})),
+        ("bytes", state.body_bytes, sum(len(version.body) for _, version in replica.tree.versions())),
         ("fingerprint", replica.tree.print_of_all, fingerprint),
         ("known", replica.known.hash(), Known(replica.known.map).hash()),
     ):

@@ -10,21 +10,23 @@ the changes that were in flight must have arrived.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import reduce
-from operator import xor
 from typing import Final
 
 import anyio
+import anyio.lowlevel
 
 from kvnode.codec import admin_messages as ip
 from kvnode.codec.framing import FrameError
 from kvnode.core.compare import Narrowing
-from kvnode.core.effects import LinkId
+from kvnode.core.effects import LinkId, Now
 from kvnode.core.messages import KeyRange, PeerMessage, PrintAsk, PrintTell
 from kvnode.core.path import Path, key_range_end
+from kvnode.core.peer_state import Pause
 from kvnode.core.ticks import Known
+from kvnode.core.view import ViewFilter
 from kvnode.node.clients.validation import RequestError, lacking, obtainable
 from kvnode.node.driver import Driver
 
@@ -32,6 +34,8 @@ from .link import PeerLink
 
 MOST_PATHS: Final = 1_000
 """The maximum number of differing paths that one comparison reports."""
+MOST_REPLIES: Final = 64
+"""The number of long replies to peers that can be in progress."""
 MOST_AT_ONCE: Final = 8
 """The maximum number of concurrent comparisons. Others wait."""
 ANSWER_S: Final = 5.0
@@ -61,6 +65,7 @@ class Verifier:
         self._driver: Final = driver
         self._links: Final = links
         self._limit: Final = anyio.CapacityLimiter(MOST_AT_ONCE)
+        self._replies: Final[deque[tuple[PeerLink, Iterator[Pause]]]] = deque()
         self._waiting: dict[tuple[LinkId, tuple[KeyRange, ...]], list[_Question]] = {}
 
     # -- the link's side -------------------------------------------------------------------------------------
@@ -81,10 +86,22 @@ class Verifier:
         known_link = replica.links.get(link.id)
         if known_link is None or not known_link.ready:
             return
+        if len(self._replies) >= MOST_REPLIES:
+            return  # the peer reports that there was no answer
+        self._replies.append((link, replica.settle.tell(known_link, message.ranges, link.tell)))
+        if len(self._replies) == 1:
+            self._reply(self._driver.now())
+
+    def _reply(self, now: Now) -> None:
+        """Take one step of the reply whose turn it is."""
+        link, steps = self._replies.popleft()
         try:
-            link.tell(replica.settle.tell(known_link, message.ranges))
+            if not link.connection.is_closed and next(steps, None) is not None:
+                self._replies.append((link, steps))
         except (ValueError, FrameError) as err:
             link.connection.close(str(err))
+        if self._replies:
+            self._driver.post(self._reply)
 
     async def _ask(self, link: PeerLink, ranges: tuple[KeyRange, ...]) -> PrintTell | None:
         """Query the peer and return its reply, or None if there is no reply."""
@@ -149,25 +166,40 @@ class Verifier:
     async def _walk(self, link: PeerLink, low: bytes) -> Narrowing | None:
         """Narrow the difference down; None if the peer does not answer."""
         walk = Narrowing(low, key_range_end(low), MOST_PATHS)
-        tree, peer = self._driver.replica.tree, self._driver.replica.links.get(link.id)
-        viewer = peer if peer is not None and peer.partial else None
-
-        def prints(a: bytes, b: bytes) -> dict[bytes, int]:
-            return {key: one for key, one in tree.prints(a, b) if viewer is None or viewer.sees(Path.from_key(key))}
-
-        def print_of(a: bytes, b: bytes) -> int:
-            return tree.print_of(a, b) if viewer is None else reduce(xor, prints(a, b).values(), 0)
-
+        replica = self._driver.replica
+        peer = replica.links.get(link.id)
+        view = None if peer is None else peer.view_filter
         with anyio.move_on_after(WALK_S):
             while ranges := walk.question():
                 told = await self._ask(link, ranges)
                 if told is None:
                     return None
-                walk.parts((a, b, print_of(a, b), theirs) for a, b, theirs in told.parts)
+                walk.parts([(a, b, await self._print_of(view, a, b), theirs) for a, b, theirs in told.parts])
                 for a, b, listed in told.leaves:
-                    walk.leaf(prints(a, b), dict(listed))
+                    ours: dict[bytes, int] = {}
+                    for start, stop in replica.tree.slices(a, b, replica.limits.slice_keys):
+                        ours.update(await self._prints(view, start, stop))
+                        if len(ours) > len(listed) + MOST_PATHS:  # more differences than are reported
+                            break
+                    walk.leaf(ours, {key: print_ for key, print_ in listed if key < stop})
             return walk
         return None
+
+    async def _prints(self, view: ViewFilter | None, low: bytes, high: bytes) -> list[tuple[bytes, int]]:
+        """Return the fingerprints of one slice, in a turn of its own."""
+        await anyio.lowlevel.checkpoint()
+        tree = self._driver.replica.tree
+        return tree.prints(low, high) if view is None else view.prints(tree, low, high)
+
+    async def _print_of(self, view: ViewFilter | None, low: bytes, high: bytes) -> int:
+        replica = self._driver.replica
+        if view is None:
+            return replica.tree.print_of(low, high)
+        total = 0
+        for start, stop in replica.tree.slices(low, high, replica.limits.slice_keys):
+            for _, print_ in await self._prints(view, start, stop):
+                total ^= print_
+        return total
 
     async def _everything_arrived(self, link: PeerLink, until: float) -> bool:
         """Wait until each node knows what the other knows now. Return False if `until` passes first."""

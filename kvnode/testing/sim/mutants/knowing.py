@@ -67,11 +67,19 @@ def doubt_nothing(state: Restorable, doubts: Iterable[str]) -> None:
 def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
     """A session sends its ranges before the versions that superseded them."""
     sending = link.sending
-    if sending is not None and link.estimate is not None and sending.keys and sending.ranges and not link.partial:
-        self._send(link, End({inc: t.bounds for inc, t in sending.ranges.items()}, link.digests_in, settle=False))
-        for inc, ticks in sending.ranges.items():
+    if (
+        sending is not None
+        and link.estimate is not None
+        and sending.keys
+        and sending.backlog.ranges
+        and not link.partial
+    ):
+        self._send(
+            link, End({inc: t.bounds for inc, t in sending.backlog.ranges.items()}, link.digests_in, settle=False)
+        )
+        for inc, ticks in sending.backlog.ranges.items():
             link.estimate.union(inc, ticks)
-        sending.ranges.clear()
+        sending.backlog.ranges.clear()
     _pump(self, link, now)
 
 
@@ -80,7 +88,7 @@ def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending,
     """A session computes its ranges at the end instead of the start."""
     known, live, estimate = self._state.known, self._state.live, link.estimate or Known()
     for inc in sending.incs:
-        sending.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
+        sending.backlog.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
     _finish(self, link, sending, now)
 
 
