@@ -91,6 +91,13 @@ class Client:
         return self._session.node is not None
 
     @property
+    def behind(self) -> int | None:
+        """How many changes the node had yet to get from its peers when this client connected; None if it was catching
+        up and gave no number. :meth:`status` has the current figure.
+        """
+        return self._session.node.behind if self._session.node else 0
+
+    @property
     def inspection(self) -> Inspection:
         """The maintenance calls behind ``kv verify``, ``kv quarantine`` and ``kv doctor``."""
         return Inspection(self._session)

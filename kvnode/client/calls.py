@@ -65,6 +65,17 @@ class Calls:
         self._grace_s: Final = grace_s
         self.by_id: Final[dict[int, Call]] = {}
         """The calls by request ID. The code that completes a call must remove it."""
+        self._bytes = 0
+        """At least the size of the calls. Those that have ended are subtracted only when the limit is reached."""
+
+    def reserve(self, size: int, most_bytes: int) -> bool:
+        """Count a new call of this size, or return False if the calls would exceed `most_bytes`."""
+        if self._bytes + size > most_bytes:
+            self._bytes = sum(len(call.frame) for call in self.by_id.values())
+            if self._bytes + size > most_bytes:
+                return False
+        self._bytes += size
+        return True
 
     def __iter__(self) -> Iterator[Call]:
         return iter(list(self.by_id.values()))

@@ -62,14 +62,19 @@ async def compare(one: Inspection, other: Inspection, path: Path, most: int = MO
     same = True
     while ranges := walk.question():
         mine = await one.prints(path, ranges, split=True)
-        theirs = await other.prints(
-            path, [(a, b) for a, b, _ in mine.parts], listed=[(a, b) for a, b, _ in mine.leaves]
-        )
-        same = mine.known == theirs.known
-        pairs = zip(mine.parts, theirs.parts, strict=True)
-        walk.parts((a, b, print_, others) for (a, b, print_), (_, _, others) in pairs)
-        for (_, _, left), (_, _, right) in zip(mine.leaves, theirs.leaves, strict=True):
-            walk.leaf(dict(left), dict(right))
+        if mine.parts:
+            theirs = await other.prints(path, [(a, b) for a, b, _ in mine.parts])
+            same = mine.known == theirs.known
+            pairs = zip(mine.parts, theirs.parts, strict=True)
+            walk.parts((a, b, print_, others) for (a, b, print_), (_, _, others) in pairs)
+        if mine.leaves:
+            # A range that is small on one node may hold the whole tree on the other, which then splits it.
+            listed = {(a, b): dict(prints) for a, b, prints in mine.leaves}
+            theirs = await other.prints(path, list(listed), split=True)
+            same = mine.known == theirs.known
+            walk.ask_about((a, b) for a, b, _ in theirs.parts)
+            for a, b, prints in theirs.leaves:
+                walk.leaf(listed[a, b], dict(prints))
     return Comparison(sorted(walk.differing), walk.more, same)
 
 

@@ -25,6 +25,7 @@ from kvnode.codec.client import cost_of
 from kvnode.codec.follow_messages import Follow, Room
 from kvnode.core.path import Path, Pattern, path_key
 from kvnode.core.pattern_index import PatternIndex
+from kvnode.data.system._bounded_queue import value_bytes
 
 from .arguments import Patterns, patterns_of
 from .errors import KvError, refused
@@ -35,6 +36,9 @@ from .streams import RESUME_WAIT_S, WINDOW, Stream
 
 MOST_MISSED: Final = 100_000
 """The maximum number of changes delivered as one group after a reconnect. More are reported as a gap."""
+_MOST_MISSED_BYTES: Final = 64 << 20
+_MOST_HANDED_BYTES: Final = 4 << 20
+"""Once this much was handed over to a reader that has not caught up since, events go through the node."""
 
 FollowItem = Change | EventItem | Uptodate | Gap | EventsLost
 
@@ -84,6 +88,8 @@ class FollowStream(Stream[FollowItem]):
         self._missed: list[FollowItem] = []
         """The changes made while disconnected, held back to be delivered as one group."""
         self._catching_up = False
+        self._missed_bytes = 0
+        self._handed_bytes = 0
         self._lent = 0
         """Credits returned early for `_part`. Without them, a group larger than the window would stall."""
         self._handover: Final = session.handover if events else None
@@ -140,8 +146,12 @@ class FollowStream(Stream[FollowItem]):
 
     def hand(self, row: p.EventRow) -> bool:
         """Take an event from a sender in this process, unless the reader is too far behind."""
-        has_room = len(self._inbox) < self._window
+        unread = len(self._inbox)
+        if not unread:
+            self._handed_bytes = 0
+        has_room = unread < self._window and self._handed_bytes < _MOST_HANDED_BYTES
         if has_room:
+            self._handed_bytes += len(row.value)
             self._put([event_of(row)], 0, 0)
         return has_room
 
@@ -259,10 +269,15 @@ class FollowStream(Stream[FollowItem]):
 
     def _miss(self, items: Sequence[FollowItem]) -> None:
         """Defer these until the stream has caught up, or report a gap if too many accumulate."""
+        if not self._missed:
+            self._missed_bytes = 0
         self._missed += items
-        if len(self._missed) > MOST_MISSED:
+        self._missed_bytes += sum(value_bytes(item.value) for item in items if isinstance(item, Change))
+        is_large = self._missed_bytes > _MOST_MISSED_BYTES
+        if is_large or len(self._missed) > MOST_MISSED:
             self._catching_up, self._full_snapshot = False, True
-            reason = f"more than {MOST_MISSED} entries changed while the client was disconnected"
+            limit = f"{_MOST_MISSED_BYTES >> 20} MiB" if is_large else f"{MOST_MISSED} entries"
+            reason = f"more than {limit} changed while the client was disconnected"
             self._put([Gap(reason), *self._missed], 0, 0)
             self._missed = []
 

@@ -29,6 +29,9 @@ class Waiting(Protocol[T]):
     def take(self) -> T:
         """Remove and return the oldest item. Raises IndexError if the queue is empty."""
 
+    def take_many(self) -> list[T]:
+        """Remove and return the oldest items, at most those of one message."""
+
     def clear(self) -> None:
         """Discard all items."""
 
@@ -72,6 +75,10 @@ class Inbox(Generic[T]):
             self.held -= cost
             self._paid(cost)
         return item
+
+    def take_many(self) -> list[T]:
+        """See :class:`Waiting`."""
+        return [self.take() for _ in range(self._left)]
 
     def clear(self) -> None:
         """See :class:`Waiting`."""
@@ -128,6 +135,10 @@ class NewestInbox(Generic[T]):
             del self._by_key[first.key]
         self._done(first.message)
         return first.item
+
+    def take_many(self) -> list[T]:
+        """Return nothing, since an item that waits elsewhere could no longer be replaced."""
+        return []
 
     def clear(self) -> None:
         """See :class:`Waiting`."""

@@ -14,9 +14,11 @@ from kvnode.codec import admin_messages as ip
 from kvnode.codec.client import AnyRequest, known_of, ranges_of
 from kvnode.core.entry import Siblings, Version, decode_record
 from kvnode.core.messages import KeyRange
-from kvnode.core.path import Path
+from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot, Known
 
+from ._outline import OutlineStream
+from .arguments import scope_of
 from .calls import done_value
 from .errors import ProtocolError
 from .history import History, history_of, since_ms
@@ -45,6 +47,11 @@ class Inspection:
 
     def __init__(self, session: Session) -> None:
         self._session: Final = session
+
+    def outline(self, path: Path, pattern: Pattern | None, depth: int) -> OutlineStream:
+        """Stream the readings down to `depth`, and the number of values in each branch that goes deeper."""
+        self._session.listed.append(path)
+        return OutlineStream(self._session, scope_of(path, pattern, depth))
 
     # -- history -----------------------------------------------------------------------------------------------
 

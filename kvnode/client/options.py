@@ -26,3 +26,5 @@ class Options:
     """
     hands_over: str = ""
     """A first path element. Clients in one event loop that set this pass its events to each other directly."""
+    max_call_bytes: int = 256 << 20
+    """The limit on the total size of the calls in flight."""

@@ -73,7 +73,8 @@ class ServerHello(Message, frozen=True, array_like=True, tag=65):
 
     It states the protocol version to use, the node's identity (`session` is random per process), and the identity and
     restrictions it applies to the client. `requests` is the highest supported request tag, and `features` lists further
-    capabilities (:data:`.client.FEATURES`).
+    capabilities (:data:`.client.FEATURES`). `behind` is the number of changes that its peers have yet to send, or None
+    if it is catching up and gives no number.
     """
 
     protocol: int
@@ -85,6 +86,7 @@ class ServerHello(Message, frozen=True, array_like=True, tag=65):
     features: tuple[str, ...] = ()
     max_payload: int = MAX_PAYLOAD_BYTES
     requests: int = REQUESTS_OF_0_1
+    behind: int | None = 0
 
 
 # -- requests ------------------------------------------------------------------------------------------------
@@ -133,7 +135,7 @@ class Tree(Message, frozen=True, array_like=True, tag=68):
     """Read the entries at or below `path` in path order, starting after the key `after`. Answer: Rows, Done.
 
     Entries must match `pattern` (as a whole path) and `depth`. `conflicts` selects only conflicts, and `keys` omits the
-    values.
+    values. With `branches`, each path at `depth` that has values below it gets a row with the flag BRANCH.
     """
 
     id: int
@@ -144,6 +146,7 @@ class Tree(Message, frozen=True, array_like=True, tag=68):
     after: bytes | None = None
     conflicts: bool = False
     keys: bool = False
+    branches: bool = False
 
 
 class Watch(Message, frozen=True, array_like=True, tag=69):
@@ -312,6 +315,8 @@ EXPIRED: Final = 16
 """Row flag: the winner's lease has run out, and its holder has neither renewed nor deleted it."""
 UNRECORDED: Final = 32
 """Row flag for past changes: the path's previous state is not recorded."""
+BRANCH: Final = 64
+"""Row flag: the row has no siblings, and `live` is the number of values below its `path`."""
 
 
 class Row(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -17,6 +17,8 @@ from .value_bytes import MAX_DEPTH, ValueCodecError, ValueDecodeError, check_key
 
 MAX_JSON_CHARS: Final = 16 << 20
 """The longest text that :func:`load_json` reads: the JSON of a value is longer than its packed form."""
+_SHORT_TEXT: Final = 1 << 16
+"""ASCII text below this length is certain to be a valid value."""
 
 
 def to_json(value: Any, *, canonical: bool = False) -> Any:
@@ -24,6 +26,8 @@ def to_json(value: Any, *, canonical: bool = False) -> Any:
 
     Raises the same errors as :func:`pack` for an invalid value.
     """
+    if type(value) is str and value.isascii() and len(value) < _SHORT_TEXT:
+        return value
     return _to_json(unpack(pack(value, canonical=canonical)))
 
 

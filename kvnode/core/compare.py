@@ -41,8 +41,8 @@ class Narrowing:
         self._ranges += [(low, high) for low, high, one, other in compared if one != other]
 
     def ask_about(self, ranges: Iterable[KeyRange]) -> None:
-        """Add ranges to query, in place of one that was too large to list."""
-        self._ranges += ranges
+        """Query these ranges next, in place of one that was too large to list."""
+        self._ranges[:0] = ranges
 
     def leaf(self, one: Mapping[bytes, int], other: Mapping[bytes, int]) -> None:
         """Compare both sides' keys and fingerprints for one range."""

@@ -64,7 +64,7 @@ class Digests:
         link.digests_out += 1
         link.end_got = False
         link.refused.clear()
-        known = link.announced = self._state.known.copy()
+        known = link.announced = self._state.known.trimmed(self._state.limits.digest_holes)
         if listed is None or len(listed) > _MOST_LISTED:
             listed = list(known.map)[-self._state.limits.recent_incarnations :]
         recent = {inc: known[inc].bounds for inc in listed}

@@ -116,6 +116,11 @@ class Path(tuple[Element, ...]):
     @classmethod
     def from_key(cls, key: bytes) -> Path:
         """Return the path that has this key."""
+        if key.isascii() and len(key) <= MAX_KEY_BYTES:  # the common case: plain text only
+            elements = key[1:-1].decode().split("\0\x02")
+            is_text = key[:1] == _TEXT and key[-1:] == _NUL and key.count(_NUL) == len(elements)
+            if is_text and len(elements) <= MAX_ELEMENTS:
+                return tuple.__new__(cls, elements)
         return cls(_decode_key(key))
 
 
@@ -286,6 +291,15 @@ def key_elements(key: bytes) -> list[bytes]:
         out.append(key[at:end])
         at = end if key[at] == _TAG_INT else end + 1
     return out
+
+
+def ancestor_key(key: bytes, levels: int) -> bytes:
+    """Return the key of a path's first `levels` elements, or the key itself if it has no more."""
+    at = 0
+    while levels > 0 and at < len(key):
+        at = at + 9 if key[at] == _TAG_INT else key.index(0, at) + 1
+        levels -= 1
+    return key[:at]
 
 
 def _decode_key(key: bytes) -> Iterator[Element]:

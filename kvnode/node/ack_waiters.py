@@ -34,6 +34,8 @@ class Waiting:
         self._times: list[tuple[int, int, PendingWrite]] = []
         self._numbers: Final = count()
         self._open = 0
+        self.changes = 0
+        """The number of changes in all waiting writes."""
 
     def __len__(self) -> int:
         return self._open
@@ -46,6 +48,7 @@ class Waiting:
                 write.answer()
                 continue
             self._open += 1
+            self.changes += len(write.wrote)
             if not self._in_order or self._in_order[-1].due <= write.due:
                 self._in_order.append(write)
             else:
@@ -63,6 +66,7 @@ class Waiting:
             for write in list(group):
                 if group.pop(write, self) is None:  # an earlier callback may have removed it
                     self._open -= 1
+                    self.changes -= len(write.wrote)
                     write.answer()
 
     def look(self) -> None:
@@ -136,3 +140,4 @@ class Waiting:
     def _drop(self, write: PendingWrite) -> None:
         if write.group.pop(write, self) is None:
             self._open -= 1
+            self.changes -= len(write.wrote)

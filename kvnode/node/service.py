@@ -138,7 +138,9 @@ class Node:
         inspector = Inspector(
             self.driver, verify=self.peers.verifier.verify, examine=doctor.examine, metrics=self._metrics
         )
-        limits = ClientLimits(connections=max(config.limits.max_connections // 2, 1))
+        limits = ClientLimits(
+            connections=max(config.limits.max_connections // 2, 1), memory_bytes=config.limits.max_memory_bytes
+        )
         self.clients: Final = ClientServer(self.driver, limits=limits, inspector=inspector, membership=self.membership)
         self._reception: Final = Reception(self.membership, self.peers, self.clients, insecure=config.insecure)
         self._listeners: Final = listeners

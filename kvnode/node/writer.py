@@ -23,10 +23,11 @@ from typing import Any, BinaryIO, Final, TypeVar
 
 import anyio
 import anyio.lowlevel
+from msgspec.structs import replace
 
 from kvnode.core.effects import Persist
 from kvnode.data.system.wakeup import Wakeup
-from kvnode.store.base import Batch, Store, StoreError
+from kvnode.store.base import Batch, Store, StoreError, size_of
 from kvnode.transport.callbacks import Callback, callback
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.worker import Worker
@@ -42,6 +43,10 @@ fifty times a second instead of a thousand, which leaves the disk free for calle
 """
 MERGE_ABOVE: Final = 64
 """A batch with more transactions than this is merged into one."""
+MAX_PENDING_BYTES: Final = 8 << 20
+"""With this much waiting, heavy writers pause. If the store is failing they go on, and what waits is merged."""
+MAX_PENDING_PAST_BYTES: Final = 16 << 20
+"""The amount of history that waits for a failing store. Older versions are dropped, and counted."""
 RETRY_FIRST_S: Final = 0.2
 RETRY_MOST_S: Final = 30.0
 BRIEF_LIMIT_S: Final = 5.0
@@ -77,6 +82,8 @@ class Writer:
         self._pace: Final = Pace()
         self._worker: Final = Worker("store")
         self._pending: list[Persist] = []
+        self._pending_bytes = 0
+        """The size of the transactions that were added since the last commit or merge."""
         self._urgent = False
         """True if a caller is waiting for the task to commit `_pending`."""
         self._lingers = False
@@ -130,13 +137,32 @@ class Writer:
     def add(self, persist: Persist) -> None:
         """Queue a transaction to be committed in order: soon, or immediately after :meth:`hurry`."""
         self._pending.append(persist)
-        self.past_use.add(persist.past)
-        if len(self._pending) > MERGE_ABOVE:
+        self._pending_bytes += size_of((persist,))
+        if persist.past:
+            self.past_use.add(persist.past)
+        is_large = self._pending_bytes >= MAX_PENDING_BYTES
+        if is_large or len(self._pending) > MERGE_ABOVE:
             self.hurry()
-            if self.hangs:
-                self._pending = [merged(self._pending)]
+            if self.hangs or (is_large and self.failure is not None):
+                self._keep_merged(self._pending)
         elif not self._lingers:
             self._wake.set()
+
+    @property
+    def is_backed_up(self) -> bool:
+        """True if the store works, but more slowly than data arrives."""
+        return self._pending_bytes >= MAX_PENDING_BYTES and self.failure is None
+
+    def _keep_merged(self, batch: Sequence[Persist]) -> None:
+        """Keep these transactions for a failing store, as one that is no larger than the tree and some history."""
+        whole = merged(batch)
+        past = deque(whole.past)
+        size = sum(len(item.record) for item in past)
+        while size > MAX_PENDING_PAST_BYTES:
+            size -= len(past.popleft().record)
+            self.past_use.dropped += 1
+        self._pending = [replace(whole, past=list(past))]
+        self._pending_bytes = 0
 
     def hurry(self) -> None:
         """Commit without delay, because a caller is waiting for the queued data."""
@@ -176,6 +202,7 @@ class Writer:
             self._commit_soon()
             return
         self._pending, self._urgent = [], False
+        self._pending_bytes = 0
         try:
             self._pace.held_up(self._timed(batch, dense=_is_dense(batch)))
         except StoreError as err:
@@ -309,6 +336,7 @@ class Writer:
 
     async def _commit(self) -> bool:
         batch, self._pending, self._urgent = self._pending, [], False
+        self._pending_bytes = 0
         if len(batch) > MERGE_ABOVE:
             batch = [merged(batch)]
         self._in_flight = len(batch)
@@ -332,7 +360,7 @@ class Writer:
         """Keep a failed batch to be retried with everything added since."""
         self._pace.failed()
         self.failures += 1
-        self._pending = [merged([*batch, *self._pending])]
+        self._keep_merged([*batch, *self._pending])
         self._set_failure(str(err) or type(err).__name__)
 
     async def _store_all(self, batch: Sequence[Persist]) -> None:

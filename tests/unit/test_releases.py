@@ -170,6 +170,7 @@ def test_what_clients_and_nodes_said_means_the_same(version: str) -> None:
 
 
 REVIEWED = {
+    ("Tree", "branches"): "harmless: the values come without the branches, as before",
     ("Batch", "ops", "ttl_ms"): "a feature of the node's hello: refused",
     ("Batch", "ops", "if_changed"): "harmless: the value is written though it is the same",
     ("Batch", "lazy"): "harmless: the write is at the level memory, and so is stored sooner",

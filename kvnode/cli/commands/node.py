@@ -40,6 +40,7 @@ _LIMITS: Final = {
     "limits.max_lazy_ms": "Readings are on disk within this time (default 30000).",
     "limits.max_connections": "Maximum open connections (default 1024).",
     "limits.max_history_bytes": "Maximum history size in bytes (default 1073741824).",
+    "limits.max_memory_bytes": "Refuse new values near this memory use, in bytes (default: no limit).",
 }
 
 SETTINGS: Final = {

@@ -9,7 +9,7 @@ from typing import Any, Final
 from anyio.abc import TaskGroup
 
 from kvnode.codec import client_messages as p
-from kvnode.core.effects import Now, Refused
+from kvnode.core.effects import Change, Now, Refused
 from kvnode.core.entry import decode_record
 from kvnode.core.path import Path
 from kvnode.node.errors import NodeError, RefusedError, Stopping
@@ -40,6 +40,7 @@ class ClientCalls:
         self._driver: Final = shared.driver
         self._send: Final = send
         self._author: Final = author
+        self._memory: Final = shared.memory
         self._senders: Final = shared.senders
         self._jobs: Final = Jobs(tasks, max_workers=shared.limits.workers, max_waiting=shared.limits.waiting)
         self._cancelled: set[int] = set()
@@ -96,6 +97,9 @@ class ClientCalls:
             records = [decode_record(record) for record in request.records]
         except ValueError as err:
             raise RequestError("bad_value", f"not a stored record: {err}") from None
+        if self._memory is not None:
+            bodies = [version.details for siblings in records for version in siblings if not version.is_tombstone]
+            self._memory.check([Change(Path(body.path), bytes(body.value)) for body in bodies])
         self._call(lambda _: self._driver.call(lambda replica, now: take_in(replica, records, now)), request)
 
     def _inspect(self, answer: Answer, request: Any) -> None:

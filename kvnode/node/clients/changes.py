@@ -25,7 +25,7 @@ from kvnode.node.errors import NodeError
 from kvnode.store.base import StoreError
 
 from .rows import View
-from .streams import FRAME_BYTES, Emit, Stream
+from .streams import FRAME_BYTES, TURN_KEYS, Emit, Stream
 from .sweep import Sweep, shows
 
 FEW_ROWS, MANY_ROWS = 8, 500
@@ -112,7 +112,9 @@ class ChangesStream(Stream):
             is_old = self._rules_are_old()
             async for key, past, reaches in self._of_history(index):
                 self._add(key, current.pop(key, []), past, reaches or (is_old and self._keeps(key, len(past))))
-            for key, versions in current.items():
+            for count, (key, versions) in enumerate(current.items(), 1):
+                if count % TURN_KEYS == 0:
+                    await anyio.lowlevel.checkpoint()
                 self._add(key, versions, [], is_old and self._keeps(key, 0))
         except (NodeError, StoreError) as err:
             self._failure = Fail(self.id, err.code, str(err))

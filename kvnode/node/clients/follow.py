@@ -27,9 +27,9 @@ from kvnode.core.pattern_index import PatternIndex
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 
-from .passes import Entry, Pass, news_for, send_rows
+from .passes import Entry, Pass, bytes_of, news_for, send_rows
 from .rows import RowEncoder, View
-from .streams import FRAME_BYTES, TURN_KEYS, Emit, Stream
+from .streams import FRAME_BYTES, MAX_QUEUE_BYTES, TURN_KEYS, Emit, Stream
 from .sweep import Sweep, shows
 from .validation import RequestError
 from .watch import MAX_QUEUE, MAX_ROUTES, REFRESH_AFTER
@@ -96,6 +96,8 @@ class FollowStream(Stream):
         self._put = 0
         """The total number of items queued so far."""
         self._taken = 0
+        self._bytes = 0
+        """The size of the live changes and events queued since the queue was last empty, less that of all sent."""
         self._ends: deque[int] = deque()
         """The values of `_put` at which a group of changes ends."""
         self._scanned = 0
@@ -167,6 +169,7 @@ class FollowStream(Stream):
             self._newest[key] = siblings
         else:
             self._queue.append((key, siblings))
+            self._bytes += bytes_of(siblings)
             self._put += 1
 
     def end_turn(self) -> None:
@@ -182,13 +185,15 @@ class FollowStream(Stream):
             return
         if self._pass is None and self._sent_context is None:
             return
+        self._bytes += len(row.value)
         self._take_newest()
         self._append(row)
         self._check_room()
 
     def _check_room(self) -> None:
         """Start over if the queue is too long."""
-        if len(self._queue) + len(self._newest) <= self._max_queue + TURN_KEYS:
+        is_large = self._bytes > MAX_QUEUE_BYTES
+        if not is_large and len(self._queue) + len(self._newest) <= self._max_queue + TURN_KEYS:
             return
         if self._pass is not None:  # during a pass, the queue holds only events
             self._lost += len(self._queue)
@@ -196,7 +201,8 @@ class FollowStream(Stream):
         elif self._latest:
             self.begin(FULL)
         else:
-            self.begin(GAP, reason=f"the reader was too slow: more than {self._max_queue} changes were waiting")
+            limit = f"{MAX_QUEUE_BYTES >> 20} MiB" if is_large else f"{self._max_queue} changes"
+            self.begin(GAP, reason=f"the reader was too slow: more than {limit} were waiting")
 
     # -- the queue -------------------------------------------------------------------------------------------
 
@@ -214,12 +220,14 @@ class FollowStream(Stream):
     def _clear(self) -> None:
         self._queue.clear()
         self._ends.clear()
+        self._bytes = 0
         self._taken = self._scanned = self._put
 
     def _take_newest(self) -> None:
         if self._newest:
             newest, self._newest = self._newest, {}
             self._extend(newest.items())
+            self._bytes += sum(map(bytes_of, newest.values()))
 
     # -- output ----------------------------------------------------------------------------------------------
 
@@ -227,6 +235,11 @@ class FollowStream(Stream):
     def backlog(self) -> int:
         """The number of items that are waiting to be sent."""
         return len(self._queue) + len(self._newest)
+
+    @property
+    def is_scanning(self) -> bool:
+        """See :attr:`Stream.is_scanning`."""
+        return self._pass is not None or bool(self._adding)
 
     @property
     def ready(self) -> bool:
@@ -305,7 +318,10 @@ class FollowStream(Stream):
             self._send_events(emit)
         else:
             send_rows(self, self._changes(), self._encoder, emit, self._flags)
-        if not self._queue and self._since_marker >= self._refresh_after and self._replica.is_current:
+        if self._queue:
+            return
+        self._bytes = 0
+        if self._since_marker >= self._refresh_after and self._replica.is_current:
             emit(self._marker())
 
     def _send_events(self, emit: Emit) -> None:
@@ -317,11 +333,13 @@ class FollowStream(Stream):
             size += len(row.value)
             queue.popleft()
         self._taken += len(rows)
+        self._bytes -= size
         self.credits -= cost_of(len(rows), emit(EventRows(self.id, tuple(rows))))
 
     def _changes(self) -> Iterator[Entry]:
         while self._queue and isinstance(item := self._queue[0], tuple):
             self._queue.popleft()
+            self._bytes -= bytes_of(item[1])
             yield item
 
     def _flags(self, count: int) -> int:

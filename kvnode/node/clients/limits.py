@@ -27,6 +27,8 @@ class ClientLimits:
     """The number of requests handled for one connection before others get a turn."""
     changes_bytes: int = 8 << 20
     """The size limit of the reply to one request for past changes. The client requests the rest separately."""
+    memory_bytes: int = 0
+    """The size of the process near which new values are refused, or 0 for no limit."""
     timeout_ms: int = 3_600_000
     """The upper limit on a write's timeout."""
     wait_ms: int = 60_000

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import anyio
 from anyio.abc import TaskGroup
+from msgspec.structs import replace
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.follow_messages import Changes, Follow
@@ -19,9 +20,10 @@ from kvnode.transport.callbacks import callback
 from .changes import ChangesStream
 from .follow import FollowStream
 from .gate import Gate
+from .outline import OutlineStream
 from .rows import RowEncoder, Scope
 from .shared import Shared
-from .streams import BackupStream, Cursor, DumpStream, Emit, EventStream, Stream, TreeStream
+from .streams import BackupStream, ConflictCursor, Cursor, DumpStream, Emit, EventStream, Stream, TreeStream
 from .validation import (
     RequestError,
     behind,
@@ -112,7 +114,10 @@ class OpenStreams:
                 connection.push()
                 return
             if stream.ready:
-                stream.produce(self._send)
+                if not stream.is_scanning:
+                    stream.produce(self._send)
+                elif not self._shared.scans.produce(stream, self._send):
+                    del self._dirty[stream]
             if stream.ended:
                 self.end(stream.id)
             elif not stream.ready:
@@ -180,9 +185,23 @@ class OpenStreams:
         return self._shared.key_encoder if request.keys else self._shared.encoder
 
     def _tree(self, request: p.Tree) -> None:
-        cursor = Cursor(checked_scope(request, self._gate.view), request.after)
-        replica, encoder = self._driver.replica, self._encoder_for(request)
+        replica = self._driver.replica
+        encoder = self._encoder_for(request)
+        scope = self._scope_of(request)
+        if request.conflicts:
+            cursor: Cursor = ConflictCursor(scope, request.after, replica)
+        elif request.branches and request.depth is not None:
+            below = self._scope_of(replace(request, depth=None))
+            self._open(OutlineStream(request, Cursor(below, request.after), replica, encoder))
+            return
+        else:
+            cursor = Cursor(scope, request.after)
         self._open(TreeStream(request.id, request.credits, cursor, replica, encoder, conflicts=request.conflicts))
+
+    def _scope_of(self, request: p.Tree | p.Watch) -> Scope:
+        scope = checked_scope(request, self._gate.view)
+        scope.sees_all = partial(self._gate.sees_all_below, request.path)
+        return scope
 
     def _dump(self, request: p.Dump) -> None:
         cursor = Cursor(Scope(checked_path(request.path)), request.after)
@@ -212,7 +231,7 @@ class OpenStreams:
         watch = WatchStream(
             request.id,
             request.credits,
-            checked_scope(request, self._gate.view),
+            self._scope_of(request),
             self._driver.replica,
             self._encoder_for(request),
             latest=request.latest,

@@ -77,9 +77,18 @@ class Pass:
         return Marker(id, {} if filtered else ranges_of(context), True, fingerprint), context.copy()
 
 
+def bytes_of(siblings: Siblings) -> int:
+    """Return the memory that a queued change keeps in use."""
+    size = 0
+    for version in siblings:
+        size += len(version.body)
+    return size
+
+
 def news_for(told: Known, known: Known) -> dict[str, tuple[int, ...]]:
     """Return the part of `known` that the client has not been sent, as a marker's context."""
-    return {inc: ticks.bounds for inc, ticks in known.map.items() if ticks.bounds != told[inc].bounds}
+    changed = {inc: ticks for inc, ticks in known.map.items() if ticks != told[inc]}
+    return {inc: (ticks if ticks.is_whole else ticks - told[inc]).bounds for inc, ticks in changed.items()}
 
 
 def send_rows(

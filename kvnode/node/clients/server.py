@@ -95,6 +95,8 @@ class ClientServer(Shared):
         status = self.driver.status() | {"clients": clients} | ({"plain_clients": plain} if plain else {})
         if (health := self.house.health()) is not None:
             status["health"] = health
+        if self.memory is not None:
+            status["memory_full"] = self.memory.refusal()
         return status | {"ready": not reasons_not_ready(status)}
 
     def stale(self, key: bytes) -> None:

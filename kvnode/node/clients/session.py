@@ -20,6 +20,7 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import FEATURES, LAST_REQUEST, WireError, decode_request, encode_part, framed, id_of
 from kvnode.codec.framing import FrameError, frame
 from kvnode.core.path import path_key
+from kvnode.node.driver import READ_BYTES
 from kvnode.node.membership import Caller
 from kvnode.security.rights import Rights
 from kvnode.transport.base import Connection, ConnectionClosed
@@ -36,6 +37,7 @@ from .writes import ClientWrites
 
 SOFTWARE: Final = "kvnode"
 
+_BRINGS_DATA: Final = frozenset({p.Batch, p.SendEvent, p.Load})
 AUTHORS_KEPT: Final = 512
 """The number of checked authors that a session remembers."""
 
@@ -67,6 +69,8 @@ class ClientSession:
         self._tasks: Final = tasks
         self._writes: Final = ClientWrites(shared, self._gate, self._send, self._author_of, caller.user)
         self._read_at = 0
+        self._room = READ_BYTES
+        """The bytes of writes and events that may come before the reader waits for the driver."""
         self._rest: list[bytes] = []
         """Requests that have been received but not yet handled."""
         self._heard = True
@@ -109,6 +113,7 @@ class ClientSession:
                 principal=self._caller.user,
                 features=FEATURES,
                 requests=LAST_REQUEST,
+                behind=self._shown(replica.behind_by()),
             )
         )
         self._streams.start()
@@ -154,6 +159,9 @@ class ClientSession:
         while True:
             if not self._rest:
                 await self._frames.deliver(self._take_all)
+            if self._room <= 0:
+                await self._driver.admit()
+                self._room = READ_BYTES
             if writes.is_full:
                 await writes.room()
             if calls.is_full:
@@ -178,9 +186,12 @@ class ClientSession:
         limits, connection, writes, calls = self._limits, self._connection, self._writes, self._calls
         turn = limits.turn_requests
         for at, payload in enumerate(payloads, 1):
-            waits = self._take(payload) is not p.Get  # a Get is answered immediately
+            kind = self._take(payload)
+            if kind in _BRINGS_DATA:
+                self._room -= len(payload)
+            waits = kind is not p.Get  # a Get is answered immediately
             if (
-                (waits and (writes.is_full or calls.is_full))
+                (waits and (self._room <= 0 or writes.is_full or calls.is_full))
                 or connection.queued_bytes > limits.output_bytes
                 or at == turn
             ):
@@ -236,8 +247,14 @@ class ClientSession:
     def _status(self, request: p.Status) -> None:
         status = self._shared.status()
         if self._gate.view is not None:  # the other fields reveal the members and their activity
-            status = {key: status[key] for key in ("node", "cluster", "version", "ready") if key in status}
+            shown = ("node", "cluster", "version", "ready", "current")
+            behind = self._shown(status["behind"])
+            status = {key: status[key] for key in shown if key in status} | {"behind": behind}
         self._send(p.Done(request.id, status))
+
+    def _shown(self, behind: int | None) -> int | None:
+        """Hide the number of missing changes from a user who may not see the activity of others."""
+        return behind if behind == 0 or self._gate.view is None else None
 
     def _gc_explain(self, request: p.GcExplain) -> None:
         key = path_key(checked_path(request.path))

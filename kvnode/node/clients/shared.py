@@ -13,8 +13,10 @@ from kvnode.node.membership import Membership
 from .admin import Inspector
 from .follow import Followers, Sender
 from .limits import ClientLimits
+from .memory_limit import MemoryLimit
 from .recent_events import RecentEvents
 from .rows import RowEncoder
+from .scan_budget import ScanBudget
 from .streams import EventStream
 from .type_guard import TypeGuard
 from .watch import WatchIndex
@@ -30,6 +32,8 @@ class Shared(ABC):
         self.membership: Final = membership
         self.encoder: Final = RowEncoder(driver.replica, driver.wall_ms, is_stale=driver.is_stale)
         self.key_encoder: Final = RowEncoder(driver.replica, driver.wall_ms, values=False, is_stale=driver.is_stale)
+        self.memory: Final = MemoryLimit(driver.replica.state, limits.memory_bytes) if limits.memory_bytes else None
+        self.scans: Final = ScanBudget(driver)
         self.watches: Final = WatchIndex()
         self.followers: Final = Followers()
         self.events: Final[dict[EventStream, None]] = {}

@@ -34,6 +34,7 @@ class LimitsConfig:
     max_skew_ms: int = 60_000
     max_connections: int = 1_024
     max_history_bytes: int = 1 << 30
+    max_memory_bytes: int = 0
     max_lazy_ms: int = 30_000
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Literal, NamedTuple
 
 from kvnode.core.handshake import ITSELF
+from kvnode.data._catching_up import catching_up
 from kvnode.data._health import HostHealth
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.text.plural import counted
@@ -111,6 +112,10 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
     if not status["current"]:
         what = "this node has not finished its first session with a peer after its store was in doubt"
         yield Finding("warning", "links", what, "link it to a peer that has all the data; it then recovers by itself")
+    elif behind := status.get("behind"):
+        yield Finding("warning", "links", f"this node is {catching_up(behind)}", "wait for it with kv wait --current")
+    if refusal := status.get("memory_full"):
+        yield Finding("error", "memory", refusal, "delete values, or raise limits.max_memory_bytes")
     yield from of_peers(status["peers"])
     if status.get("view"):
         yield from _of_view(status)

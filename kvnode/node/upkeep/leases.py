@@ -85,10 +85,13 @@ class Leases:
         return self._ends.get(version.key, {}).get(version.dot) if self._is_of_this_run(version) else None
 
     def due(self, now: Now) -> Due:
-        """Return the work that is due now."""
+        """Return a slice of the work that is due now."""
         self._follow_clock(now)
         out = Due([], [])
-        while found := self._deadlines.pop(now.mono):
+        for _ in range(self._replica.limits.slice_keys):
+            found = self._deadlines.pop(now.mono)
+            if found is None:
+                break
             _, key = found
             siblings = self._replica.tree.get(key)
             if key not in self._ends:

@@ -25,6 +25,7 @@ NAMES = {
     "Unavailable", "Undecodable", "Unfit", "Unrecorded", "Update", "Uptodate", "WatchStream", "Written",
 }  # fmt: skip
 CALLS = {
+    "behind",
     "backup", "batch", "changes", "children", "close", "compact", "conflicts", "delete", "dump", "events", "follow",
     "gc_explain", "get", "history", "inspection", "is_connected", "user", "link_changes", "load", "mirror", "node",
     "retire", "send", "set", "status", "tree", "trust", "undo", "watch", "point", "command", "hold", "release", "holds",

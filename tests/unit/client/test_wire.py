@@ -26,13 +26,13 @@ DOT = Dot(INC, 3)
 
 PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.ClientHello(1, 2, "c", "a", p.Auth("m", b"d"), ("x",), ("f",)), [64, 1, 2, "c", "a", ["m", b"d"], ["x"], ["f"]]),
-    (p.ServerHello(1, "n", 5), [65, 1, "n", 5, "", None, None, [], 8388608, 80]),
+    (p.ServerHello(1, "n", 5), [65, 1, "n", 5, "", None, None, [], 8388608, 80, 0]),
     (p.Get(7, b"k"), [66, 7, b"k"]),
     (
         p.Batch(7, (p.Op(("a", 1), b"\x01", (DOT,), 9),), "disk", 5000, "me"),
         [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False]], "disk", 5000, "me", False, False],
     ),
-    (p.Tree(7, ("a",), "a.+", 2, 10, b"k", True), [68, 7, ["a"], "a.+", 2, 10, b"k", True, False]),
+    (p.Tree(7, ("a",), "a.+", 2, 10, b"k", True), [68, 7, ["a"], "a.+", 2, 10, b"k", True, False, False]),
     (
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
         [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0],

@@ -267,7 +267,7 @@ def test_expiries_are_bounded() -> None:
     net = Net("A")
     for n in range(2_000):
         net.write("A", "x", n, expiry=net.now.wall + 10**9)
-    assert len(net["A"].state._expiries) <= 200
+    assert len(net["A"].state.expiries) <= 200
 
 
 def test_what_is_set_aside_is_bounded_and_shown() -> None:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from kvnode.core import gaps, restore
+from kvnode.core.dot_index import DotIndex
 from kvnode.core.effects import Now, Persist
 from kvnode.core.entry import Run, Version
 from kvnode.core.messages import End
@@ -90,6 +91,12 @@ def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending,
     for inc in sending.incs:
         sending.backlog.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
     _finish(self, link, sending, now)
+
+
+@bug("slices-from-a-moving-index", DotIndex, "snapshot", trace("replaced-before-its-slice.plan"))
+def look_up_each_tick_late(self: DotIndex, span: range) -> Iterator[tuple[int, bytes]]:
+    """A session lists the ticks that are live when it gets to them, instead of those that were at its start."""
+    return ((tick, key) for tick in span if (key := self.get(tick)) is not None)
 
 
 @bug("change-waits-for-a-session", Sync, "_offer_to", trace("change-during-a-copy.txt"))
