@@ -91,7 +91,7 @@ def _trusted(node: str, path: Path) -> Reading | None:
         connection.settimeout(PATIENCE_S)
         connection.connect(target)
         hello = _ask(connection, ClientHello(PROTOCOL_MIN, PROTOCOL_MAX, "kvnode-python", "kv"), ServerHello)
-        if hello.protocol != PROTOCOL_MAX:
+        if hello.protocol != PROTOCOL_MAX or hello.behind != 0:
             return None
         numbers = count(1)
 

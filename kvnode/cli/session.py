@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import anyio
 
+from kvnode.data._catching_up import catching_up
+
 from .address import node_address
-from .errors import CliError, Exit
+from .errors import CliError, Exit, complain
 from .key_files import own_identity
 from .settings import GlobalOptions
 
@@ -41,13 +43,26 @@ class CommandSession:
 
     async def each(self, rows: AsyncIterable[_T]) -> AsyncIterator[_T]:
         """Iterate over a stream, applying the timeout to each row."""
+        from kvnode.client.streams import Stream
+
         source = aiter(rows)
         while True:
-            with self.limit():
-                row = await anext(source, None)
-            if row is None:
+            with self.limit():  # a timeout costs more than most rows, so those that have arrived share one
+                if isinstance(source, Stream):
+                    arrived = await source.next_items()
+                else:
+                    first = await anext(source, None)
+                    arrived = [] if first is None else [first]
+            if not arrived:
                 return
-            yield row
+            for row in arrived:
+                yield row
+
+    def warn_if_behind(self) -> None:
+        """Warn the reader of values if the node lacks changes that its peers have."""
+        if self.client.behind != 0:
+            state = catching_up(self.client.behind)
+            complain(f"the node is {state}, so values may be missing or old; kv wait --current waits for it")
 
 
 Session = CommandSession  # its former name

@@ -54,6 +54,7 @@ class FakeClient:
 
     is_connected = True
     user = None
+    behind = 0
     entries: dict[Path, Reading] = field(default_factory=dict)
     items: Sequence[Change | Uptodate | Gap] = ()
     event_items: Sequence[EventItem] = ()

@@ -49,6 +49,7 @@ async def get(console: Console, path: tuple[Path, ...], details: bool, template:
 
     out = values_output(console, template, () if details else FIELDS)
     async with console.session() as link:
+        link.warn_if_behind()
         if len(path) > 1 or out.tabular:
             await _several(link, out, path, details)
             return

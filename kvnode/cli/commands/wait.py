@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import anyio
@@ -11,9 +12,11 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.progress import Progress
 from kvnode.cli.render import full_value, short_value
-from kvnode.cli.rows import path_argument, string_option, value_of
+from kvnode.cli.rows import PATH, string_option, value_of
 from kvnode.core.path import Path
+from kvnode.data._catching_up import catching_up
 from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
@@ -28,20 +31,33 @@ RETRY_S: Final = 0.5
         "kv wait home.attic.temp",
         "kv wait home.door --equals closed --timeout 30s",
         "kv wait home.heating.boost --absent",
+        "kv wait --current --timeout 10m",
     ),
 )
-@path_argument
+@click.argument("path", type=PATH, required=False)
 @click.option("--equals", metavar="VALUE", help="Wait for this value, written as for kv set.")
 @string_option
 @click.option("--absent", is_flag=True, help="Wait until there is no value.")
-async def wait(console: Console, path: Path, equals: str | None, as_text: bool, absent: bool) -> None:
+@click.option("--current", is_flag=True, help="Wait until the node has caught up with its peers.")
+async def wait(
+    console: Console, path: Path | None, equals: str | None, as_text: bool, absent: bool, current: bool
+) -> None:
     """Wait until PATH has a value, and print it. Returns at once if it has one already.
 
     Without --timeout the command waits forever, even for a node that has not started yet. When the time is up, the exit
     code is 1, or 3 if the node is unreachable. A stale value does not count.
+
+    With --current and no PATH, wait until the node has caught up with the peers that it can reach.
     """
     from kvnode.client import ABSENT
 
+    if current:
+        if path is not None or absent or equals is not None:
+            raise usage("--current takes no PATH, --equals or --absent")
+        await _keep_trying(console, _until_current, "the node to catch up")
+        return
+    if path is None:
+        raise usage("give a PATH, or --current")
     if absent and equals is not None:
         raise usage("--equals and --absent cannot be combined")
     if equals is None:
@@ -56,6 +72,21 @@ async def wait(console: Console, path: Path, equals: str | None, as_text: bool, 
 
 
 async def _wait(console: Console, path: Path, accepts: Callable[[Any], bool], goal: str) -> Any:
+    return await _keep_trying(console, partial(first_accepted, path=path, accepts=accepts), f"{path} to {goal}")
+
+
+async def _until_current(client: Client) -> None:
+    with Progress() as progress:
+        while True:
+            status = await client.status()
+            behind = status.get("behind", 0)
+            if behind == 0 and status.get("current", True):
+                return
+            progress.show(catching_up(behind or None))
+            await anyio.sleep(RETRY_S)
+
+
+async def _keep_trying(console: Console, until: Callable[[Client], Awaitable[Any]], goal: str) -> Any:
     from kvnode.client import Unavailable
 
     connected = warned = False
@@ -64,7 +95,7 @@ async def _wait(console: Console, path: Path, accepts: Callable[[Any], bool], go
             try:
                 async with console.session() as link:
                     try:
-                        return await first_accepted(link.client, path, accepts)
+                        return await until(link.client)
                     finally:
                         connected = link.client.is_connected
             except Unavailable as error:
@@ -72,7 +103,7 @@ async def _wait(console: Console, path: Path, accepts: Callable[[Any], bool], go
                     complain(f"waiting for the node: {error}")
                 connected, warned = False, True
             await anyio.sleep(RETRY_S)
-    what, code = (f"{path} to {goal}", Exit.NOT_FOUND) if connected else ("the node", Exit.UNREACHABLE)
+    what, code = (goal, Exit.NOT_FOUND) if connected else ("the node", Exit.UNREACHABLE)
     raise CliError(f"timed out after {console.timeout_s:g} s waiting for {what}", code)
 
 
