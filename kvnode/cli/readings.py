@@ -54,6 +54,7 @@ async def judged_readings(
 async def _stream(
     link: CommandSession, path: Path, pattern: Pattern | None, depth: int | None, keys: bool
 ) -> AsyncIterator[AsyncIterator[Reading]]:
+    link.warn_if_behind()
     with link.limit():
         rows = link.client.tree(path, pattern=pattern, depth=depth, keys=keys)
         opened = await rows.__aenter__()
@@ -63,7 +64,7 @@ async def _stream(
         await rows.__aexit__(None, None, None)
 
 
-async def advise(console: Console, out: Output, path: Path, pattern: Pattern | None) -> None:
+async def advise(console: Console, out: Output, path: Path, pattern: Pattern | None, depth: int | None = None) -> None:
     """Report that nothing was found, with hints about likely mistakes such as wildcards or slashes."""
     if line := nothing_below(path, pattern):
         out.line(line)
@@ -73,6 +74,9 @@ async def advise(console: Console, out: Output, path: Path, pattern: Pattern | N
         complain(f"{what} match {pattern.text}")
         return
     async with console.session() as link:
+        if depth is not None and await link.client.children(path, limit=1):
+            complain(f"all values lie deeper than --depth {depth}; kv tree {path} --depth {depth} names the branches")
+            return
         meant = await similar(link, path)
     complain(f"{what}; did you mean {meant}?" if meant else what)
 

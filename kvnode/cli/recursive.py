@@ -3,49 +3,82 @@
 from __future__ import annotations
 
 import sys
-from typing import Final
+from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING, Final
 
 from kvnode.core.path import Path
 from kvnode.data.system.prompts import confirm
 from kvnode.data.text.plural import counted
 
-from .errors import CliError, Exit, usage
+from .errors import CliError, Exit, complain, usage
 from .progress import Progress
 from .render import Output
 from .session import WRITE_GRACE_S, CommandSession
 
+if TYPE_CHECKING:
+    from kvnode.client import Reading
+
 BATCH_PATHS: Final = 5_000
 """The number of paths in one atomic batch."""
+BATCH_BYTES: Final = 4 << 20
 _SYSTEM: Final = "@"
 
 
 async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, *, sure: bool) -> None:
     """Delete `path` and its subtree, asking for confirmation unless `sure`.
 
-    Raises CliError if there is nothing to delete or the user declines.
+    Raises CliError if there is nothing to delete or the user declines. If it ends early, it says how far it got.
     """
     from kvnode.client import Del
 
-    paths = await _paths(link, path)
-    if not paths:
-        raise CliError(f"no value at or below {path}", Exit.NOT_FOUND)
+    link.warn_if_behind()
+    total = None
     if not sure:
-        _ask(path, len(paths))
-    batches = range(0, len(paths), BATCH_PATHS)
-    with Progress(len(paths)) as progress:
-        for at in batches:
-            progress.show(f"{at} of {len(paths)} values deleted", at)
-            deletes = [Del(one) for one in paths[at : at + BATCH_PATHS]]
-            with link.limit(extra_s=WRITE_GRACE_S):
-                await link.client.batch(deletes, ack=ack, timeout=link.timeout_s)
-    row = {"path": str(path), "deleted": len(paths), "batches": len(batches)}
-    out.one(row, lambda: f"{counted(len(paths), 'value')} at and below {path} deleted")
+        async with link.client.tree(path, keys=True) as rows:
+            total = sum([len(paths) async for paths in _batches(link.each(rows), path)])
+        if not total:
+            raise _nothing_at(path)
+        _ask(path, total)
+    deleted = batches = 0
+    last: Path | None = None
+    try:
+        async with link.client.tree(path, keys=True) as rows:
+            with Progress(total) as progress:
+                async for paths in _batches(link.each(rows), path):
+                    with link.limit(extra_s=WRITE_GRACE_S):
+                        await link.client.batch([Del(below) for below in paths], ack=ack, timeout=link.timeout_s)
+                    deleted += len(paths)
+                    batches += 1
+                    last = paths[-1]
+                    progress.show(f"{counted(deleted, 'value')} deleted", deleted)
+    except BaseException:
+        if deleted:
+            complain(f"stopped after deleting {counted(deleted, 'value')}, up to {last}; run it again for the rest")
+        raise
+    if not deleted:
+        raise _nothing_at(path)
+    row = {"path": str(path), "deleted": deleted, "batches": batches}
+    out.one(row, lambda: f"{counted(deleted, 'value')} at and below {path} deleted")
 
 
-async def _paths(link: CommandSession, path: Path) -> list[Path]:
-    """Return the paths that have a value. At the root, the system tree is excluded."""
-    async with link.client.tree(path, keys=True) as rows:
-        return [reading.path async for reading in link.each(rows) if path or reading.path[0] != _SYSTEM]
+async def _batches(rows: AsyncIterator[Reading], top: Path) -> AsyncIterator[list[Path]]:
+    """Group the paths into batches. If `top` is the root, the system tree is excluded."""
+    paths: list[Path] = []
+    size = 0
+    async for reading in rows:
+        if top or reading.path[0] != _SYSTEM:
+            paths.append(reading.path)
+            size += len(reading.path.key)
+        if len(paths) >= BATCH_PATHS or size >= BATCH_BYTES:
+            yield paths
+            paths = []
+            size = 0
+    if paths:
+        yield paths
+
+
+def _nothing_at(path: Path) -> CliError:
+    return CliError(f"no value at or below {path}", Exit.NOT_FOUND)
 
 
 def _ask(path: Path, count: int) -> None:

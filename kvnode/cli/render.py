@@ -11,24 +11,27 @@ import os
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import Any, TextIO
+from typing import Any, Final, TextIO
 
 from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
 from kvnode.data.text.yamlout import item_of_list, to_yaml
 
 from .text import ANY_CONTROL, printable
 
+_LINE: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False)
+_CANONICAL: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False, sort_keys=True, separators=(",", ":"))
+
 # -- values --------------------------------------------------------------------------------------------------
 
 
 def json_line(value: Any) -> str:
     """Format JSON on one line, with conventional spacing."""
-    return json.dumps(value, ensure_ascii=False)
+    return _LINE.encode(value)
 
 
 def canonical_json(value: Any) -> str:
     """Format canonical JSON: one line, sorted keys, no spaces."""
-    return json.dumps(value, ensure_ascii=False, sort_keys=True, separators=(",", ":"))
+    return _CANONICAL.encode(value)
 
 
 def short_value(value: Any) -> str:

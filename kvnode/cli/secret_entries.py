@@ -21,6 +21,8 @@ _IN_TEXT: Final = re.compile(
     re.IGNORECASE | re.VERBOSE,
 )
 """A PEM block, a password in a URL, a query's parameter, or a field of JSON text."""
+_SIGN: Final = re.compile("[-:=]")
+"""Each of those has one of these characters, which are far quicker to look for."""
 
 
 def holds_secret(path: Path, value: Any) -> bool:
@@ -32,12 +34,12 @@ def holds_secret(path: Path, value: Any) -> bool:
 
 
 def _is_secret(name: str, value: Any) -> bool:
-    if not value or not isinstance(value, str | list | Mapping):
+    if not value or not isinstance(value, (str, list, Mapping)):
         return False
     if _NAME.search(name):
         return True
     if isinstance(value, str):
-        return _IN_TEXT.search(value) is not None
+        return _SIGN.search(value) is not None and _IN_TEXT.search(value) is not None
     if isinstance(value, list):
         return any(_is_secret("", item) for item in value)
     return any(_is_secret(str(key), item) for key, item in value.items())

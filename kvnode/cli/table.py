@@ -26,7 +26,7 @@ class Table:
 
     def add(self, *cells: str) -> None:
         """Add a row. Cells may hold any text."""
-        self._rows.append(tuple(printable(cell) for cell in cells))
+        self._rows.append(tuple(map(printable, cells)))
         if len(self._rows) > RICH_ROWS_MAX:
             self._print_plain()
 

@@ -16,6 +16,8 @@ def _escape(match: re.Match[str]) -> str:
 
 def printable(text: str, *, multiline: bool = False) -> str:
     """Make `text` safe for a terminal. Line breaks and tabs are kept only with `multiline`."""
+    if text.isprintable():
+        return text
     return (_CONTROL if multiline else ANY_CONTROL).sub(_escape, text)
 
 

@@ -61,8 +61,10 @@ def _print(out: Output, readings: Sequence[Reading]) -> None:
 async def list_(console: Console) -> None:
     """List all conflicts. With --format jsonl, each line has path and siblings."""
     out = console.output()
-    async with console.client() as client:
-        found = await client.conflicts()
+    async with console.session() as link:
+        link.warn_if_behind()
+        with link.limit():
+            found = await link.client.conflicts()
     if not out.human:
         out.many(conflict_row(reading) for reading in found)
     elif found:

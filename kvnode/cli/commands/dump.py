@@ -32,7 +32,7 @@ from kvnode.cli.rows import below_argument
 from kvnode.cli.secret_entries import holds_secret
 from kvnode.cli.session import CommandSession
 from kvnode.codec.values import ValueCodecError, unpack
-from kvnode.core.entry import Siblings, Version, decode_record
+from kvnode.core.entry import Siblings, Version, decode_record, ordered
 from kvnode.core.path import Path
 from kvnode.core.ticks import Known
 from kvnode.data.text.plural import counted
@@ -50,7 +50,9 @@ Sink = Callable[[dict[str, Any]], None]
 def dump_row(key: bytes, record: bytes, now_ms: int, *, with_record: bool = False) -> dict[str, Any] | None:
     """Return the row for one path, or None if it has no value. With `with_record`, every path gets a row."""
     siblings: Siblings = decode_record(record)
-    versions = [version_row(v) for v in sorted(siblings, key=lambda v: v.dot) if not v.is_gone(now_ms)]
+    if len(siblings) > 1:
+        siblings = ordered(siblings)
+    versions = [version_row(v) for v in siblings if not v.is_gone(now_ms)]
     if not versions and not with_record:
         return None
     row: dict[str, Any] = {"path": str(Path.from_key(key)), "versions": versions}
@@ -62,7 +64,7 @@ def dump_row(key: bytes, record: bytes, now_ms: int, *, with_record: bool = Fals
 def version_row(version: Version) -> dict[str, Any]:
     """Return the row for a version that holds a value."""
     body = version.details
-    row: dict[str, Any] = {"dot": str(version.dot), "stamp": version.stamp, "author": body.author}
+    row: dict[str, Any] = {"dot": f"{version.inc}:{version.tick}", "stamp": version.stamp, "author": body.author}
     data = bytes(body.value)
     try:
         row["value"] = to_data(unpack(data))
@@ -116,6 +118,7 @@ async def dump(console: Console, path: Path, with_known: bool, records: bool, no
     out = Output("jsonl" if console.format == "human" else console.format)
     secrets = _Secrets(are_left_out=no_secrets)
     async with console.session() as link:
+        link.warn_if_behind()
         if with_known:
             await _print_with_known(link, out, path, records, secrets)
         else:

@@ -50,7 +50,7 @@ async def list_(
     async with judged_readings(console, path, pattern, depth, keys=keys) as rows:
         if out.human:
             if not await _table(out, rows, keys):
-                await advise(console, out, path, pattern)
+                await advise(console, out, path, pattern, depth)
             return
         with out.items() as write:
             async for reading, verdict in rows:
