@@ -43,6 +43,7 @@ STATUS: Final[Mapping[str, int]] = {
     "overloaded": 503,
     "closed": 503,
     "timeout": 504,
+    "memory_full": 507,
 }
 """The HTTP status for each error code. Other codes map to 400."""
 UNCONFIRMED: Final = frozenset({"ack_timeout", "store_unavailable"})

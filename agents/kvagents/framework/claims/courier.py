@@ -8,7 +8,6 @@ the active one, which knows repeats by their numbers.
 from __future__ import annotations
 
 import logging
-from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
@@ -22,6 +21,7 @@ from kvnode.client import Client, EventItem, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.hosts import CLAIMS, SILENCE_S
+from kvnode.data.system._bounded_queue import BoundedQueue, value_bytes
 from kvnode.data.system.wakeup import Wakeup
 
 log = logging.getLogger(__name__)
@@ -51,7 +51,7 @@ class Courier:
         self._seat: Final = seat
         self.place: Final = CLAIMS / (kind, name, "late")
         self._changed: Final = Wakeup()
-        self._kept: Final[deque[tuple[float, EventItem]]] = deque(maxlen=MOST_KEPT)
+        self._kept: Final = BoundedQueue[tuple[float, EventItem]](MOST_KEPT, lambda kept: value_bytes(kept[1].value))
         """Each event with the steady time at which it was sent."""
 
     async def run(self) -> None:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Hashable
 from typing import Final
 
 from kvnode.client import EventItem
 from kvnode.core.path import Path
+from kvnode.data.system._bounded_queue import BoundedQueue, value_bytes
 
 STARTING_S: Final = 10.0
 """After a takeover, bindings that subscribe within this time get the missed events."""
@@ -18,7 +18,7 @@ class MissedEvents:
     """The events since the former instance was last heard. Each subscriber gets each of them once."""
 
     def __init__(self) -> None:
-        self.events: Final[deque[EventItem]] = deque(maxlen=MOST_MISSED)
+        self.events: Final = BoundedQueue[EventItem](MOST_MISSED, lambda event: value_bytes(event.value))
         self._given: Final[dict[tuple[Path, int, int], set[Hashable]]] = {}
         """For each configuration entry and event, the subscribers that have got it."""
         self._ended: Final[set[Hashable]] = set()

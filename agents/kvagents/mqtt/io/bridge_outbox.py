@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections import Counter, deque
+from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import datetime
 from itertools import groupby
@@ -16,6 +16,7 @@ from kvagents.mqtt.codec import Property, Publish, Reason
 from kvagents.mqtt.io.client import ClientError, MessageRefused, MqttClient
 from kvagents.mqtt.shared_topics import SharedTopics
 from kvnode.client import Change
+from kvnode.data.system._bounded_queue import BoundedQueue
 
 MOST_WAITING: Final = 10_000
 """Maximum number of live messages queued for the remote broker. The oldest are dropped first."""
@@ -45,7 +46,7 @@ class Outbox:
         self._report: Final = report
         self._retained: dict[str, _Retained] = {}
         """The newest unconfirmed message of each local topic."""
-        self._live: deque[tuple[Publish, float]] = deque(maxlen=MOST_WAITING)
+        self._live: Final = BoundedQueue[tuple[Publish, float]](MOST_WAITING, lambda item: len(item[0].payload))
         self._wake = anyio.Event()
         self._tries: Counter[str] = Counter()
         self._given_up: dict[str, Change | None] = {}
@@ -56,10 +57,12 @@ class Outbox:
 
     def add_live(self, packet: Publish, *, is_once: bool = False) -> None:
         """Queue a message that is not retained. One that `is_once` waits neither here nor at the remote broker."""
+        good_until = math.inf
         if is_once:
-            self._live.append((msgspec.structs.replace(packet, qos=0), anyio.current_time() + ONCE_WITHIN_S))
-        else:
-            self._live.append((packet, math.inf))
+            packet = msgspec.structs.replace(packet, qos=0)
+            good_until = anyio.current_time() + ONCE_WITHIN_S
+        if self._live.append((packet, good_until)) and self._refused is None:
+            self._dropped(packet, "too many messages are waiting for the broker, so the oldest were dropped")
         self._wake.set()
 
     def add_retained(self, topic: str, packet: Publish, change: Change | None) -> None:
@@ -84,12 +87,14 @@ class Outbox:
             live = len(self._live)
             await self._send_retained(client)
             for _ in range(live):
+                if not self._live:  # one large message has displaced several
+                    break
                 packet, good_until = self._live.popleft()
                 try:
                     if anyio.current_time() < good_until and not self._gives_up(packet):
                         await self._send(client, [packet])
                 except BaseException:
-                    self._live.appendleft((packet, good_until))
+                    self._live.put_back((packet, good_until))
                     raise
             await self._wake.wait()
 

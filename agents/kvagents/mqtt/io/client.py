@@ -31,6 +31,7 @@ from kvagents.mqtt.codec import (
     encode,
 )
 from kvagents.mqtt.codec.reasons import FAILURES, text_of
+from kvagents.mqtt.io.unread import Unread
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection as Wire
 from kvnode.transport.base import ConnectionClosed, DialFailed, running
@@ -83,7 +84,7 @@ class MqttClient:
         self._can_retain = True
         self.max_qos = 2
         """The highest QoS that the broker accepts."""
-        self._messages, self.messages = anyio.create_memory_object_stream[Publish](UNREAD)
+        self.messages: Final = Unread(UNREAD)
 
     # -- requests ----------------------------------------------------------------------------------------------
 
@@ -192,7 +193,7 @@ class MqttClient:
         finally:
             for event in self._open.values():
                 event.set()
-            self._messages.close()
+            self.messages.end()
 
     async def _take(self, packet: Packet) -> None:
         if isinstance(packet, Publish):
@@ -217,7 +218,7 @@ class MqttClient:
         """Deliver a message, then acknowledge it."""
         if packet.qos < 2 or packet.packet_id not in self._held:
             try:
-                await self._messages.send(packet)
+                await self.messages.send(packet)
             except anyio.BrokenResourceError:
                 return  # the reader has closed the stream
         if packet.qos == 1:
