@@ -6,6 +6,7 @@ import argparse
 import os
 import sys
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import uvloop
@@ -34,6 +35,7 @@ def main() -> int:
     compile_kvnode()
     Kv.access = Access(tuple(options.node_arg), {})
     sizes = Sizes().divided(options.divide or (QUICK if options.quick else 1))
+    sizes = replace(sizes, load=options.keys or sizes.load)
     stages = [stage for stage in STAGES if stage.name in options.stages]
     rounds = options.rounds or (1 if options.quick else 5)
     results = uvloop.run(compare(systems, stages, sizes, rounds, options.seed, _say))
@@ -53,6 +55,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--stages", nargs="+", choices=stages, default=stages, metavar="STAGE", help=", ".join(stages))
     parser.add_argument("--rounds", type=int, help="default 5")
     parser.add_argument("--quick", action="store_true", help="a tenth of everything, one round")
+    parser.add_argument("--keys", type=int, help="the number of keys for bulk and catch-up; default 100000")
     parser.add_argument("--divide", type=int, help="divide all sizes by this")
     parser.add_argument(
         "--seed", type=int, default=int.from_bytes(os.urandom(2)), help="seed for the order within each round"

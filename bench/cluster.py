@@ -16,8 +16,10 @@ from bench.wires import Wires
 from kvnode.cli.benchmark.store import Store
 
 NODES: Final = 3
-WAIT_S: Final = 120.0
+WAIT_S: Final = 600.0
 POLL_S: Final = 0.01
+
+Probe = Callable[[], Awaitable[object]]
 
 
 class Cluster(ABC):
@@ -32,6 +34,8 @@ class Cluster(ABC):
     """Where an acknowledged write is, in a few words."""
     debian: ClassVar[tuple[str, str] | None] = None
     """The server's program and its Debian package, if there is one."""
+    has_one_loop: ClassVar[bool] = False
+    """True if the main thread of a server answers all clients."""
 
     def __init__(self, folder: Path, wires: Wires | None) -> None:
         self.folder: Final = folder
@@ -56,6 +60,12 @@ class Cluster(ABC):
     async def holds(self, node: int, count: int) -> bool:
         """Return whether this node has `count` keys and is linked. May raise any client error during its start."""
 
+    @asynccontextmanager
+    async def probe(self, node: int) -> AsyncIterator[Probe]:
+        """Yield a cheap request that this node answers by itself."""
+        async with self.store(node) as store:
+            yield lambda: store.get(0)
+
     def export(self, store: Store) -> Awaitable[int] | None:
         """Read all entries in raw form, if the system has one, and return their number."""
         return None
@@ -65,10 +75,10 @@ class Cluster(ABC):
         for server in self.servers:
             server.kill()
 
-    async def until_holds(self, node: int, count: int) -> float:
+    async def until_holds(self, node: int, count: int, poll_s: float = POLL_S) -> float:
         """Wait until :meth:`holds` is true, and return the seconds that took."""
         began = time.perf_counter()
-        await until(lambda: self.holds(node, count))
+        await until(lambda: self.holds(node, count), poll_s)
         return time.perf_counter() - began
 
     def _peer_ports(self, real: Sequence[int]) -> list[int]:
@@ -76,7 +86,7 @@ class Cluster(ABC):
         return list(real) if self.wires is None else self.wires.ports(real)
 
 
-async def until(check: Callable[[], Awaitable[bool]]) -> None:
+async def until(check: Callable[[], Awaitable[bool]], poll_s: float = POLL_S) -> None:
     """Wait until `check` is true; any exception counts as "not yet". Raises TimeoutError."""
     last: Exception | None = None
     try:
@@ -87,7 +97,7 @@ async def until(check: Callable[[], Awaitable[bool]]) -> None:
                         return
                 except Exception as exc:
                     last = exc
-                await asyncio.sleep(POLL_S)
+                await asyncio.sleep(poll_s)
     except TimeoutError:
         raise TimeoutError(f"timed out; last error: {last!r}") from last
 

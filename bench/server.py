@@ -52,6 +52,12 @@ class Server:
         """Memory in use."""
         return int(Path(f"/proc/{self.pid}/statm").read_text().split()[1]) * _PAGE_BYTES
 
+    @property
+    def peak_bytes(self) -> int:
+        """The most memory that it has used."""
+        status = Path(f"/proc/{self.pid}/status").read_text()
+        return int(status.partition("VmHWM:")[2].split()[0]) * 1024
+
     async def start(self) -> None:
         """Start it and wait until it accepts connections. Raises RuntimeError with its log."""
         self.spawn()

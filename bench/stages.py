@@ -1,22 +1,26 @@
-"""The three stages of a benchmark round, each on a fresh cluster.
+"""The stages of a benchmark round, each on a fresh cluster.
 
 * *clients*: what clients of it see, with a thousand keys
 * *bulk*: many keys: loading, reading all, the memory they take, restart
 * *cut*: the last node is cut off while the first is written to
+* *catch-up*: the last node starts again after it has missed many keys, a third of which were written twice
 """
 
 from __future__ import annotations
 
 import asyncio
+import random
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final
 
 from bench.cluster import Cluster, until
+from bench.pauses import PauseMeter
 from kvnode.cli.benchmark.measures import BULK, FAST, LOAD_BATCH, Bench, Measure, Sizes
 from kvnode.cli.benchmark.store import KEYS, Store
 from kvnode.cli.benchmark.timing import SETTLE_S, Sample, Stopwatch, in_flight
+from kvnode.transport.tasks import background_tasks
 
 CUT_WRITES: Final = 10_000
 """Writes during a cut in a full run."""
@@ -26,6 +30,8 @@ REFUSED_S: Final = 3.0
 """On the isolated side, a write without acknowledgement after this time counts as refused."""
 AGREE_S: Final = 15.0
 """The time that both sides get to agree after the cut has healed."""
+CATCH_UP_POLL_S: Final = 0.2
+"""Counting the keys is expensive for some systems, so a catch-up is checked less often."""
 DISPUTED: Final = 1
 """The key that both sides write."""
 
@@ -89,6 +95,44 @@ async def cut(cluster: Cluster, sizes: Sizes, record: Record) -> None:
         record("both", Sample(float(accepted and await _agree(cluster, near)), 1))
 
 
+async def catch_up(cluster: Cluster, sizes: Sizes, record: Record) -> None:
+    """Let a node catch up with a churned store: how long, with what pauses at any node, and with how much memory?"""
+    last = cluster.servers[-1]
+    count = sizes.load + 1
+    async with cluster.store(0) as near:
+        await near.put(0)
+        await cluster.until_holds(-1, 1)
+        await last.stop()
+        await until(lambda: _takes_a_write(near))
+        keys = range(1, sizes.load)
+        writes = [*keys, *random.Random(1).sample(keys, len(keys) // 3)]
+        for start in range(0, len(writes), LOAD_BATCH):
+            await near.put_batch(writes[start : start + LOAD_BATCH])
+        await near.put(sizes.load)  # so that a replay of the log has all keys only at its end
+    meters = [PauseMeter(cluster, node) for node in range(len(cluster.servers))]
+    last.spawn()
+    async with background_tasks() as tasks:
+        for meter in meters:
+            tasks.start_soon(meter.run)
+        record("catch-up", Sample(await cluster.until_holds(-1, count, CATCH_UP_POLL_S), count))
+        await asyncio.sleep(SETTLE_S)
+    record("pause", Sample(1000 * max(meter.wall_s for meter in meters), count))
+    if cluster.has_one_loop:
+        record("pause-cpu", Sample(1000 * max(meter.cpu_s for meter in meters), count))
+    record("peak", Sample(last.peak_bytes / 1e6, count))
+    await last.stop()
+    last.spawn()
+    await cluster.until_holds(-1, count, CATCH_UP_POLL_S)
+    record("rest", Sample(last.resident_bytes / 1e6, count))
+
+
+async def _takes_a_write(store: Store) -> bool:
+    """Try a write. A system with a leader may have to elect another one first."""
+    async with asyncio.timeout(REFUSED_S):
+        await store.put(DISPUTED, "near")
+    return True
+
+
 def _part(start: int, count: int, number: int) -> range:
     low = start + number * LOAD_BATCH
     return range(low, min(low + LOAD_BATCH, start + count))
@@ -96,13 +140,7 @@ def _part(start: int, count: int, number: int) -> range:
 
 async def _write_both(cluster: Cluster, near: Store) -> bool:
     """Write different values to one key on both sides. Return whether both accepted."""
-
-    async def near_takes_it() -> bool:
-        async with asyncio.timeout(REFUSED_S):
-            await near.put(DISPUTED, "near")
-        return True
-
-    await until(near_takes_it)  # a system with a leader may have to elect another one first
+    await until(lambda: _takes_a_write(near))
     try:
         async with asyncio.timeout(REFUSED_S), cluster.store(-1) as far:
             await far.put(DISPUTED, "far")
@@ -139,7 +177,12 @@ def _row(measure: Measure) -> Row:
     return Row(measure.name, measure.title, measure.unit, measure.more_is_better)
 
 
-STAGES: Final = (Stage("clients", clients), Stage("bulk", bulk), Stage("cut", cut, wired=True))
+STAGES: Final = (
+    Stage("clients", clients),
+    Stage("bulk", bulk),
+    Stage("cut", cut, wired=True),
+    Stage("catch-up", catch_up),
+)
 ROWS: Final = (
     *map(_row, FAST),
     *map(_row, BULK),
@@ -149,4 +192,9 @@ ROWS: Final = (
     Row("heal-bytes", "bytes per key caught up", "bytes", False),
     Row("memory", "memory per key", "bytes", False),
     Row("both", "both sides write during the cut, and agree", "yes", True),
+    Row("catch-up", "catch-up: from the start until complete", "s", False),
+    Row("pause", "catch-up: longest wait for an answer at any node", "ms", False),
+    Row("pause-cpu", "catch-up: the same in CPU time of the event loop", "ms", False),
+    Row("peak", "catch-up: peak memory of the receiver", "MB", False),
+    Row("rest", "catch-up: its memory after a restart", "MB", False),
 )

@@ -12,7 +12,7 @@ import aetcd
 from aetcd import rpc
 from aetcd.utils import prefix_range_end
 
-from bench.cluster import Cluster, until
+from bench.cluster import Cluster, Probe, until
 from bench.server import Server
 from bench.wires import Wires
 from kvnode.cli.benchmark.store import value_of
@@ -102,6 +102,11 @@ class Etcd(Cluster):
     async def store(self, node: int) -> AsyncIterator[EtcdStore]:
         async with _client(self._clients[node]) as client:
             yield EtcdStore(client)
+
+    @asynccontextmanager
+    async def probe(self, node: int) -> AsyncIterator[Probe]:
+        async with _client(self._clients[node]) as client:
+            yield lambda: client.kvstub.Range(rpc.RangeRequest(key=_key(0), serializable=True))
 
     async def holds(self, node: int, count: int) -> bool:
         async with _client(self._clients[node], call_limit_s=1) as client:

@@ -37,6 +37,7 @@ class Kv(Cluster):
     """Three nodes. If `secured`, every connection uses TLS and the client has only the rights in `RULES`."""
 
     ack: ClassVar[str]
+    has_one_loop = True
     secured: ClassVar[bool] = True
     access: ClassVar[Access] = Access()
 
@@ -80,7 +81,8 @@ class Kv(Cluster):
         status, first = await self._status(node), await self._status(0)
         linked = sum(peer["state"] == "linked" for peer in status["peers"])
         has = status["entries"] >= max(count, first["entries"]) and not status["store"]["pending"]
-        return bool(has and status["current"] and linked >= len(self.servers) - 1)
+        is_current = status["current"] and status.get("behind", 0) == 0
+        return bool(has and is_current and linked >= len(self.servers) - 1)
 
     async def _status(self, node: int) -> dict[str, Any]:
         async with connect(self._address(node), timeout=1.0, **self._options("operator")) as client:

@@ -14,7 +14,7 @@ from typing import Any
 import nats
 from nats.js.api import KeyValueConfig, StorageType
 
-from bench.cluster import Cluster, until
+from bench.cluster import Cluster, Probe, until
 from bench.server import Server
 from bench.wires import Wires
 from kvnode.cli.benchmark.store import value_of
@@ -127,6 +127,11 @@ class Nats(Cluster):
     async def store(self, node: int) -> AsyncIterator[NatsStore]:
         async with _connected(self._clients[node]) as client:
             yield NatsStore(await client.jetstream(timeout=60).key_value(BUCKET))
+
+    @asynccontextmanager
+    async def probe(self, node: int) -> AsyncIterator[Probe]:
+        async with _connected(self._clients[node]) as client:
+            yield client.flush  # a ping, since another node may answer a read
 
     async def holds(self, node: int, count: int) -> bool:
         healthy = await self._asked(node, "healthz")
