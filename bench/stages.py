@@ -30,8 +30,8 @@ REFUSED_S: Final = 3.0
 """On the isolated side, a write without acknowledgement after this time counts as refused."""
 AGREE_S: Final = 15.0
 """The time that both sides get to agree after the cut has healed."""
-CATCH_UP_POLL_S: Final = 0.2
-"""Counting the keys is expensive for some systems, so a catch-up is checked less often."""
+POLL_S_PER_KEY: Final = 2e-6
+"""Counting the keys is expensive for some systems, so a large catch-up is checked less often."""
 DISPUTED: Final = 1
 """The key that both sides write."""
 
@@ -114,7 +114,7 @@ async def catch_up(cluster: Cluster, sizes: Sizes, record: Record) -> None:
     async with background_tasks() as tasks:
         for meter in meters:
             tasks.start_soon(meter.run)
-        record("catch-up", Sample(await cluster.until_holds(-1, count, CATCH_UP_POLL_S), count))
+        record("catch-up", Sample(await cluster.until_holds(-1, count, count * POLL_S_PER_KEY), count))
         await asyncio.sleep(SETTLE_S)
     record("pause", Sample(1000 * max(meter.wall_s for meter in meters), count))
     if cluster.has_one_loop:
@@ -122,7 +122,7 @@ async def catch_up(cluster: Cluster, sizes: Sizes, record: Record) -> None:
     record("peak", Sample(last.peak_bytes / 1e6, count))
     await last.stop()
     last.spawn()
-    await cluster.until_holds(-1, count, CATCH_UP_POLL_S)
+    await cluster.until_holds(-1, count, count * POLL_S_PER_KEY)
     record("rest", Sample(last.resident_bytes / 1e6, count))
 
 

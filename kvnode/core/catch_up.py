@@ -23,9 +23,8 @@ def behind_by(state: State, links: Iterable[PeerState]) -> int | None:
         is_waiting = bool(full) and not any(link.settled for link in full)
         return None if is_waiting else 0
     greeted_with = [link.base for link in full if not link.end_got]
-    at_first = _count_lacking(state.known, greeted_with)
     by_now = _count_lacking(state.known, [*greeted_with, *(link.durable for link in full)])
-    return by_now if by_now > state.limits.behind_changes else at_first
+    return by_now if by_now > state.limits.behind_changes else _count_lacking(state.known, greeted_with)
 
 
 def _count_lacking(known: Known, others: Iterable[Known]) -> int:
