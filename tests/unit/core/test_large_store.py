@@ -105,6 +105,17 @@ def test_a_copy_resumes_with_more_holes_than_a_message_may_name() -> None:
     assert max(len(bounds) for ack in net.sent(Ack) for one in ack.states for bounds in one.known.values()) <= 12
 
 
+def test_a_redundant_write_stores_the_copied_version_that_it_relies_on() -> None:
+    net = Net("A", "B", limits=SMALL)
+    churn(net, 400)
+    begin_copy(net)
+    (version,) = net.at("B", "d.g5.k1")
+    assert not net["B"].durable_here(version.dot)
+    assert net.write("B", "d.g5.k1", 51, if_changed=True) == version.dot
+    net.flow()
+    assert net["B"].durable_here(version.dot)
+
+
 def test_waiting_tombstones_cost_a_write_nothing_and_go_when_the_member_is_back() -> None:
     def cost(tombstones: int) -> int:
         net = linked("A", "B")
