@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from kvnode.core import gaps, restore
+from kvnode.core.dot_index import DotIndex
 from kvnode.core.effects import Now, Persist
 from kvnode.core.entry import Run, Version
 from kvnode.core.messages import End
@@ -67,11 +68,19 @@ def doubt_nothing(state: Restorable, doubts: Iterable[str]) -> None:
 def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
     """A session sends its ranges before the versions that superseded them."""
     sending = link.sending
-    if sending is not None and link.estimate is not None and sending.keys and sending.ranges and not link.partial:
-        self._send(link, End({inc: t.bounds for inc, t in sending.ranges.items()}, link.digests_in, settle=False))
-        for inc, ticks in sending.ranges.items():
+    if (
+        sending is not None
+        and link.estimate is not None
+        and sending.keys
+        and sending.backlog.ranges
+        and not link.partial
+    ):
+        self._send(
+            link, End({inc: t.bounds for inc, t in sending.backlog.ranges.items()}, link.digests_in, settle=False)
+        )
+        for inc, ticks in sending.backlog.ranges.items():
             link.estimate.union(inc, ticks)
-        sending.ranges.clear()
+        sending.backlog.ranges.clear()
     _pump(self, link, now)
 
 
@@ -80,8 +89,14 @@ def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending,
     """A session computes its ranges at the end instead of the start."""
     known, live, estimate = self._state.known, self._state.live, link.estimate or Known()
     for inc in sending.incs:
-        sending.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
+        sending.backlog.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
     _finish(self, link, sending, now)
+
+
+@bug("slices-from-a-moving-index", DotIndex, "snapshot", trace("replaced-before-its-slice.plan"))
+def look_up_each_tick_late(self: DotIndex, span: range) -> Iterator[tuple[int, bytes]]:
+    """A session lists the ticks that are live when it gets to them, instead of those that were at its start."""
+    return ((tick, key) for tick in span if (key := self.get(tick)) is not None)
 
 
 @bug("change-waits-for-a-session", Sync, "_offer_to", trace("change-during-a-copy.txt"))
