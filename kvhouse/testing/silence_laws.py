@@ -7,6 +7,7 @@ from typing import Final
 
 from .journal import Fault, Journal, Look
 from .laws import REACTION_S, _channels, _is_allowed, _is_locked, _is_touched, _rules
+from .wiring import Channel
 
 WRONG_S: Final = 60.0
 """Whatever is wrong for this long must be reported."""
@@ -36,12 +37,15 @@ def wrong_is_reported(journal: Journal) -> Iterator[str]:
 
 
 def sound_is_quiet(journal: Journal) -> Iterator[str]:
-    """Until the first fault or invalid request, no error opens, and ``kv doctor`` finds no problem."""
+    """Until the first fault, invalid request or held-back door, no error opens, and ``kv doctor`` finds no problem."""
     mistakes = [fault.begin for fault in journal.faults]
     for command in journal.commands:
         output = journal.channels.get(command.path)
         if output is not None and command.value is not None and not _is_allowed(output, command.value):
             mistakes.append(command.time)
+    for _, door, sensor in _rules(journal, "closes", "pulses", "sets"):
+        if door.role in ("door", "pulse"):
+            mistakes += _held_back_at(journal, door, sensor)
     for _, output, source in _rules(journal, "copies"):
         mistakes += [move.time for move in source.moves[1:] if not _is_allowed(output, move.value)]
     for look in journal.looks:
@@ -51,6 +55,16 @@ def sound_is_quiet(journal: Journal) -> Iterator[str]:
 
 
 LAWS: Final = (wrong_is_reported, sound_is_quiet)
+
+
+def _held_back_at(journal: Journal, door: Channel, sensor: Channel) -> list[float]:
+    """Return the times at which a hold, a release or a rival has met a door's active rule. An error may follow."""
+    commands = [command for command in journal.commands if command.path == door.path and command.form != "set"]
+    spans = [(command.time, command.time + command.seconds) for command in commands]
+    for _, target, rival in _rules(journal, "closes", "sets"):
+        if target is door and rival is not sensor:
+            spans += [(move.time, move.time) for move in rival.moves[1:]]
+    return [begin for begin, end in spans if any(sensor.between(begin, end))]
 
 
 def _is_excused(fault: Fault, look: Look) -> bool:
