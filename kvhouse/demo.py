@@ -16,6 +16,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.demo import Stage, simulator_command, until_value
 from kvagents.framework.cli.demo_house import DemoHost, open_house
+from kvnode._extras import install_command
 from kvnode.transport.tasks import background_tasks
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ async def demo(stage: Stage) -> None:
     """Run the demo."""
     if missing := [name for name in LIBRARIES if find_spec(name) is None]:
         raise click.ClickException(
-            f"the demo needs {', '.join(missing)}; install the extras knx, onewire, rules and web"
+            f"the demo needs {', '.join(missing)}; run {install_command('knx', 'onewire', 'rules', 'web')}"
         )
     stage.step("A house on two hosts. Cellar has the KNX gateway, attic the thermometer, and both can run the rules.")
     gateway, knx_port = await _start_knx(stage)

@@ -20,6 +20,7 @@ from kvhouse.folder import Item
 from kvhouse.hosts import PORTS, Layout, Settings, lineup, local, name_of, user_of_program
 from kvhouse.launching import FILES, MANAGED, BadOption, launch_of, node_settings, normalised
 from kvhouse.lineup import NODE, Description, Lineup
+from kvnode._extras import install_command
 from kvnode.cli.errors import complain
 from kvnode.client import AddressError
 from kvnode.service.install import Places
@@ -100,7 +101,7 @@ def check_installed(programs: Lineup) -> None:
     extras = {"mqtt", "web", *(one.kind for one in programs.programs.values() if one.name)}
     missing = {extra: names for extra in sorted(extras) if (names := _missing_libraries(extra))}
     names = sorted({name for own in missing.values() for name in own})
-    message = f"this house needs {', '.join(names)}; install them with pip install 'kvnode[{','.join(missing)}]'"
+    message = f"this house needs {', '.join(names)}; install them with {install_command(*missing)}"
     if "aiohttp" in names:
         raise Invalid([message])
     if names:

@@ -15,6 +15,8 @@ from typing import Any, Final
 
 import anyio
 
+from kvnode._extras import install_command
+
 from .address import LineSettings
 from .connection import TransportError
 
@@ -96,7 +98,7 @@ def _open(path: str, settings: LineSettings) -> Any:
     try:
         import serial
     except ImportError:
-        raise PortError("pyserial is not installed; run pip install 'kvnode[serial]'") from None
+        raise PortError(f"pyserial is not installed; run {install_command('serial')}") from None
     try:
         return serial.Serial(path, settings.baud, rtscts=settings.rtscts, timeout=0, exclusive=True)
     except OSError as error:

@@ -13,13 +13,14 @@ import anyio
 
 from kvagents.framework import Failed
 from kvagents.gpio.chip import Edge, LineInfo, LineSettings
+from kvnode._extras import install_command
 
 try:
     import gpiod
     from gpiod.line import Bias, Direction, Drive, Value
     from gpiod.line import Edge as Edges
 except ImportError as error:  # gpiod exists only on Linux
-    raise Failed("no_gpiod", "chips of this machine need the package gpiod: pip install 'kvnode[gpio]'") from error
+    raise Failed("no_gpiod", f"chips of this machine need the package gpiod: {install_command('gpio')}") from error
 
 LOOK_S: Final = 1.0
 """The interval between checks that the chip still exists."""

@@ -18,6 +18,7 @@ from kvagents.satellite.image import MAX_DRIVER_BYTES
 from kvagents.satellite.messages import printable
 from kvagents.satellite.overview import read_boards, read_channels
 from kvagents.satellite.places import CONSOLES, status_of
+from kvnode._extras import install_command
 from kvnode.client import Change, Client
 from kvnode.core.path import Path
 from kvnode.data.text.encodings import encoding_of
@@ -93,7 +94,7 @@ async def _install(console: Console, port: str, name: Path, **given: Any) -> Non
     try:
         from kvagents.satellite.pairing import pair
     except ModuleNotFoundError as error:
-        raise click.ClickException(f"{error.name} is not installed; run pip install 'kvnode[satellite]'") from None
+        raise click.ClickException(f"{error.name} is not installed; run {install_command('satellite')}") from None
     with _cli_errors():
         await pair(console, port, name, given)
 

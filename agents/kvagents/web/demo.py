@@ -13,6 +13,7 @@ import anyio
 from kvagents.framework.cli.console import Unreachable
 from kvagents.framework.cli.demo import KV, Node, Stage, agent_command, simulator_command, until_value
 from kvagents.web import demo_house as house
+from kvnode._extras import install_command
 from kvnode.client import Put
 
 LIBRARIES: Final = ("aiohttp", "astral", "pyownet", "pymodbus", "xknx")
@@ -23,7 +24,8 @@ async def demo(stage: Stage, node: Node | None = None) -> None:
     if node is not None:
         stage.done("to open a whole house in your browser, run: kv demo --web")
     elif missing := [name for name in LIBRARIES if find_spec(name) is None]:
-        raise Unreachable(f"the house needs {', '.join(missing)}: install kvnode[web,onewire,modbus,knx,rules]")
+        install = install_command("web", "onewire", "modbus", "knx", "rules")
+        raise Unreachable(f"the house needs {', '.join(missing)}; run {install}")
     else:
         await _whole_house(stage)
 

@@ -16,6 +16,7 @@ from typing import Final
 import anyio
 import asyncclick as click
 
+from kvnode._extras import install_command
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.ending import in_order
@@ -48,7 +49,7 @@ async def demo(
     if sys.platform == "win32":
         raise CliError("the demo needs nodes, which do not run on Windows")
     if agent is None and find_spec("pyownet") is None:
-        raise CliError("the demo needs pyownet to read thermometers; run pip install pyownet")
+        raise CliError(f"the demo needs pyownet to read thermometers; run {install_command('onewire')}")
     if agent is None and not cluster and any(entry.name == DEFAULT for entry in installed(DEMOS)):
         agent = DEFAULT
 

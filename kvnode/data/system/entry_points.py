@@ -9,6 +9,8 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final
 
+from kvnode._extras import install_command
+
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint, EntryPoints
 
@@ -37,7 +39,7 @@ def complaint(entry: EntryPoint, error: Exception) -> str:
     """Explain why an entry point fails to load. A bundled agent's dependencies are in the extra of the same name."""
     text = " ".join(str(error).split()) or type(error).__name__
     if isinstance(error, ModuleNotFoundError) and entry.module.startswith(_OWN):
-        return f"{text}; install it with pip install 'kvnode[{entry.name}]'"
+        return f"{text}; install it with {install_command(entry.name)}"
     return text
 
 

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import anyio
 import anyio.to_thread
 
+from kvnode._extras import install_command
 from kvnode.node.errors import StartError
 from kvnode.node.peers.discovery import own_addresses
 from kvnode.transport.address import Address, parse_address
@@ -34,7 +35,7 @@ MOST_FOUND: Final = 256
 MOST_ADDRESSES: Final = 8
 ASK_MS: Final = 1_000
 """The timeout for fetching the details of one node."""
-MISSING: Final = "the package zeroconf is missing: pip install 'kvnode[mdns]'"
+MISSING: Final = "the package zeroconf is missing"
 
 
 class MdnsUnavailable(Exception):
@@ -83,7 +84,7 @@ def _open(interfaces: Sequence[str] | None) -> Zeroconf:
     try:
         from zeroconf import InterfaceChoice, Zeroconf
     except ImportError:
-        raise MdnsUnavailable(MISSING) from None
+        raise MdnsUnavailable(f"{MISSING}: {install_command('mdns')}") from None
     try:
         return Zeroconf(interfaces=list(interfaces) if interfaces is not None else InterfaceChoice.All)
     except OSError as err:
@@ -162,7 +163,7 @@ def machine_hosts(listen: Address) -> list[str]:
     try:
         import ifaddr
     except ImportError:
-        raise StartError(f"mdns: {MISSING}") from None
+        raise StartError(f"mdns: {MISSING}: {install_command('mdns')}") from None
     ips = [ip.ip for adapter in ifaddr.get_adapters() for ip in adapter.ips]
     found = own_addresses(listen, (ip for ip in ips if isinstance(ip, str)))
     if ":" in listen.host:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import sys
 import tomllib
 from importlib.metadata import EntryPoint, EntryPoints
@@ -12,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from kvnode._extras import install_command
 from kvnode.cli.main import HOUSE_COMMANDS
 from kvnode.data.system.entry_points import AGENTS, COMMANDS, DEMOS, PAGES, complaint, installed
 
@@ -57,7 +59,9 @@ def test_our_own_load(project: dict[str, Any]):
 def test_what_is_missing_comes_with_the_extra():
     lacks = ModuleNotFoundError("No module named 'pyownet'")
     ours, other = (EntryPoint("onewire", f"{package}.agent:X", AGENTS) for package in ("kvagents.onewire", "other"))
-    assert complaint(ours, lacks) == "No module named 'pyownet'; install it with pip install 'kvnode[onewire]'"
+    assert complaint(ours, lacks) == f"No module named 'pyownet'; install it with {install_command('onewire')}"
+    assert sys.executable in shlex.split(install_command("onewire"))
+    assert shlex.split(install_command("onewire"))[-1].startswith("pyownet>=")
     assert complaint(other, lacks) == "No module named 'pyownet'"
     assert complaint(ours, ValueError()) == "ValueError"
 

@@ -23,6 +23,7 @@ from kvagents.energy.times import DAY_S, QUARTER_S, QUARTERS_A_DAY
 from kvagents.framework import Config, checker_for, plan_bindings
 from kvagents.framework.cli.console import Console, failures_as, usage_errors
 from kvagents.framework.past import Past
+from kvnode._extras import install_command
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
@@ -33,7 +34,7 @@ T = TypeVar("T")
 
 def _require_solver() -> None:
     if find_spec("highspy") is None:
-        raise click.ClickException("a library is missing: pip install 'kvnode[schedule]'")
+        raise click.ClickException(f"a library is missing: {install_command('schedule')}")
 
 
 async def _compute(

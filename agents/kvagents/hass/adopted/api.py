@@ -14,6 +14,7 @@ import anyio
 from kvagents.framework import SECRETS, Failed, Lost, Machine, first_error
 from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.framework.toolbox.tls import client_context
+from kvnode._extras import install_command
 
 if TYPE_CHECKING:
     import aiohttp
@@ -127,7 +128,7 @@ async def _log_in(login: Login, stack: AsyncExitStack) -> aiohttp.ClientWebSocke
     try:
         import aiohttp
     except ImportError:
-        raise Failed("missing_package", "aiohttp is not installed: pip install 'kvnode[hass]'") from None
+        raise Failed("missing_package", f"aiohttp is not installed: {install_command('hass')}") from None
 
     session = await stack.enter_async_context(aiohttp.ClientSession())
     try:

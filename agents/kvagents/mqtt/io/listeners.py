@@ -11,6 +11,7 @@ import anyio
 from anyio import to_thread
 
 from kvagents.framework import CannotServe
+from kvnode._extras import install_command
 from kvnode.data._dialling import host_in
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, Listener, ListenFailed
@@ -85,7 +86,7 @@ async def listen(places: Sequence[ListenAddress], context: ssl.SSLContext | None
     except (ListenFailed, ImportError) as error:
         for listener in listeners:
             await listener.aclose()
-        missing = "WebSockets need wsproto: pip install 'kvnode[mqtt]'"
+        missing = f"WebSockets need wsproto: {install_command('mqtt')}"
         raise CannotServe(missing if isinstance(error, ImportError) else str(error)) from None
     return listeners
 

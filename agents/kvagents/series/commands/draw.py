@@ -20,6 +20,7 @@ from kvagents.series import svg
 from kvagents.series.commands.common import check_period, opened
 from kvagents.series.plot import Curve, Look, plot
 from kvagents.series.when import before
+from kvnode._extras import install_command
 from kvnode.client import KvError
 from kvnode.core.path import Path
 
@@ -94,6 +95,6 @@ def _save(file: FilePath, picture: str) -> None:
     try:
         file.write_bytes(svg.png(picture) if file.suffix.lower() == ".png" else picture.encode())
     except ImportError:
-        raise click.UsageError("writing PNG needs resvg-py: install kvnode[series], or write an .svg file") from None
+        raise click.UsageError(f"PNG needs resvg-py; write an .svg file, or run {install_command('series')}") from None
     except OSError as error:
         raise click.UsageError(f"cannot write {file}: {error.strerror}") from None

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from zeroconf import ServiceInfo
 
+from kvnode._extras import install_command
 from kvnode.cli.main import main
 from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
@@ -92,4 +93,4 @@ def test_without_the_library_it_says_what_to_install(
 
     monkeypatch.setattr(builtins, "__import__", without)
     assert main(["node", "find"]) == 70
-    assert capsys.readouterr().err == f"kv: {mdns.MISSING}\n"
+    assert capsys.readouterr().err == f"kv: {mdns.MISSING}: {install_command('mdns')}\n"
