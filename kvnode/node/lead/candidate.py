@@ -47,8 +47,10 @@ from .entries import (
     devices_in,
     failing_programs_in,
     gateways_on,
+    is_house_in,
     is_overtaken_in,
     is_preferred_in,
+    on_fallback_in,
     standings_in,
     value_of,
 )
@@ -302,6 +304,7 @@ class Candidate:
             is_store_failing=self._driver.store.failure is not None,
             failing_programs=self._failing_programs,
             favour=self._favour(now),
+            is_house=is_house_in(replica),
         )
 
     def _favour(self, now: Now) -> Favour:
@@ -359,8 +362,19 @@ class Candidate:
     def _note_absences(self, facts: Facts, down: list[str], now_s: float) -> None:
         gone = set(down) - self._driver.replica.reachable()
         current = {self._name, *self._standing.current}
-        self._absences.step(facts.agents, self._standing.active, gone, current, now_s)
+        moved = self._on_fallback(down)
+        agents = {host: own - moved for host, own in facts.agents.items()}
+        self._absences.step(agents, self._standing.active, gone, current, now_s)
         self._clients.show_absent(self._absences.statuses)
+
+    def _on_fallback(self, down: list[str]) -> set[str]:
+        """Return the agents that have lost their node, and go on through another ``--node``. A house gives only one."""
+        replica = self._driver.replica
+        if is_house_in(replica):
+            return set()
+        agents = {agent for host in down for agent in self._others[host].agents}
+        agents -= {agent for agent, instance in self._instances.items() if instance.is_ready}
+        return on_fallback_in(replica, agents, set(down))
 
     def _report(self, down: list[str], now_s: float) -> None:
         """Report the hosts that are down, on one host only. A host that is cut off cannot tell."""
@@ -370,6 +384,7 @@ class Candidate:
             self._driver.report(HOST_DOWN, "hosts", "all hosts are heard", resolved=True)
             return
         stopped = {agent for host in down for agent in self._others[host].agents}.difference(*up.values())
+        stopped -= self._on_fallback(down)
         text = f"{' and '.join(down)} {'is' if len(down) == 1 else 'are'} down or cut off; "
         text += f"this stops {', '.join(sorted(stopped))}" if stopped else f"{self._name} runs the house"
         if gateways := gateways_on(self._driver.replica, down):

@@ -5,6 +5,7 @@ second. There is no vote, since two hosts have no majority. Instead, a host know
 by *witnesses*: the router and the network devices of the house.
 
 1. A roaming agent runs on the lead. If the lead cannot run it, it stays where it is, or goes to the best other host.
+   Without a house, it also stays where it runs unless the lead is fitter: a standby displaces nothing.
 2. A host starts an agent only once it has caught up, and each other host of that agent is heard or replaceable.
 3. A silent host is replaceable once a witness has answered during its silence. A witness that has just come back does
    not count yet, because the silent host may be about to follow.
@@ -17,6 +18,7 @@ by *witnesses*: the router and the network devices of the house.
 7. A host that has stalled for long enough to be replaced gives up everything, and starts over.
 8. A lead resigns once another host has been fitter for a while, and the fittest host follows it. See ``fitness``.
 9. A host whose own link is lossy, or that has just got its address back, expects silences. It waits :data:`BLIND_S`.
+10. A host has no reason to send beats until it learns of its first standby. So a new rival gets time to answer.
 """
 
 from __future__ import annotations
@@ -82,6 +84,8 @@ class Facts:
     failing_programs: frozenset[str] = frozenset()
     """The programs of this host that a restart has not cured."""
     favour: Favour = Favour.NONE
+    is_house: bool = True
+    """The roaming agents of a house run together."""
 
 
 @dataclass(slots=True)
@@ -113,6 +117,8 @@ class Election:
         self._fitter_since: dict[str, float] = {}
         """While this host leads, the hosts that would be better leads."""
         self._rivals: frozenset[str] = frozenset()
+        self._new_rivals: dict[str, float] = {}
+        """The hosts that have not been heard since they became rivals, each with that time."""
         self._facts = Facts({}, frozenset())
         self._hosts_of: dict[str, list[str]] = {}
         """The hosts of each roaming agent."""
@@ -128,6 +134,7 @@ class Election:
             return False
         since = before.since if before is not None and now < before.at + SILENCE_S else now
         self._heard[host] = _Heard(beat, now, since)
+        self._new_rivals.pop(host, None)
         return before is None or before.beat != beat or now >= before.at + SUSPECT_S
 
     def _may_be_old(self, beat: Beat, before: _Heard, now: float) -> bool:
@@ -150,7 +157,9 @@ class Election:
         self._stepped_at = now
         if facts.agents != self._facts.agents:
             self._hosts_of = _roaming(facts.agents)
-            self._rivals = frozenset(host for hosts in self._hosts_of.values() for host in hosts) - {self._name}
+            rivals = frozenset(host for hosts in self._hosts_of.values() for host in hosts) - {self._name}
+            self._new_rivals |= dict.fromkeys(rivals - self._rivals, now)
+            self._rivals = rivals
         self._facts = facts
         others = self._others(now)
         self._able = frozenset(agent for agent in facts.ready if self._can_run(agent, others, now))
@@ -285,12 +294,18 @@ class Election:
 
     def _is_replaceable(self, host: str, agent: str, now: float) -> bool:
         silence_s, testimony = self.silence_s(host, now), self.testimony
+        if self._is_awaited(host, now):
+            return False
         if silence_s < (SILENCE_S if host in self._heard else RETURN_S) or self._expects_silence(host, now):
             return False
         if testimony.any_has_answered(now - silence_s + SUSPECT_S, now):
             return True
         may_act_blindly = not testimony.names or host not in self._heard or agent in self._facts.needed_here
         return may_act_blindly and silence_s >= BLIND_S and not testimony.is_one_returning(now)
+
+    def _is_awaited(self, host: str, now: float) -> bool:
+        """Return True while a new rival has time to send its first beat."""
+        return now < self._new_rivals.get(host, -math.inf) + RETURN_S
 
     def _expects_silence(self, host: str, now: float) -> bool:
         """After a restart of the router, the other host may still be waiting for its own address."""
@@ -355,6 +370,8 @@ class Election:
             return False
         if lead := _lead_among(beats):
             return lead == self._name and not self._should_resign(now)
+        if any(self._is_awaited(host, now) for host in self.unheard(now)):
+            return False
         handicaps = _handicaps(able)
 
         def rank(host: str) -> tuple[object, ...]:
@@ -371,8 +388,18 @@ class Election:
         lead = _lead_among(beats)
         if not running and lead in self._heard and now < self._heard[lead].since + BEAT_S:
             return False  # its agent may have rested while this host was silent, and be about to go on
+        if running.keys() == {self._name} and not self._gives_way_to(lead, able):
+            return True
         chosen = lead if lead in able else _best(running or able)
         return chosen == self._name and (self._name in running or not running)
+
+    def _gives_way_to(self, lead: str, able: Mapping[str, Beat]) -> bool:
+        """Return True if an agent that runs here is to move to the lead."""
+        if self._facts.is_house:
+            return True
+        own = self.beat.fitness
+        handicaps = _handicaps(able)
+        return own is not None and lead in handicaps and handicaps[lead] < Handicap.of(own, own.lost)
 
 
 def _roaming(agents: Mapping[str, frozenset[str]]) -> dict[str, list[str]]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Set
+from datetime import datetime
 from typing import Any, Final
 
 from kvnode.codec.values import ValueCodecError, unpack
@@ -13,7 +14,9 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import name_of
 from kvnode.data._health import HEALTH, HostHealth
 from kvnode.data._lead import CHOSEN, LEAD, PREFERRED
+from kvnode.data.applied import RECORD
 from kvnode.data.hosts import HOSTS, Standing
+from kvnode.data.sources import STATUS, agent_path, state_of
 
 _NETWORK_BUSES: Final = Path(("@", "buses")) / ("tcp",)
 FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key, HEALTH.key, LEAD.key)
@@ -57,6 +60,27 @@ def failing_programs_in(replica: Replica) -> frozenset[str]:
 def is_preferred_in(replica: Replica) -> bool:
     """Return True if the house file prefers this host."""
     return any(value is True for _, value in _entries(replica, PREFERRED / (replica.name,)))
+
+
+def is_house_in(replica: Replica) -> bool:
+    """Return True if the files of a house have been applied to the cluster."""
+    return any(not version.is_tombstone for version in replica.tree.get(RECORD.key))
+
+
+def has_stopped_in(replica: Replica, agent: str, now: datetime) -> bool:
+    """Return True if an agent has reported its end, or its report is overdue."""
+    status = read(replica.tree.at(STATUS / agent_path(agent)), NEWEST, 0, value_of)
+    return status is not None and state_of(status.value, now) in ("stopped", "lost")
+
+
+def on_fallback_in(replica: Replica, agents: Iterable[str], down: Set[str]) -> set[str]:
+    """Return those agents of hosts that are `down` which last reported through another node, one within reach."""
+    moved = set()
+    for agent in agents:
+        status = read(replica.tree.at(STATUS / agent_path(agent)), NEWEST, 0, value_of)
+        if status is not None and name_of(status.winner.inc) in {replica.name, *replica.reachable()} - down:
+            moved.add(agent)
+    return moved
 
 
 def choice_in(replica: Replica) -> Version | None:
