@@ -77,6 +77,7 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
         with (
             tempfile.TemporaryDirectory(prefix="house-") as folder,
             patch("kvagents.framework.running.agent.platform", SimpleNamespace(node=running_place)),
+            patch("kvnode.node.lead.candidate.is_house_in", lambda replica: True),
             patch("kvhouse.address.keeper.Interface", Interface),
         ):
             result = anyio.run(main, FilePath(folder), backend_options={"loop_factory": VirtualLoop})
