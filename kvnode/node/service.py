@@ -183,6 +183,11 @@ class Node:
                 tasks.start_soon(self._serve, listener, users.get(listener.address.path))
             for each in (found for found in self.config.user_sockets if found.user == EACH_AGENT):
                 tasks.start_soon(serve_each_agent, each, self.membership, self._serve)
+            if self.config.insecure and not self.address.is_loopback and self.membership.allows_plain:
+                _log.warning(
+                    "THIS STORE IS OPEN: anyone who can reach its port can read and write everything; "
+                    "to close it, run kv cluster secure, and then kv cluster lock"
+                )
             _log.info("ready", extra={"address": str(self.address), "entries": len(self.replica.tree)})
             ready(self.address)
             self._manager.tell("READY=1", f"STATUS=serving on {self.address}")
