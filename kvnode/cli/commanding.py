@@ -11,6 +11,7 @@ from kvnode.cli.writing import write_limit
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
+    from kvnode.data.outcomes import Result
     from kvnode.data.points import Points
 
 
@@ -47,5 +48,11 @@ async def command_point(
     else:
         if not out.human:
             out.one(row, str)
-        code = Exit.ACK_TIMEOUT if result.outcome is Outcome.PENDING else Exit.REFUSED
-        raise CliError(f"{asked}: {result}", code)
+        raise not_carried_out(asked, result, Exit.REFUSED)
+
+
+def not_carried_out(subject: str, result: Result, code: Exit) -> CliError:
+    """Build the error for a command that has not been carried out. `code` applies if that is final."""
+    if result.is_open:
+        return CliError(f"{subject}: {result}; the command may still be carried out", Exit.ACK_TIMEOUT)
+    return CliError(f"{subject}: {result}", code)

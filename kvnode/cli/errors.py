@@ -39,7 +39,7 @@ EXIT_MEANING: Final = {
     Exit.REFUSED: "the node refused the request: a failed compare-and-set, an exceeded limit or a conflict; or a "
     "device did not carry out a command",
     Exit.ACK_TIMEOUT: "the write was applied, but not acknowledged at the requested level; its dot is printed. "
-    "Or a command has no outcome yet",
+    "Or a command has not been carried out, but still may be",
     Exit.DIVERGED: "kv verify found nodes that know the same changes but hold different values",
     Exit.FAILED: "any other failure, such as an internal error or a full disk",
     Exit.INTERRUPTED: "interrupted by Ctrl-C (except for watch, which then exits with 0)",
@@ -57,6 +57,7 @@ _CODES: Final = {
     "ack_timeout": Exit.ACK_TIMEOUT,
     "store_unavailable": Exit.ACK_TIMEOUT,
     "bad_value": Exit.USAGE,
+    "bad_state": Exit.USAGE,
     "bad_path": Exit.USAGE,
     "bad_address": Exit.USAGE,
 }

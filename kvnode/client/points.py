@@ -200,7 +200,7 @@ async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wa
     for path, src in waiting.given_up().items():
         with suppress(KvError):  # a newer command has replaced it
             await client.batch([Del(src, frozenset([dots[path]]))])
-    return {path: waiting.result(path) for path in dots}
+    return {path: waiting.final_result(path) for path in dots}
 
 
 def _is_open(result: Result) -> bool:
@@ -265,6 +265,16 @@ class _Waiting:
 
     def _is_visible(self, source: Source) -> bool:
         return source.agent in self._points.statuses
+
+    def final_result(self, path: Path) -> Result:
+        """The result after the wait. A command that is neither answered nor withdrawn may still be carried out."""
+        result = self.result(path)
+        if result.outcome is not Outcome.FAILED or path in self._answered or path in self.given_up():
+            return result
+        agent = self._sources[path].agent
+        if self._points.statuses[agent].absence(agent, SYSTEM.now()) is not None:
+            return Result(Outcome.PENDING, result.message)
+        return Result(Outcome.FAILED, result.message, result.took, is_retried=True)
 
     def result(self, path: Path) -> Result:
         """The result so far. A value that no agent provides is done once it is written."""

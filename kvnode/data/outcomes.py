@@ -7,7 +7,7 @@ A command is a write to a point's command path, SRC. The device's agent records 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final, Protocol, Self
 
@@ -61,6 +61,13 @@ class Result:
     outcome: Outcome
     message: str = ""
     took: Any = None
+    is_retried: bool = field(default=False, compare=False)
+    """True if it has failed because the device is out of reach, and the agent goes on trying for ``command_age``."""
+
+    @property
+    def is_open(self) -> bool:
+        """True if the command has not been carried out, but still may be."""
+        return self.outcome is Outcome.PENDING or self.is_retried
 
     @property
     def is_carried_out(self) -> bool:
@@ -74,6 +81,8 @@ class Result:
             row["message"] = self.message
         if self.took is not None:
             row["took"] = to_data(self.took)
+        if self.is_retried:
+            row["retried"] = True
         return row
 
     def __str__(self) -> str:
@@ -100,6 +109,8 @@ class Last:
         """Return the ``last`` of a record."""
         result = self.result
         more = {"message": result.message or None, "took": result.took, "holder": self.holder}
+        if result.is_retried:
+            more["retried"] = True
         return {"dot": self.dot, "outcome": str(result.outcome)} | {k: v for k, v in more.items() if v is not None}
 
     @classmethod
@@ -108,7 +119,9 @@ class Last:
         last = record.get("last") if isinstance(record, dict) else None
         if not isinstance(last, dict) or last.get("outcome") not in tuple(Outcome):
             return None
-        result = Result(Outcome(last["outcome"]), str(last.get("message", "")), last.get("took"))
+        result = Result(
+            Outcome(last["outcome"]), str(last.get("message", "")), last.get("took"), bool(last.get("retried"))
+        )
         holder = last.get("holder")
         return cls(str(last.get("dot")), result, holder if isinstance(holder, str) else None)
 

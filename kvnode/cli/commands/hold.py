@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Final
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.commanding import not_carried_out
 from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
-from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.errors import Exit
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import PATH, path_argument, string_option, value_of
 from kvnode.cli.table import print_rows
@@ -89,4 +90,4 @@ def _print(console: Console, path: Path, asked: str, result: Result) -> None:
     if result.is_carried_out or not out.human:
         out.one({"path": str(path)} | result.row(), lambda: f"{asked}  ({result})")
     if not result.is_carried_out:
-        raise CliError(f"{path}: {result}", Exit.NOT_FOUND)
+        raise not_carried_out(str(path), result, Exit.NOT_FOUND)
