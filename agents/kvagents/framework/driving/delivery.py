@@ -278,6 +278,8 @@ class Sender:
         is_overtaken = delivery.cause is Cause.COMMAND and delivery.before not in (None, part.reports.value)
         if delivery is part.delivery and (is_overtaken or error.code in _BAD_VALUES or _fails_for_good(part, delivery)):
             self.give_up(part)
+        elif delivery is part.delivery and (is_explained or error.code in ("no_answer", *_NOT_SENT)):
+            part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_retried=True))
 
     def progressed(self, part: Part) -> None:
         """Give more time to a value that comes closer. A motor whose arrival was announced early is awaited again."""
