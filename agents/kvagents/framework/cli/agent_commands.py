@@ -37,7 +37,8 @@ def _run_command(kind: AgentKind[Any]) -> click.Command:
 
     text = (
         f"Run an agent: {kind.summary}.\n\nIts configuration is stored at and below agent.{kind.kind}.NAME. "
-        "Configuration options are written there at startup. The agent runs until interrupted."
+        "Configuration options are written there when they are new or changed, so later edits survive a restart. "
+        "The agent runs until interrupted."
     )
     examples = (
         f"kv agent run {kind.kind} house",
@@ -80,7 +81,7 @@ async def _status(console: Console, agent: Path, values: bool) -> None:
     """Show the status of all agents, or of those below AGENT, such as onewire.house.
 
     The state is running or stopped, as last reported by the agent, or lost if its report is overdue. --values lists the
-    values that the agents write, with their quality.
+    values that the agents write, with their quality. The note names the nodes on which another instance stands by.
     """
     async with console.client() as client:
         found = await read_status(client, agent)
@@ -91,9 +92,9 @@ async def _status(console: Console, agent: Path, values: bool) -> None:
     else:
         shown = [state.shown(now) for state in found.agents]
         headings = ["AGENT", "STATE", "SEEN", "SINCE", "BINDINGS", "ERRORS"]
-        if any("note" in row for _, row in shown):
+        if any(state.note for state in found.agents):
             headings.append("NOTE")
-            shown = [((*cells, row.get("note", "")), row) for cells, row in shown]
+            shown = [((*cells, state.note), row) for (cells, row), state in zip(shown, found.agents, strict=True)]
         console.show(headings, shown, empty="no agents have run")
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from kvagents.framework.claims.standby import standby_nodes
 from kvagents.framework.cli.console import cell_text
 from kvagents.framework.tree.reads import values_below
 from kvnode.client import Client, Reading
@@ -26,6 +27,16 @@ class AgentState:
     name: str
     status: Mapping[str, Any]
     errors: int
+    standby: tuple[str, ...] = ()
+    """The nodes on which another instance waits."""
+
+    @property
+    def note(self) -> str:
+        """The agent's own note, and its standbys."""
+        notes = [self.status["note"]] if isinstance(self.status.get("note"), str) else []
+        if self.standby:
+            notes.append(f"standby on {', '.join(self.standby)}")
+        return "; ".join(notes)
 
     def shown(self, now: datetime) -> tuple[tuple[str, ...], dict[str, Any]]:
         """Return the human- and machine-readable forms."""
@@ -34,6 +45,8 @@ class AgentState:
         cells = (self.name, state, _ago(seen, now), _ago(since, now), cell_text(bindings), str(self.errors))
         row = {"agent": self.name, "state": state, "seen": seen, "since": since, "bindings": bindings}
         note = {"note": self.status["note"]} if isinstance(self.status.get("note"), str) else {}
+        if self.standby:
+            row["standby"] = list(self.standby)
         return cells, {**row, "errors": self.errors, **note}
 
 
@@ -81,7 +94,10 @@ async def read_status(client: Client, only: Path = ROOT) -> Overview:
     for path, source in points.sources.items():
         if source.agent in found:
             values.append(ValueState(path, source, await visible(client, path), found[source.agent], points))
-    agents = (AgentState(name, status, counts[name]) for name, status in found.items())
+    standbys = await standby_nodes(client)
+    agents = (
+        AgentState(name, status, counts[name], tuple(sorted(standbys.get(name, ())))) for name, status in found.items()
+    )
     return Overview(tuple(agents), tuple(values))
 
 

@@ -130,7 +130,7 @@ def _parser(kind: AgentKind[Any]) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog=f"kv agent run {kind.kind}",
         description=f"{kind.summary}. The configuration is stored at and below agent.{kind.kind}.NAME. "
-        "Configuration options are written there at startup.",
+        "Configuration options are written there when they are new or changed.",
     )
     parser.add_argument("name", metavar="NAME", help="name of this agent")
     node_help = f"a node, HOST:PORT or unix:PATH; repeat to add fallbacks (default: ${NODE_VARIABLE})"

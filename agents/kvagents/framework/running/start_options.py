@@ -1,0 +1,49 @@
+"""Writes the options of ``kv agent run`` to the agent's entry, without undoing later edits.
+
+``@.claims.KIND.NAME.options`` has a hash of each option as it was last given. An option that is given again unchanged,
+as at each restart of a container, leaves the entry alone. So the newer of the two wins, option or edit.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import logging
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from kvagents.framework.claims.claim import CLAIMS
+from kvagents.framework.running.config_watch import override
+from kvagents.framework.tree.reads import value_at
+from kvnode.client import AckTimeout, Client
+from kvnode.codec.values import pack
+from kvnode.core.path import Path
+
+log: Final = logging.getLogger(__name__)
+
+
+async def apply_options(kv: Client, root: Path, options: Mapping[str, Any]) -> None:
+    """Write the new and changed options to the entry `root`, and log each disagreement with it. Raises KvError."""
+    if not options:
+        return
+    place = CLAIMS / (*root[1:], "options")
+    entry = await value_at(kv, root)
+    last_hashes = await value_at(kv, place)
+    if not isinstance(entry, dict):
+        entry = {}
+        last_hashes = {}
+    if not isinstance(last_hashes, dict):
+        last_hashes = {}
+    hashes = {key: hashlib.sha256(pack(value)).hexdigest()[:16] for key, value in options.items()}
+    changed = {key: value for key, value in options.items() if hashes[key] != last_hashes.get(key)}
+    for key, value in options.items():
+        if pack(entry.get(key)) == pack(value):
+            continue
+        if key not in changed:
+            log.warning("--%s is ignored, because it was edited later in the tree; see kv edit %s", key, root)
+        elif key in entry:
+            log.warning("--%s replaces a different value at %s", key, root)
+    await override(kv, root, changed)
+    if changed:
+        with suppress(AckTimeout):  # the write was applied
+            await kv.set(place, last_hashes | hashes)
