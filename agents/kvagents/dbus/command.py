@@ -11,6 +11,7 @@ import asyncclick as click
 
 from kvagents.dbus.access import Address
 from kvagents.framework import Config, Failed, Machine, first_error, shown, values_below
+from kvagents.framework.cli.agent_names import check_agent_name
 from kvagents.framework.cli.console import (
     AgentGroup,
     Console,
@@ -105,6 +106,7 @@ async def _bind(console: Console, agent: str, target: str, dest: Path, name: Pat
     root = Path(("agent", "dbus", agent))
     path = root / (name or (re.sub(r"\W+", "_", str(dest)),))
     async with console.client() as client:
+        await check_agent_name(client, "dbus", agent)
         entries = await values_below(client, root)
         for problem in kind.plan(Config(root, entries | {path: entry})).problems:
             if path.is_below(problem.path):

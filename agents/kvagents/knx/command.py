@@ -13,6 +13,7 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework import AttributeProblem, Config, checker_for, values_below
+from kvagents.framework.cli.agent_names import check_agent_name
 from kvagents.framework.cli.console import (
     AgentGroup,
     Console,
@@ -231,6 +232,9 @@ async def _import(
 
     with usage_errors(sorts=(EtsError, OSError)):
         groups = await anyio.to_thread.run_sync(read)
+    if into is None:
+        async with console.client() as client:
+            await check_agent_name(client, "knx", agent)
     there = {} if into is not None else await _entries(console, root)
     groups = as_before(groups, there)
     wanted = entries(groups, root, src)

@@ -8,6 +8,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
+from kvagents.framework.cli.agent_names import check_agent_name
 from kvagents.framework.cli.console import AgentGroup, Console, ParsedParam, PathParam, Unreachable, usage_errors
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.onewire.agent import OneWire
@@ -125,6 +126,7 @@ async def _bind(console: Console, agent: str, device: Rom, dest: Path, name: Pat
         path /= str(own["attr"])
         entry["device"] = str(device)
     async with console.client() as client:
+        await check_agent_name(client, "onewire", agent)
         expect = await _check(client, path, entry)
         await client.set(path, entry, timeout=console.timeout_s, expect=expect)
     console.show({"ENTRY": "path", "VALUE": "value"}, [{"path": str(path), "value": entry}])

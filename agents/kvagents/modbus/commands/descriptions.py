@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
+from kvagents.framework.cli.agent_names import check_agent_name
 from kvagents.framework.cli.console import Columns, Console, PathParam, command, parameters, usage_errors
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.modbus.commands.lines import ADDRESS, LINE, address_of, attributes_of, device_of, points_of
@@ -112,5 +113,6 @@ async def bind(
         write_into(console, into, f"modbus-{agent}-{name}", {path: entry})
         return
     async with console.client() as client:
+        await check_agent_name(client, "modbus", agent)
         await client.set(path, entry, timeout=console.timeout_s)
     console.answer({"path": str(path), "value": entry}, f"{path} is written; kv agent run modbus {agent} reads it")

@@ -1,0 +1,31 @@
+"""Catches a misspelt agent before a command writes entries that nothing would read."""
+
+from __future__ import annotations
+
+from string import digits
+
+import asyncclick as click
+
+from kvnode.client import Client
+from kvnode.core.path import Path
+from kvnode.data.sources import STATUS
+from kvnode.data.text.spelling import did_you_mean
+
+
+async def check_agent_name(client: Client, kind: str, name: str) -> None:
+    """Raise UsageError if the agent is unknown and its name is close to a known one. Warn of any other second agent.
+
+    An agent is known once it has run or has entries. Numbered names, such as bus1 and bus2, do not count as close.
+    """
+    entries = Path(("agent", kind))
+    known = set()
+    for parent in (entries, STATUS / (kind,)):
+        async with client.tree(parent, keys=True) as rows:
+            known |= {str(row.path[len(parent)]) async for row in rows if row.path != parent}
+    if not known or name in known:
+        return
+    unrelated = [other for other in sorted(known) if other.rstrip(digits) != name.rstrip(digits)]
+    if hint := did_you_mean(name, unrelated):
+        create = f"kv set {entries / (name,)} '{{}}'"
+        raise click.UsageError(f"there is no agent {kind}/{name}{hint} To create it, run {create}")
+    click.echo(f"kv: warning: {kind}/{name} is a new agent, beside {', '.join(sorted(known))}", err=True)
