@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+import anyio
 import asyncclick as click
+import msgspec
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import below_argument
+from kvnode.cli.session import CommandSession
 from kvnode.cli.table import Table
 from kvnode.core.path import Path
 
@@ -18,9 +21,11 @@ if TYPE_CHECKING:
     from kvnode.codec.admin_messages import Verified
 
 WAIT_S: Final = 10.0
+POLL_S: Final = 0.1
 
 MEANING: Final = {
     "equal": "holds the same values",
+    "confirmed": "has confirmed all changes, through other nodes",
     "behind": "differs: changes are in transit",
     "diverged": "DIVERGED: both know the same changes, but these paths differ",
     "unlinked": "not linked, so not compared",
@@ -28,6 +33,7 @@ MEANING: Final = {
 }
 _CODES: Final = {
     "equal": Exit.OK,
+    "confirmed": Exit.OK,
     "behind": Exit.NOT_FOUND,
     "unlinked": Exit.UNREACHABLE,
     "silent": Exit.UNREACHABLE,
@@ -50,7 +56,8 @@ _CODES: Final = {
 async def verify(console: Console, path: Path, peer: str | None, wait_s: float) -> int:
     """Compare the values at and below PATH (default: all) with each peer of the node.
 
-    Only fingerprints are sent where nodes agree. Changes in transit have --wait seconds to arrive.
+    Only fingerprints are sent where nodes agree. Changes in transit have --wait seconds to arrive. A member that
+    is reached only through other nodes is not compared, but must confirm that it has every change that this node has.
 
     The exit code is 0 if all nodes agree, 1 if changes are still in transit, 3 if a peer did not answer, and 6 if two
     nodes know the same changes but hold different values. Please report the last case; kv diff shows the details.
@@ -58,12 +65,33 @@ async def verify(console: Console, path: Path, peer: str | None, wait_s: float) 
     out = console.output()
     async with console.session() as link:
         found = await link.client.inspection.verify(path, peer, wait_s)
+        found = await _with_distant_members(link, found, wait_s)
         name = link.client.node
     if out.human:
         _show(out, name, found)
     else:
         out.many(_row(row) for row in found)
     return max((_CODES.get(row.result, Exit.FAILED) for row in found), default=Exit.OK)
+
+
+async def _with_distant_members(link: CommandSession, rows: list[Verified], wait_s: float) -> list[Verified]:
+    """Judge the members without a direct link by their acknowledgements, which the nodes in between pass on."""
+    results = {row.peer: row for row in rows}
+    awaited = {row.peer for row in rows if row.result == "unlinked"}
+    deadline = anyio.current_time() + wait_s
+    while awaited:
+        with link.limit():
+            peers = (await link.client.status()).get("peers", [])
+        lags = {peer["name"]: peer["lag"] for peer in peers if peer["name"] in awaited and peer.get("reachable")}
+        for name, lag in lags.items():
+            if lag is not None:
+                result = "behind" if lag else "confirmed"
+                results[name] = msgspec.structs.replace(results[name], result=result, they_lack=lag)
+        awaited = {name for name, lag in lags.items() if lag != 0}
+        if not awaited or anyio.current_time() >= deadline:
+            break
+        await anyio.sleep(POLL_S)
+    return list(results.values())
 
 
 def _row(row: Verified) -> dict[str, Any]:
