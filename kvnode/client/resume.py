@@ -74,6 +74,16 @@ class WatchState:
             return None, False
         return ranges_of(self._context), self._mirrored
 
+    def context(self) -> Ranges:
+        """Return the context, for :meth:`start_after` in a later run."""
+        if self._pass is None:
+            self._fold()
+        return ranges_of(self._context)
+
+    def start_after(self, context: Ranges) -> None:
+        """Make the first snapshot wait until the node knows this context."""
+        self._context = known_of(context)
+
     def fingerprint(self) -> int:
         """Return the XOR over all entries of :func:`kvnode.codec.client.reading_print`."""
         out = 0
