@@ -23,10 +23,12 @@ blocking classes from `kvnode.client.sync`. Open a stream with `async with`, and
 SECTIONS = {
     "Connecting": "connect Options",
     "Calls": "Client",
-    "Mirrors and streams": "LiveMirror Update Unfit FollowStream Change Uptodate Gap EventItem EventsLost Unrecorded",
+    "Mirrors and streams": "LiveMirror Update Unfit FollowStream SavedWatch "
+    "Change Uptodate Gap EventItem EventsLost Unrecorded",
     "Blocking client": "SyncClient SyncMirror SyncFollow",
-    "Values": "Reading Sibling Child Put Del Written History Recorded Undecodable",
-    "Errors": "KvError NotFound Refused CasFailed AckTimeout StoreUnavailable Unavailable Closed ProtocolError",
+    "Values": "Reading Sibling Child Put Del Written History Recorded Lock Undecodable",
+    "Errors": "KvError NotFound Refused CasFailed AckTimeout StoreUnavailable Unavailable "
+    "LockLost Closed ProtocolError",
 }
 NAMES = " ".join(SECTIONS.values()).split()
 INTERNAL = {"FollowStream.request", "FollowStream.broken"}

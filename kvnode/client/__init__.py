@@ -32,6 +32,7 @@ if TYPE_CHECKING:
         CasFailed,
         Closed,
         KvError,
+        LockLost,
         NotFound,
         ProtocolError,
         Refused,
@@ -60,11 +61,13 @@ if TYPE_CHECKING:
         Uptodate,
         Written,
     )
+    from .locks import Lock
     from .mirror import LiveMirror, Unfit, Update
     from .options import Options
     from .points import PointState
     from .reconnect import connect
     from .resume import Item
+    from .saved_watch import SavedWatch
     from .streams import BackupStream, DumpRow, DumpStream, EventStream, TreeStream, WatchStream
 
 __all__ = [
@@ -98,6 +101,8 @@ __all__ = [
     "Item",
     "KvError",
     "LiveMirror",
+    "Lock",
+    "LockLost",
     "NotFound",
     "Omitted",
     "Options",
@@ -110,6 +115,7 @@ __all__ = [
     "Recorded",
     "Refused",
     "Result",
+    "SavedWatch",
     "Sibling",
     "StoreUnavailable",
     "TreeStream",
@@ -136,17 +142,20 @@ _PUBLIC: Final = {
     ".arguments": "Expect",
     ".changes": "ChangesStream",
     ".children": "Child",
-    ".errors": "AckTimeout CasFailed Closed KvError NotFound ProtocolError Refused StoreUnavailable Unavailable",
+    ".errors": "AckTimeout CasFailed Closed KvError LockLost NotFound ProtocolError "
+    "Refused StoreUnavailable Unavailable",
     ".follow": "FollowItem FollowStream",
     ".history": "History Recorded",
     ".holds": "Hold",
     ".items": "ABSENT MISSING OMITTED Absent Change Del EventItem EventsLost "
     "Gap Omitted Put Reading Sibling Undecodable Unrecorded Uptodate Written",
+    ".locks": "Lock",
     ".mirror": "LiveMirror Unfit Update",
     ".options": "Options",
     ".points": "PointState",
     ".reconnect": "connect",
     ".resume": "Item",
+    ".saved_watch": "SavedWatch",
     ".streams": "BackupStream DumpRow DumpStream EventStream TreeStream WatchStream",
 }
 """The names by module. They are imported on first use, because ``kv get`` must start quickly."""

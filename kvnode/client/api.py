@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from datetime import datetime
+from functools import partial
+from os import PathLike
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import anyio
@@ -16,6 +19,7 @@ from kvnode.core.ticks import Dot
 from kvnode.data.outcomes import Result
 
 from . import holds as holding
+from . import updates
 from .arguments import (
     Expect,
     Patterns,
@@ -37,9 +41,11 @@ from .history import History
 from .holds import Hold
 from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
+from .locks import TTL_S, Lock, locked
 from .mirror import LiveMirror
 from .points import PointState, command_path, fitted, load_commanded, outcomes, read_point
 from .posted import PostedBatch
+from .saved_watch import SavedWatch
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
 
@@ -298,6 +304,76 @@ class Client:
         if not isinstance(answer, p.Wrote) or len(answer.writes) != len(ops):
             raise unexpected(answer)
         return written_of(answer)
+
+    # -- built on compare-and-set and watches -----------------------------------------------------------------
+
+    async def update(
+        self,
+        path: Path | str,
+        change: Mapping[Any, Any] | Callable[[Any], Any],
+        *,
+        ack: str = "disk",
+        timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the node needs to know it
+        author: str | None = None,
+    ) -> tuple[Any, Written]:
+        """Change a value by compare-and-set on this node, and return the new value and the write.
+
+        `change` is a map of the keys to set, in which ``ABSENT`` removes a key. Or it is a function from the old value,
+        or ``ABSENT``, to the new one, which is called again if another writer gets in between. A lease keeps its
+        remaining time. Raises Refused (``ambiguous``, ``unsuitable``, ``contended``) and the errors of :meth:`set`.
+        """
+        where = path_of(path)
+        if isinstance(change, Mapping):
+            change = partial(updates.with_keys, where, keys=change)
+        return await updates.update(self, where, change, ack, timeout, author)
+
+    async def increment(
+        self,
+        path: Path | str,
+        amount: float = 1,
+        *,
+        ack: str = "disk",
+        timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the node needs to know it
+        author: str | None = None,
+    ) -> float:
+        """Add to a counter, and return its total. Each node has an entry of its own below `path`, so additions on both
+        sides of a cut all count. Raises the errors of :meth:`update`.
+        """
+        total, _ = await updates.increment(self, path_of(path), amount, ack, timeout, author)
+        return total
+
+    async def counter(self, path: Path | str) -> float:
+        """Read the total of a counter, which is 0 until the first :meth:`increment`."""
+        return updates.total_of(await updates.counter_shares(self, path_of(path)))
+
+    def lock(
+        self, path: Path | str, *, ttl: float = TTL_S, wait: float | None = None
+    ) -> AbstractAsyncContextManager[Lock]:
+        """Hold a :class:`Lock` for an ``async with`` block. It is exclusive among the clients of one node.
+
+        Clients of different nodes can both get it. When their claims meet, the one with the lower token loses: its
+        block is cancelled, and raises LockLost. The same happens if the lock cannot be renewed. A dead holder's lock
+        ends after `ttl` seconds. Raises Refused (``contended``) if it is still held after `wait` seconds.
+        """
+        return locked(self, path_of(path), ttl, wait)
+
+    def resume_watch(
+        self,
+        file: str | PathLike[str],
+        path: Path | str = ROOT,
+        pattern: Pattern | str | None = None,
+        depth: int | None = None,
+        *,
+        latest: bool = False,
+        keys: bool = False,
+        wait_s: float = RESUME_WAIT_S,
+    ) -> SavedWatch:
+        """Like :meth:`watch`, but start with only the paths that have changed or gone since the last run with this
+        state `file`, on any node. A change counts as handled when you ask for the next item, or leave the block without
+        an exception; otherwise the next run reports its path again. Raises Refused (``bad_state``).
+        """
+        stream = self.watch(path, pattern, depth, latest=latest, keys=keys, wait_s=wait_s)
+        return SavedWatch(stream, scope_of(path, pattern, depth), file)
 
     # -- points ----------------------------------------------------------------------------------------------
 

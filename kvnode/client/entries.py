@@ -1,4 +1,4 @@
-"""The calls on entries that points and holds are built from."""
+"""The calls on entries that points, holds, locks and counters are built from."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any, Protocol
 from kvnode.core.path import Path
 
 from .arguments import Patterns
+from .errors import NotFound
 from .follow import FollowStream
 from .items import Del, Put, Reading, Written
 from .streams import TreeStream
@@ -30,3 +31,29 @@ class Entries(Protocol):
 
     async def batch(self, writes: Iterable[Put | Del], *, author: str | None = None) -> list[Written]:
         """Apply writes atomically."""
+
+
+class NodeEntries(Entries, Protocol):
+    """The same, for callers that depend on which node takes a write, and on its acknowledgement."""
+
+    @property
+    def node(self) -> str:
+        """The name of the connected node."""
+
+    async def batch(
+        self,
+        writes: Iterable[Put | Del],
+        *,
+        ack: str = ...,
+        timeout: float = ...,  # noqa: ASYNC109  # the node needs to know it
+        author: str | None = None,
+    ) -> list[Written]:
+        """Apply writes atomically."""
+
+
+async def reading_or_none(client: Entries, path: Path) -> Reading | None:
+    """Read an entry, or return None if it has no value."""
+    try:
+        return await client.get(path)
+    except NotFound:
+        return None

@@ -10,6 +10,7 @@ StoreUnavailable    ``store_unavailable``  the node's disk is failing; `dots` ar
 Unavailable         ``unavailable``      no node could be reached, or it went away; see `outcome`
 Unavailable         ``timeout``          the node did not answer in time; see `outcome`
 Unavailable         ``stopping``, ``overloaded``  the node cannot accept the call now; nothing was done
+LockLost            ``lock_lost``        a lock was lost before its block had ended
 Closed              ``closed``           the client, or the stream, was closed here
 ProtocolError       ``protocol_error``   the other side is not a node, or speaks another version
 Refused             any other            the node refused: ``too_large``, ``reserved``, ``bad_value``, ``bad_path``,
@@ -87,6 +88,10 @@ class Unavailable(KvError):
         return str(self.fields.get("outcome", NOT_DONE))
 
 
+class LockLost(KvError):
+    """A lock was lost before its block had ended."""
+
+
 class Closed(KvError):
     """This program closed the client or the stream."""
 
@@ -104,6 +109,7 @@ _CLASSES: Final[Mapping[str, type[KvError]]] = {
     "timeout": Unavailable,
     "stopping": Unavailable,
     "overloaded": Unavailable,
+    "lock_lost": LockLost,
     "closed": Closed,
     "protocol_error": ProtocolError,
 }

@@ -37,7 +37,14 @@ def reading_row(reading: Reading, *, conflict: bool = True) -> dict[str, Any]:
     }
     if conflict:
         row["conflict"] = reading.conflict
-    return row | lease_row(reading)
+    return row | lease_row(reading) | _version_row(reading)
+
+
+def _version_row(reading: Reading) -> dict[str, Any]:
+    """Return the ID of the write, and those of all values if there are several. Compare-and-set needs them all."""
+    if reading.others and len(reading.dots) > 1:
+        return {"dot": str(reading.dot), "dots": sorted(map(str, reading.dots))}
+    return {"dot": str(reading.dot)}
 
 
 def lease_row(reading: Reading) -> dict[str, Any]:
@@ -67,7 +74,6 @@ def sibling_row(sibling: Sibling, *, cut: bool = False) -> dict[str, Any]:
 def details_row(reading: Reading) -> dict[str, Any]:
     """Build a row with all details of a value."""
     return reading_row(reading) | {
-        "dot": str(reading.dot),
         "dots": sorted(map(str, reading.dots)),
         "siblings": siblings_rows(reading),
     }
@@ -91,13 +97,14 @@ def change_row(change: Change | Uptodate | Gap, *, keys: bool = False) -> dict[s
     elif change.value is not MISSING and not keys:
         row["value"] = to_data(change.value)
     if not change.node:
-        return row | dict.fromkeys(("node", "tick", "time", "author"))
+        return row | dict.fromkeys(("node", "tick", "time", "author", "dot"))
     return row | {
         "node": change.node,
         "tick": change.tick,
         "time": rfc3339(change.time),
         "author": change.author,
         **lease_row(change),
+        **_version_row(change),
     }
 
 

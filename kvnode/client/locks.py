@@ -1,0 +1,220 @@
+"""A lock, made of two ordinary entries that are written in one compare-and-set::
+
+    PATH         {"holder": "pi:812", "session": "5f0c...", "token": 1798577331000000}    a lease, while it is held
+    PATH.token   1798577331000000                                                         the last token; it stays
+
+Compare-and-set is atomic on one node, so its clients exclude one another. Clients of different nodes can both get the
+lock, even while the nodes are linked. When their claims meet, the greater token wins, since a resource that checks
+tokens would already refuse the other.
+
+A token is the time in microseconds, but at least one more than the last token. A plain count would give both sides of a
+cut the same number.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import platform
+import secrets
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+import anyio
+import msgspec
+
+from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
+from kvnode.transport.tasks import background_tasks
+
+from .entries import NodeEntries, reading_or_none
+from .errors import AckTimeout, CasFailed, KvError, LockLost, Unavailable, refused
+from .follow import FollowStream
+from .items import ABSENT, Del, Put, Reading
+
+TTL_S: Final = 15.0
+MIN_TTL_S: Final = 1.0
+RENEW_SHARE: Final = 0.25
+"""The holder renews its lease after this share of it."""
+STOP_SHARE: Final = 0.25
+"""A holder that cannot renew gives up while this share of its lease is left, so that it has time to stop."""
+RETRY_S: Final = 0.1
+RELEASE_S: Final = 2.0
+
+
+class _Claim(msgspec.Struct, frozen=True, order=True):
+    """The value of a lock. Of concurrent ones, the greatest wins."""
+
+    token: int
+    session: str
+    holder: str
+
+
+def _claims_in(reading: Reading | None) -> list[_Claim]:
+    if reading is None:
+        return []
+    try:
+        return [msgspec.convert(version.value, _Claim) for version in reading.siblings if not version.deleted]
+    except msgspec.ValidationError:
+        raise refused("unsuitable", f"{reading.path} has a value that is not a lock; choose another path") from None
+
+
+def _token_in(reading: Reading | None) -> int:
+    if reading is None:
+        return 0
+    tokens: list[int] = [version.value for version in reading.siblings if not version.deleted]
+    if any(type(token) is not int for token in tokens):
+        raise refused("unsuitable", f"{reading.path} has a value that is not a lock's token; choose another path")
+    return max(tokens)
+
+
+class Lock:
+    """A lock from :meth:`Client.lock`."""
+
+    def __init__(self, holder: LockHolder) -> None:
+        self._holder: Final = holder
+
+    @property
+    def token(self) -> int:
+        """The fencing token. It is greater than that of every earlier holder that the node knows of."""
+        return self._holder.claim.token
+
+    @property
+    def is_held(self) -> bool:
+        """False once the lock is lost or released."""
+        return self._holder.held_until > -math.inf
+
+
+class LockHolder:
+    """Takes, renews and releases the lock at `path`, once."""
+
+    def __init__(self, client: NodeEntries, path: Path, ttl_s: float) -> None:
+        if not MIN_TTL_S <= ttl_s < math.inf:
+            raise refused("bad_value", f"a lock needs a time to live of at least {MIN_TTL_S:g} s")
+        self._client: Final = client
+        self._path: Final = path
+        self._token_path: Final = path / ("token",)
+        self._ttl_s: Final = ttl_s
+        self._renew_at = 0.0
+        self.claim = _Claim(0, secrets.token_hex(8), f"{platform.node()}:{os.getpid()}")
+        self.held_until = -math.inf
+
+    async def acquire(self, wait_s: float) -> None:
+        """Take the lock, waiting up to `wait_s` for its holder. Raises Refused."""
+        deadline = SYSTEM.steady() + wait_s
+        async with self._client.follow([self._path], events=False) as changes:
+            while True:
+                try:
+                    rival = await self._try_to_acquire()
+                except CasFailed:
+                    continue  # another client has written the lock
+                except (Unavailable, AckTimeout):
+                    if SYSTEM.steady() >= deadline:
+                        raise
+                    await anyio.sleep(RETRY_S)
+                    continue
+                if rival is None:
+                    return
+                if SYSTEM.steady() >= deadline:
+                    raise refused("contended", f"{self._path} is locked by {rival.holder}")
+                await _next_change(changes, min(deadline, SYSTEM.steady() + self._ttl_s))
+
+    async def _try_to_acquire(self) -> _Claim | None:
+        """Take the lock if it is free. Otherwise return the claim that is in the way."""
+        lock = await reading_or_none(self._client, self._path)
+        claims = _claims_in(lock)
+        rivals = [claim for claim in claims if claim.session != self.claim.session]
+        if lock is not None and rivals and not self._is_abandoned(lock):
+            return max(rivals)
+        last = await reading_or_none(self._client, self._token_path)
+        highest = max([_token_in(last), *(claim.token for claim in claims)])
+        now_us = int(SYSTEM.now().timestamp() * 1_000_000)
+        self.claim = msgspec.structs.replace(self.claim, token=max(highest + 1, now_us))
+        await self._write(lock, last)
+        return None
+
+    def _is_abandoned(self, lock: Reading) -> bool:
+        """Return True for a lease that has run out, unless this node is going to delete it by its steady clock."""
+        return lock.expired and (lock.conflict or lock.node != self._client.node)
+
+    async def _write(self, lock: Reading | None, last: Reading | None) -> None:
+        began = SYSTEM.steady()
+        writes = [Put(self._path, msgspec.structs.asdict(self.claim), lock or ABSENT, ttl_ms=int(self._ttl_s * 1000))]
+        if last is None or last.conflict or last.value != self.claim.token:
+            writes.append(Put(self._token_path, self.claim.token, last or ABSENT))
+        await self._client.batch(writes)
+        self._renew_at = began + self._ttl_s * RENEW_SHARE
+        self.held_until = began + self._ttl_s * (1 - STOP_SHARE)
+
+    async def keep(self) -> str:
+        """Renew the lock until it is lost, and return the reason."""
+        try:
+            async with self._client.follow([self._path, self._token_path], events=False) as changes:
+                while (left_s := self.held_until - SYSTEM.steady()) > 0:
+                    with anyio.move_on_after(left_s):
+                        try:
+                            await self._check_and_renew()
+                            await _next_change(changes, self._renew_at)
+                        except (CasFailed, Unavailable, AckTimeout):
+                            await anyio.sleep(RETRY_S)
+        except KvError as error:
+            return error.message
+        finally:
+            self.held_until = -math.inf
+        return "it could not be renewed in time"
+
+    async def _check_and_renew(self) -> None:
+        """Renew the lease if that is due, or to replace a loser's claim. Raises LockLost."""
+        lock = await reading_or_none(self._client, self._path)
+        last = await reading_or_none(self._client, self._token_path)
+        if lock is None:
+            raise LockLost("lock_lost", "it was deleted, or has run out")
+        winner = max(_claims_in(lock))
+        if winner != self.claim:
+            raise LockLost("lock_lost", f"{winner.holder} has taken it")
+        if _token_in(last) > self.claim.token:
+            raise LockLost("lock_lost", "a client of another node has held it meanwhile")
+        if lock.conflict or SYSTEM.steady() >= self._renew_at:
+            await self._write(lock, last)
+
+    async def release(self) -> None:
+        """Delete the claim, unless another has won. If that fails, its lease ends it."""
+        self.held_until = -math.inf
+        if not self.claim.token:
+            return
+        with anyio.move_on_after(RELEASE_S, shield=True), suppress(KvError):
+            lock = await reading_or_none(self._client, self._path)
+            if max(_claims_in(lock), default=None) == self.claim:
+                await self._client.batch([Del(self._path, lock)])
+
+
+async def _next_change(changes: FollowStream, until: float) -> None:
+    with anyio.move_on_after(until - SYSTEM.steady()):
+        await changes.take()
+
+
+@asynccontextmanager
+async def locked(
+    client: NodeEntries, path: Path, ttl_s: float, wait_s: float | None, *, cancels: bool = True
+) -> AsyncIterator[Lock]:
+    """Hold a lock for the block, and raise LockLost after it if the lock was lost. A loss also `cancels` the block."""
+    holder = LockHolder(client, path, ttl_s)
+    reason = "it could not be renewed in time"
+
+    async def keep() -> None:
+        nonlocal reason
+        reason = await holder.keep()
+        if cancels:
+            block.cancel()
+
+    try:
+        await holder.acquire(math.inf if wait_s is None else wait_s)
+        async with background_tasks() as tasks:
+            with anyio.CancelScope() as block:
+                tasks.start_soon(keep)
+                yield Lock(holder)
+            if SYSTEM.steady() >= holder.held_until:
+                raise LockLost("lock_lost", f"lost the lock {path}: {reason}")
+    finally:
+        await holder.release()

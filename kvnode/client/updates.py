@@ -1,0 +1,121 @@
+"""Changes of a value by compare-and-set, and counters that merge.
+
+A counter has one entry for each node, ``PATH.NODE``. Only the clients of that node change it, and there compare-and-set
+is atomic. So additions on both sides of a cut never conflict, and the reader sums the entries.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from decimal import Decimal
+from typing import Any, Final
+
+import anyio
+
+from kvnode.core.path import Path
+
+from .entries import NodeEntries, reading_or_none
+from .errors import CasFailed, refused, unavailable
+from .items import ABSENT, Absent, Put, Reading, Written
+
+MAX_PAUSE_S: Final = 0.02
+"""The longest pause between attempts. Pauses are random, so that competing writers fall out of step."""
+
+
+def check_settled(reading: Reading) -> None:
+    """Raise Refused if building on this reading would drop a concurrent value, or revive a stale one."""
+    if len(reading.dots) > 1 and reading.conflict:
+        raise refused("ambiguous", f"{reading.path} has concurrent values; choose one first with kv conflicts resolve")
+    if reading.expired:
+        raise refused("unsuitable", f"{reading.path} is stale: its lease has run out")
+
+
+def successor(old: Reading, path: Path, value: Any, expect: Reading | Absent | None) -> Put:
+    """Build a write that replaces `old` and keeps its expiry and remaining lease. Raises as :func:`check_settled`."""
+    check_settled(old)
+    ttl_ms = None if old.until is None else max(int((old.until - datetime.now(UTC)).total_seconds() * 1000), 1)
+    return Put(path, value, expect, old.expiry, ttl_ms)
+
+
+async def update(
+    client: NodeEntries, path: Path, change: Callable[[Any], Any], ack: str, timeout_s: float, author: str | None = None
+) -> tuple[Any, Written]:
+    """Replace a value with ``change(value)``, retrying while other writers get in between."""
+    deadline = anyio.current_time() + timeout_s
+    while True:
+        old = await reading_or_none(client, path)
+        put = Put(path, change(ABSENT), ABSENT) if old is None else successor(old, path, change(old.value), old)
+        try:
+            (written,) = await client.batch([put], ack=ack, timeout=timeout_s, author=author)
+        except CasFailed:
+            if anyio.current_time() >= deadline:
+                raise refused("contended", f"{path} kept changing for {timeout_s:g} s; nothing was written") from None
+            await anyio.sleep(random.uniform(0, MAX_PAUSE_S))
+        else:
+            return put.value, written
+
+
+def with_keys(path: Path, value: Any, keys: Mapping[Any, Any]) -> dict[Any, Any]:
+    """Return a copy of the map at `path` with these keys set. ``ABSENT`` removes a key. Raises Refused."""
+    if value is ABSENT:
+        value = {}
+    if not isinstance(value, dict):
+        raise refused("unsuitable", f"the value at {path} is not a map")
+    return {key: item for key, item in {**value, **keys}.items() if item is not ABSENT}
+
+
+def plus(path: Path, value: Any, amount: float) -> float:
+    """Add to the number at `path`, in decimal, so that 0.1 + 0.2 is 0.3. Raises Refused."""
+    if value is ABSENT:
+        value = 0
+    if type(value) not in (int, float):
+        raise refused("unsuitable", f"the value at {path} is not a number")
+    if isinstance(value, int) and isinstance(amount, int):
+        return value + amount
+    total = float(Decimal(str(value)) + Decimal(str(amount)))
+    if not math.isfinite(total):
+        raise refused("unsuitable", f"the sum at {path} would be {total}")
+    return total
+
+
+async def counter_shares(client: NodeEntries, path: Path) -> dict[Path, Any]:
+    """Read the entries of a counter. A number at `path` itself counts too, so a plain number can become a counter."""
+    shares = {}
+    async with client.tree(path, depth=1) as readings:
+        async for reading in readings:
+            check_settled(reading)
+            shares[reading.path] = reading.value
+    return shares
+
+
+def total_of(shares: Mapping[Path, Any]) -> float:
+    """Sum the entries of a counter. Raises Refused."""
+    total: float = 0
+    for path, share in shares.items():
+        total = plus(path, share, total)
+    return total
+
+
+async def increment(
+    client: NodeEntries, path: Path, amount: float, ack: str, timeout_s: float, author: str | None = None
+) -> tuple[float, Written]:
+    """Add to this node's entry of a counter, and return the new total.
+
+    The other entries are read first, so that nothing can fail once the addition is made.
+    """
+    shares = await counter_shares(client, path)
+    node = client.node
+    own = path / (node,)
+    shares.pop(own, None)
+    others = total_of(shares)
+
+    def add(share: Any) -> float:
+        if not node or client.node != node:
+            raise unavailable("the connection to the node broke; nothing was added")
+        return plus(own, share, amount)
+
+    share, written = await update(client, own, add, ack, timeout_s, author)
+    return plus(own, share, others), written

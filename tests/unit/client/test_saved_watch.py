@@ -1,0 +1,85 @@
+"""A watch that resumes from a state file."""
+
+from __future__ import annotations
+
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kvnode.client import ABSENT, Change, Client, Gap, Put, Refused, Uptodate, connect, sync
+from kvnode.testing.inprocess import eventually, running_node
+from kvnode.testing.served import ServedNode, served_client
+from kvnode.transport.memory import MemoryTransport
+from tests.unit.client.test_sync import served
+
+FIXTURE = Path(__file__).parents[2] / "fixtures/watch-state-1/state.sql"
+
+
+async def news(kv: Client, file: Path, path: str = "home", **options: Any) -> dict[str, Any]:
+    changes = {}
+    async with kv.resume_watch(file, path, **options) as watch:
+        while not isinstance(item := await anext(watch), Uptodate):
+            changes |= {"gap": True} if isinstance(item, Gap) else {str(item.path): item.value}
+    return changes
+
+
+@pytest.mark.anyio
+async def test_another_node_gives_the_net_changes_after_the_deletes_are_forgotten(tmp_path: Path) -> None:
+    network, file = MemoryTransport(), tmp_path / "state"
+    async with served_client(network=network) as (node, kv):
+        await kv.batch([Put("home.same", 1), Put("home.changed", 1), Put("home.gone", 1)])
+        assert len(await news(kv, file)) == 3
+        for value in (2, 3):
+            await kv.set("home.changed", value)
+        await kv.delete("home.gone")
+        await eventually(lambda: not node.replica.state.tombstones)
+        async with running_node(ServedNode("b"), network, seeds=["a"]), connect("memory:b", transport=network) as far:
+            assert await news(far, file) == {"home.changed": 3, "home.gone": ABSENT}
+        assert await news(kv, file) == {}
+
+
+@pytest.mark.anyio
+async def test_a_node_that_lacks_what_was_seen_reports_a_gap(tmp_path: Path) -> None:
+    async with served_client("a") as (_, kv), served_client("b") as (_, stranger):
+        await kv.set("home.x", 1)
+        await news(kv, tmp_path / "state")
+        assert await news(stranger, tmp_path / "state", wait_s=0.01) == {"gap": True, "home.x": ABSENT}
+
+
+def test_an_unfinished_change_is_reported_again_even_if_its_path_has_gone(tmp_path: Path) -> None:
+    with served() as address, sync.connect(address) as kv:
+        kv.batch([Put("home.a", 1), Put("home.b", 2), Put("home.c", 3)])
+        with closing(kv.resume_watch(tmp_path / "state", "home")) as watch:
+            assert [next(watch).value, next(watch).value] == [1, 2]
+        kv.delete("home.b")
+        watch = kv.resume_watch(tmp_path / "state", "home")  # left open: closing the client ends it
+        items = list(iter(watch.__next__, Uptodate()))
+    assert all(isinstance(item, Change) for item in items)
+    assert {str(item.path): item.value for item in items} == {"home.b": ABSENT, "home.c": 3}
+
+
+@pytest.mark.anyio
+async def test_a_file_that_does_not_fit_is_refused_and_kept(tmp_path: Path) -> None:
+    notes, file = tmp_path / "notes", tmp_path / "state"
+    notes.write_text("buy milk")
+    async with served_client() as (_, kv):
+        with pytest.raises(Refused, match="not a database"):
+            await news(kv, notes)
+        async with kv.resume_watch(file, "home"):
+            with pytest.raises(Refused, match="another watch is using it"):
+                await news(kv, file)
+        with pytest.raises(Refused, match="belongs to a watch of home"):
+            await news(kv, file, "garden")
+    assert notes.read_text() == "buy milk"
+
+
+@pytest.mark.anyio
+async def test_the_first_format_is_read(tmp_path: Path) -> None:
+    with closing(sqlite3.connect(tmp_path / "state")) as database:
+        database.executescript(FIXTURE.read_text())
+    async with served_client() as (_, kv):
+        await kv.set("home.same", 1)
+        assert await news(kv, tmp_path / "state", wait_s=0.01) == {"gap": True, "home.gone": ABSENT}
