@@ -23,8 +23,8 @@ from kvhouse.tree import Tree, rows_below
 from kvnode.cli.admin import Admin, is_admin, load_admin, without_key_advice
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.session import CommandSession
-from kvnode.cli.writing import successor
 from kvnode.client import ABSENT, Del, Put, Reading
+from kvnode.client.updates import successor
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
 from kvnode.data.roles import Role

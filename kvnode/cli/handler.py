@@ -21,18 +21,23 @@ MAX_VARIABLE_BYTES: Final = 64 << 10
 STOP_GRACE_S: Final = 2.0
 
 
+def check_program(name: str) -> None:
+    """Raise CliError if there is no such program."""
+    if shutil.which(name) is None:
+        raise usage(f"{name}: not found or not executable; for shell syntax, use -- sh -c '...'")
+
+
 class Handler:
     """Runs `command`, and counts its `failures`. Raises CliError if there is no such program."""
 
     def __init__(self, command: Sequence[str], *, keys: bool) -> None:
-        if shutil.which(command[0]) is None:
-            raise usage(f"{command[0]}: not found or not executable; for shell syntax, use -- sh -c '...'")
+        check_program(command[0])
         self._command: Final = command
         self._keys: Final = keys
         self.failures = 0
 
-    async def run(self, change: Change, address: str) -> None:
-        """Run it for a change from the node at `address`, and wait for it to exit."""
+    async def run(self, change: Change, address: str) -> bool:
+        """Run it for a change from the node at `address`, and return True if it succeeds."""
         from kvnode.client.rows import change_row
 
         row = change_row(change, keys=self._keys)
@@ -53,6 +58,7 @@ class Handler:
             self.failures += 1
             how = f"exited with code {code}" if code > 0 else f"was killed by signal {-code}"
             complain(f"{self._command[0]} {how} for {change.path}")
+        return code == 0
 
     async def _execute(self, env: dict[str, str], line: bytes) -> int:
         async with await anyio.open_process(self._command, stdout=None, stderr=None, env=env) as process:

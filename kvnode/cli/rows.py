@@ -17,7 +17,7 @@ from kvnode.core.ticks import Dot, check_name, is_incarnation
 from kvnode.data.text.times import age
 from kvnode.data.text.value_text import ValueTextError, parse_text, parse_value
 
-from .errors import reported, usage
+from .errors import complain, reported, usage
 from .parsed import ParsedParam
 from .settings import settings_of
 from .stdin import read_text
@@ -32,6 +32,7 @@ if not TYPE_CHECKING:
 
     __getattr__ = names_of("kvnode.client.rows")  # re-exported for compatibility
 
+_LEADING_ZERO: Final = re.compile(r"0[0-9]+")
 _ACK: Final = re.compile(r"memory|disk|all|peer:[1-9][0-9]{0,3}")
 
 
@@ -143,6 +144,8 @@ async def value_of(text: str, as_text: bool) -> Any:
             text = text.removesuffix("\n").removesuffix("\r")
         elif not text.strip():  # an earlier command in the pipeline has probably failed
             raise usage("standard input is empty; write null as null, and empty text as '\"\"'")
+        elif _LEADING_ZERO.fullmatch(text.strip()):
+            complain("the input is read as a number, without its leading zeros; add --string, or kv get --format json")
     with reported(ValueTextError):
         return parse_text(text) if as_text else parse_value(text)
 

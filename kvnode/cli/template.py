@@ -14,7 +14,7 @@ from .errors import usage
 from .render import Output, json_line
 from .text import printable
 
-FIELDS: Final = ("path", "value", "node", "tick", "time", "author", "conflict", "lease", "until", "expired")
+FIELDS: Final = ("path", "value", "node", "tick", "time", "author", "conflict", "lease", "until", "expired", "dot")
 """The fields of a value's row, and its columns in CSV."""
 KEY_FIELDS: Final = tuple(name for name in FIELDS if name != "value")
 _SPEC: Final = re.compile(r"(?P<align>.?[<>^])?[-+ ]?0?(?P<width>[0-9]{0,3}),?(\.[0-9]{1,2})?[bdefgsxX%]?")

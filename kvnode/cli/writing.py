@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, usage
+from kvnode.cli.errors import complain, usage
 from kvnode.cli.render import Output
 from kvnode.cli.rows import DOT
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession
@@ -19,7 +18,11 @@ from kvnode.core.ticks import Dot
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
-    from kvnode.client import Absent, Expect, Put, Reading, Written
+    from kvnode.client import Expect, Written
+else:
+    from kvnode.moved import names_of
+
+    __getattr__ = names_of("kvnode.client.updates")  # `successor` used to live here
 
 
 expect_option = click.option(
@@ -29,7 +32,7 @@ expect_option = click.option(
     metavar="DOT",
     help="Write only if these are the current versions (compare-and-set). Can be repeated.",
 )
-absent_option = click.option("--if-absent", is_flag=True, help="Write only if there is no value.")
+absent_option = click.option("--if-absent", is_flag=True, help="Write only if this node has no value.")
 
 
 def expected(dots: tuple[Dot, ...], absent: bool) -> Expect:
@@ -43,19 +46,13 @@ def expected(dots: tuple[Dot, ...], absent: bool) -> Expect:
     return frozenset(dots) if dots else None
 
 
-def successor(old: Reading, path: Path, value: Any, expect: Reading | Absent | None) -> Put:
-    """Build a write that replaces `old` and keeps its expiry and remaining lease.
+async def warn_of_mistakes(link: CommandSession, path: Path, value: Any) -> None:
+    """Warn if the reader of an entry below ``agent`` or ``@`` will reject or ignore it."""
+    if path[:1] in (("agent",), ("@",)):
+        from kvnode.cli.entry_checks import review
 
-    Raises CliError rather than drop a concurrent value or revive a stale one.
-    """
-    from kvnode.client import Put
-
-    if len(old.dots) > 1 and old.conflict:
-        raise CliError(f"{old.path} has concurrent values; choose one first with kv conflicts resolve", Exit.REFUSED)
-    if old.expired:
-        raise CliError(f"{old.path} is stale: its lease has run out", Exit.REFUSED)
-    ttl_ms = None if old.until is None else max(int((old.until - datetime.now(UTC)).total_seconds() * 1000), 1)
-    return Put(path, value, expect, old.expiry, ttl_ms)
+        for line in await review(link, path, value):
+            complain(line)
 
 
 async def write_one(

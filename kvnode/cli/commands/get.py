@@ -9,12 +9,13 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, complain
+from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.hints import existing
 from kvnode.cli.render import Output, full_value, short_value
 from kvnode.cli.rows import PATH, lease_text
 from kvnode.cli.session import CommandSession
 from kvnode.cli.template import FIELDS, template_option, values_output
+from kvnode.cli.value_files import write_value
 from kvnode.core.path import Path
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
@@ -34,13 +35,17 @@ if TYPE_CHECKING:
 )
 @click.argument("path", type=PATH, nargs=-1, required=True)
 @click.option("--details", is_flag=True, help="Also print dot, time, author, and all concurrent versions.")
+@click.option("--file", metavar="FILE", help="Write the exact bytes or text to FILE. - is standard output.")
+@click.option("--counter", is_flag=True, help="Print the total of a counter from kv add --counter.")
 @template_option
-async def get(console: Console, path: tuple[Path, ...], details: bool, template: str | None) -> None:
+async def get(
+    console: Console, path: tuple[Path, ...], details: bool, template: str | None, file: str | None, counter: bool
+) -> None:
     """Print the value at PATH, or the main part of the device at PATH.
 
-    Text is printed unchanged, and other values as JSON. --format json always prints JSON. If there is no value, the
-    exit code is 1. A value that cannot be trusted, because its device is lost or its lease has expired, is still
-    printed, with a warning on standard error.
+    Text is printed unchanged, and other values as JSON. --format json always prints JSON, which kv set reads back
+    exactly. If there is no value, the exit code is 1. A value that cannot be trusted, because its device is lost or its
+    lease has expired, is still printed, with a warning on standard error.
 
     With several paths, each value takes one line, which is empty if the value is missing. Machine formats then print
     the same rows as kv list.
@@ -48,7 +53,17 @@ async def get(console: Console, path: tuple[Path, ...], details: bool, template:
     from kvnode.client.rows import details_row
 
     out = values_output(console, template, () if details else FIELDS)
+    modes = (file is not None, counter, details or template is not None or len(path) > 1)
+    if sum(modes) > 1:
+        raise usage("--file and --counter each take one path, and no other option for the output")
     async with console.session() as link:
+        if counter:
+            await _counter(link, console.output(), path[0])
+            return
+        if file is not None:
+            reading, _ = await _read(link, path[0])
+            write_value(file, reading.path, reading.value)
+            return
         if len(path) > 1 or out.tabular:
             await _several(link, out, path, details)
             return
@@ -83,6 +98,17 @@ async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | No
     elif not verdict.is_fresh:
         complain(f"{path} is {verdict}")
     return reading, verdict if points.is_declared(path) else None
+
+
+async def _counter(link: CommandSession, out: Output, path: Path) -> None:
+    from kvnode.client.updates import counter_shares, total_of
+
+    with link.limit():
+        shares = await counter_shares(link.client, path)
+    if not shares:
+        raise CliError(f"no counter at {path}", Exit.NOT_FOUND)
+    total = total_of(shares)
+    out.one({"path": str(path), "value": total} if out.tabular else total, lambda: str(total))
 
 
 def _quality(verdict: Verdict | None) -> dict[str, Any]:

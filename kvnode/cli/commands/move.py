@@ -12,7 +12,7 @@ from kvnode.cli.errors import CliError, Exit, reported, usage
 from kvnode.cli.readings import readings
 from kvnode.cli.rows import PATH, ack_option
 from kvnode.cli.session import WRITE_GRACE_S
-from kvnode.cli.writing import print_unacked, successor
+from kvnode.cli.writing import print_unacked
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, PathError
 from kvnode.data.text.plural import counted
@@ -64,6 +64,7 @@ async def move(console: Console, source: Path, dest: Path, force: bool, ack: str
 async def _plan(console: Console, source: Path, dest: Path, force: bool) -> tuple[set[Path], list[Put | Del]]:
     """Return the paths to move and the batch that does it. A path can be both a source and a destination."""
     from kvnode.client import ABSENT, Del
+    from kvnode.client.updates import successor
 
     old, new, size = {}, {}, 0
     async with readings(console, source, None, None) as rows:

@@ -14,7 +14,7 @@ from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.handler import Handler
 from kvnode.cli.hints import nothing_below
-from kvnode.cli.render import short_value
+from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
 from kvnode.cli.sight import tell_unseen
 from kvnode.cli.stdout import while_read
@@ -23,14 +23,14 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
-    from kvnode.client import Change, Gap, Uptodate
+    from kvnode.client import Change, Client, Gap, SavedWatch, Uptodate, WatchStream
 
 if not TYPE_CHECKING:
     from kvnode.moved import names_of
 
     __getattr__ = names_of("kvnode.client.rows")  # re-exported for compatibility
 
-_COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted", "expired")
+_COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted", "expired", "dot")
 
 
 @command(
@@ -53,6 +53,7 @@ _COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted",
 @click.option("--snapshot", is_flag=True, help="Exit after the snapshot.")
 @click.option("--count", type=click.IntRange(min=1), metavar="N", help="Exit after N changes following the snapshot.")
 @click.option("--initial", is_flag=True, help="Also run COMMAND for the values that exist at the start.")
+@click.option("--state", metavar="FILE", help="Start with only what has changed since the last run with this file.")
 @template_option
 async def watch(
     console: Console,
@@ -65,11 +66,12 @@ async def watch(
     count: int | None,
     program: tuple[str, ...],
     initial: bool,
+    state: str | None,
     template: str | None,
 ) -> None:
     """Print the values at and below PATH (default: all), a marker, then every change.
 
-    With --format jsonl, each line has path, value (missing for a delete), node, tick, time and author. The line
+    With --format jsonl, each line has path, value (missing for a delete), node, tick, time, author and dot. The line
     {"uptodate": true} ends the snapshot. If changes may have been missed, a line {"gap": REASON} says so. The command
     runs until Ctrl-C, and reconnects when the node goes away. With --keys no values are sent, and a delete has
     "deleted": true.
@@ -77,9 +79,11 @@ async def watch(
     With PATH -- COMMAND, run COMMAND for each change instead, one at a time. It gets the JSON line on standard input,
     and KV_PATH, KV_VALUE and KV_EVENT (set, delete or stale) in its environment. If it fails, the watch reports that
     and continues.
+
+    With --state, the watch resumes on any node: it reports the net change of each path, including deletes, at least
+    once. A change for which COMMAND has failed is reported again by the next run.
     """
-    from kvnode.client import Change, Gap
-    from kvnode.client.rows import change_row
+    from kvnode.client import Gap, SavedWatch
 
     if program and program != click.get_current_context().meta[AFTER_DASHES]:
         raise usage(f"unexpected argument {program[0]!r}; to run a command, write kv watch PATH -- COMMAND")
@@ -90,30 +94,25 @@ async def watch(
     out = values_output(console, template, _COLUMNS)
     end = _End(snapshot, count)
 
-    async def handle(item: Change | Uptodate | Gap, address: str) -> None:
-        if handler is None and not out.tabular:
-            out.record(change_row(item, keys=keys), partial(_human, item))
-        elif isinstance(item, Gap):
-            complain(f"changes may have been missed: {item.reason}")
-        elif isinstance(item, Change):
-            if handler is None:
-                out.record(change_row(item, keys=keys) | {"deleted": item.deleted}, str)
-            elif end.is_current or initial or snapshot:
-                await handler.run(item, address)
+    def open_watch(client: Client) -> WatchStream | SavedWatch:
+        start = client.watch if state is None else partial(client.resume_watch, state)
+        return start(path, pattern=pattern, depth=depth, latest=latest, keys=keys)
 
     async def follow() -> None:
-        hint = nothing_below(path, pattern) if out.human else ""  # shown if the first item is the marker
-        async with (
-            while_read(),
-            console.session() as link,
-            link.client.watch(path, pattern=pattern, depth=depth, latest=latest, keys=keys) as changes,
-        ):
+        async with while_read(), console.session() as link, open_watch(link.client) as changes:
+            saved = changes if isinstance(changes, SavedWatch) else None
+            is_resumed = saved is not None and saved.is_resumed
+            handles_snapshot = initial or snapshot or is_resumed
+            may_be_empty = out.human and not is_resumed
             await tell_unseen(link.client, [path])
             async for change in changes:
-                if hint and end.is_marker(change):
+                if may_be_empty and end.is_marker(change) and (hint := nothing_below(path, pattern)):
                     complain(hint)
-                hint = ""
-                await handle(change, link.address)
+                may_be_empty = False
+                if handler is None:
+                    _print(out, change, keys)
+                elif end.is_current or handles_snapshot or isinstance(change, Gap):
+                    await _handle(handler, change, link.address, saved)
                 if end.is_reached(change):
                     return
         raise CliError("the node closed the watch", Exit.UNREACHABLE)
@@ -121,6 +120,29 @@ async def watch(
     await (follow() if handler is None else in_order(follow))
     if handler is not None and handler.failures:
         raise CliError(f"{program[0]} failed {counted(handler.failures, 'time')}")
+
+
+def _print(out: Output, item: Change | Uptodate | Gap, keys: bool) -> None:
+    from kvnode.client import Change, Gap
+    from kvnode.client.rows import change_row
+
+    if not out.tabular:
+        out.record(change_row(item, keys=keys), partial(_human, item))
+    elif isinstance(item, Gap):
+        complain(f"changes may have been missed: {item.reason}")
+    elif isinstance(item, Change):
+        out.record(change_row(item, keys=keys) | {"deleted": item.deleted}, str)
+
+
+async def _handle(handler: Handler, item: Change | Uptodate | Gap, address: str, saved: SavedWatch | None) -> None:
+    from kvnode.client import Change, Gap
+
+    if isinstance(item, Gap):
+        complain(f"changes may have been missed: {item.reason}")
+    elif isinstance(item, Change):
+        has_succeeded = await handler.run(item, address)
+        if saved is not None and not has_succeeded:
+            saved.redeliver()
 
 
 class _End:
