@@ -3,30 +3,41 @@
 # docker build --target house .                              a whole host, from the folder mounted at /house
 # docker build --target home-assistant .                     the Home Assistant app: node, broker and web page
 # docker build --target owserver .                           a simulated 1-Wire bus
-# Everything comes from Debian and from pip's package index.
+# Everything comes from Debian and from pip's package index, in the versions of distribution/requirements.lock.
 FROM debian:12-slim AS python
 RUN apt-get update \
     && apt-get install --no-install-recommends -y ca-certificates python3 tzdata \
     && rm -rf /var/lib/apt/lists/*
 
-FROM python AS source
+FROM python AS venv
 RUN apt-get update \
     && apt-get install --no-install-recommends -y python3-venv \
     && rm -rf /var/lib/apt/lists/* \
     && python3 -m venv /opt/kvnode
+
+# kvnode alone. Each image adds it after its libraries, so that a change of the source replaces only this layer.
+FROM venv AS program
 COPY . /src
-RUN /opt/kvnode/bin/pip wheel --no-cache-dir --no-deps --wheel-dir /wheel /src \
-    && /opt/kvnode/bin/pip install --no-cache-dir /wheel/*.whl
+RUN /opt/kvnode/bin/pip install --no-cache-dir --no-deps --root /program /src
 
-FROM source AS build-agent
+FROM venv AS libraries
+WORKDIR /src
+COPY pyproject.toml distribution/libraries.py distribution/requirements.lock ./
+RUN python3 libraries.py pyproject.toml > wanted.txt \
+    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
+
+FROM libraries AS build-agent
 ARG KIND=all
-RUN /opt/kvnode/bin/pip install --no-cache-dir "$(ls /wheel/*.whl)[${KIND}]"
+RUN python3 libraries.py pyproject.toml "$KIND" > wanted.txt \
+    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
 
-FROM source AS build-node
-RUN /opt/kvnode/bin/pip install --no-cache-dir "$(ls /wheel/*.whl)[mdns,onewire,serial,trio]"
+FROM libraries AS build-node
+RUN python3 libraries.py pyproject.toml mdns,onewire,serial,trio > wanted.txt \
+    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
 
-FROM source AS build-home-assistant
-RUN /opt/kvnode/bin/pip install --no-cache-dir "$(ls /wheel/*.whl)[hass,mqtt,web]"
+FROM libraries AS build-home-assistant
+RUN python3 libraries.py pyproject.toml hass,mqtt,web > wanted.txt \
+    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
 
 # An owserver without hardware: two thermometers with fixed values.
 FROM debian:12-slim AS owserver
@@ -51,11 +62,13 @@ RUN apt-get update \
     && apt-get install --no-install-recommends -y nginx \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build-home-assistant /opt/kvnode /opt/kvnode
+COPY --from=program /program/opt/kvnode /opt/kvnode
 COPY distribution/home_assistant/run.py distribution/home_assistant/ingress.conf /app/
 ENTRYPOINT ["/opt/kvnode/bin/python", "/app/run.py"]
 
 FROM base AS house
 COPY --from=build-agent /opt/kvnode /opt/kvnode
+COPY --from=program /program/opt/kvnode /opt/kvnode
 RUN install -d -o kvnode -g kvnode /var/lib/house
 ENV XDG_STATE_HOME=/var/lib/house/state \
     XDG_CONFIG_HOME=/var/lib/house/config \
@@ -67,6 +80,7 @@ CMD ["up", "/house"]
 
 FROM base AS agent
 COPY --from=build-agent /opt/kvnode /opt/kvnode
+COPY --from=program /program/opt/kvnode /opt/kvnode
 # Each agent has its folder KIND-NAME below /var/lib/kvagents.
 ENV XDG_STATE_HOME=/var/lib \
     KV_HEALTH_FILE=/dev/shm/kv-health
@@ -79,7 +93,9 @@ CMD ["agent", "list"]
 
 FROM base
 COPY --from=build-node /opt/kvnode /opt/kvnode
-# In a container the network is the compose network: the node must be reachable there. Publish its port to loopback only.
+COPY --from=program /program/opt/kvnode /opt/kvnode
+# The node must be reachable from other containers. Until its cluster is secured, it is open to all who can reach its port,
+# and warns of that. docs/install.md shows how to secure it before you publish the port.
 ENV KVNODE_DATA=/var/lib/kvnode \
     KVNODE_LISTEN=0.0.0.0:27590 \
     KVNODE_INSECURE=true \

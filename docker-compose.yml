@@ -3,7 +3,8 @@
 #     docker compose --profile onewire up --build     the nodes and the agents that you name
 # Then, on this machine: kv watch home --node 127.0.0.1:27592    (kv list, kv status, ... likewise)
 #
-# Ports are published on loopback only. To encrypt the links and give each agent its own rights, see docs/install.md.
+# Each agent names all three nodes, so any one of them can stop.
+# This cluster is open, and its ports are published on loopback only. docs/install.md shows how to start it secured.
 
 include: [compose/agents.yml]
 
@@ -22,7 +23,7 @@ services:
       KVNODE_NAME: attic
       KVNODE_PEERS: cellar:27590,garage:27590
     ports: ["127.0.0.1:27590:27590"]
-    volumes: ["attic:/var/lib/kvnode"]
+    volumes: ["attic:/var/lib/kvnode", "sockets:/run/kvnode"]
 
   cellar:
     <<: *node
@@ -44,6 +45,7 @@ networks:
   cluster:
 
 volumes:
+  sockets:
   attic:
   cellar:
   garage:

@@ -7,7 +7,8 @@ services:
       target: agent
       args: {KIND: battery}
     image: kvnode-battery:local
-    command: [agent, run, battery, home, --node, "attic:27590"]
-    depends_on: [attic]
+    command: [agent, run, battery, home,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]

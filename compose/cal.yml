@@ -7,7 +7,8 @@ services:
       target: agent
       args: {KIND: cal}
     image: kvnode-cal:local
-    command: [agent, run, cal, house, --node, "attic:27590"]
-    depends_on: [attic]
+    command: [agent, run, cal, house,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]

@@ -8,7 +8,8 @@ services:
       target: agent
       args: {KIND: dbus}
     image: kvnode-dbus:local
-    command: [agent, run, dbus, cerbo, --node, "attic:27590"]
-    depends_on: [attic]
+    command: [agent, run, dbus, cerbo,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]

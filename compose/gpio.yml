@@ -14,7 +14,8 @@ services:
       target: agent
       args: {KIND: gpio}
     image: kvnode-gpio:local
-    command: [agent, run, gpio, house, --node, "attic:27590", --chip, "sim:chip:21617", --dest, home.pins]
-    depends_on: [attic, chip]
+    command: [agent, run, gpio, house, --chip, "sim:chip:21617", --dest, home.pins,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage, chip]
     restart: unless-stopped
     networks: [cluster]

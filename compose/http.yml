@@ -7,7 +7,8 @@ services:
       target: agent
       args: {KIND: http}
     image: kvnode-http:local
-    command: [agent, run, http, web, --node, "attic:27590", --allow, "api.energy-charts.info,api.forecast.solar,api.open-meteo.com"]
-    depends_on: [attic]
+    command: [agent, run, http, web, --allow, "api.energy-charts.info,api.forecast.solar,api.open-meteo.com",
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]

@@ -7,10 +7,11 @@ services:
       target: agent
       args: {KIND: inv}
     image: kvnode-inv:local
-    command: [agent, run, inv, house, --node, "attic:27590", --dnsmasq, /var/lib/kvagents/dnsmasq]
+    command: [agent, run, inv, house, --dnsmasq, /var/lib/kvagents/dnsmasq,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
     volumes: ["inv:/var/lib/kvagents"]
     hostname: inv
-    depends_on: [attic]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]
 volumes:

@@ -14,7 +14,8 @@ services:
       target: agent
       args: {KIND: meter}
     image: kvnode-meter:local
-    command: [agent, run, meter, house, --node, "attic:27590", --port, "meter-adapter:8088", --dest, home.grid]
-    depends_on: [attic, meter-adapter]
+    command: [agent, run, meter, house, --port, "meter-adapter:8088", --dest, home.grid,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage, meter-adapter]
     restart: unless-stopped
     networks: [cluster]

@@ -14,7 +14,8 @@ services:
       target: agent
       args: {KIND: modbus}
     image: kvnode-modbus:local
-    command: [agent, run, modbus, house, --node, "attic:27590", --host, "modbus-meter:1502", --dest, home.meter]
-    depends_on: [attic, modbus-meter]
+    command: [agent, run, modbus, house, --host, "modbus-meter:1502", --dest, home.meter,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage, modbus-meter]
     restart: unless-stopped
     networks: [cluster]

@@ -16,10 +16,11 @@ services:
       target: agent
       args: {KIND: ocpp}
     image: kvnode-ocpp:local
-    command: [agent, run, ocpp, house, --node, "attic:27590", --listen, "0.0.0.0:8887", --id, garage, --dest, home.car,
-              --secrets, /var/lib/kvnode/secrets.yaml]
+    command: [agent, run, ocpp, house, --listen, "0.0.0.0:8887", --id, garage, --dest, home.car,
+              --secrets, /var/lib/kvnode/secrets.yaml,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
     volumes: ["ocpp-secrets:/var/lib/kvnode"]
-    depends_on: [attic, ocpp-wallbox]
+    depends_on: [attic, cellar, garage, ocpp-wallbox]
     restart: unless-stopped
     networks: [cluster]
 

@@ -16,7 +16,8 @@ services:
       target: agent
       args: {KIND: onewire}
     image: kvnode-onewire:local
-    command: [agent, run, onewire, house, --node, "attic:27590", --server, "owserver:4304", --dest, home.sensors]
-    depends_on: [attic, owserver]
+    command: [agent, run, onewire, house, --server, "owserver:4304", --dest, home.sensors,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage, owserver]
     restart: unless-stopped
     networks: [cluster]

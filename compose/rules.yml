@@ -7,7 +7,8 @@ services:
       target: agent
       args: {KIND: rules}
     image: kvnode-rules:local
-    command: [agent, run, rules, house, --node, "attic:27590", --zone, Europe/Berlin]
-    depends_on: [attic]
+    command: [agent, run, rules, house, --zone, Europe/Berlin,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]

@@ -7,7 +7,8 @@ services:
       target: agent
       args: {KIND: satellite}
     image: kvnode-satellite:local
-    command: [agent, run, satellite, house, --node, "attic:27590", --dest, home]
-    depends_on: [attic]
+    command: [agent, run, satellite, house, --dest, home,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]

@@ -7,9 +7,10 @@ services:
       target: agent
       args: {KIND: series}
     image: kvnode-series:local
-    command: [agent, run, series, house, --node, "attic:27590"]
+    command: [agent, run, series, house,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
     volumes: ["series:/var/lib/kvagents"]
-    depends_on: [attic]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
     networks: [cluster]
 volumes:

@@ -14,7 +14,8 @@ services:
       target: agent
       args: {KIND: wago}
     image: kvnode-wago:local
-    command: [agent, run, wago, house, --node, "attic:27590", --host, wago-controller, --dest, home.wago]
-    depends_on: [attic, wago-controller]
+    command: [agent, run, wago, house, --host, wago-controller, --dest, home.wago,
+              --node, "attic:27590", --node, "cellar:27590", --node, "garage:27590"]
+    depends_on: [attic, cellar, garage, wago-controller]
     restart: unless-stopped
     networks: [cluster]

@@ -11,7 +11,7 @@ services:
     command: [web, --node, "127.0.0.1:27590", --node, "127.0.0.1:27591", --node, "127.0.0.1:27592", --data, /var/lib/kvagents]
     network_mode: host
     volumes: ["web:/var/lib/kvagents"]
-    depends_on: [attic]
+    depends_on: [attic, cellar, garage]
     restart: unless-stopped
 
 volumes:

@@ -13,10 +13,11 @@ from tests.docs.test_files import PAGES, blocks
 SERVICES: Final = "installs system services; tests/package does so in containers, with arguments of its own"
 PACKAGES: Final = "installs software; tests/package does so in containers or new environments"
 COMPOSE: Final = "needs a container engine; tests/package/test_containers.py takes the same steps with Podman"
-HOUSE_IMAGE: Final = "needs a container engine; tests/package/test_containers.py runs it from the page, with Podman"
+IMAGE: Final = "needs a container engine; tests/package/test_containers.py runs it from the page, with Podman"
 OWSERVER: Final = "changes the system's owserver; tests/agents/onewire starts one of its own"
 ESPTOOL: Final = "flashes MicroPython, which needs a real board"
 PLUG_IN: Final = "needs the example to be installed; tests/agents/dimmer installs it in a folder of its own"
+RUN_NODE: Final = "docker run --detach --name attic --env KVNODE_NAME=attic --volume attic:/var/lib/kvnode"
 
 UNRUN: Final = {
     "agents/onewire": dict.fromkeys(
@@ -36,8 +37,8 @@ UNRUN: Final = {
     },
     "how-to/house": {
         "kv up house --install": SERVICES,
-        "docker build --target house --tag kvnode-house .": HOUSE_IMAGE,
-        "docker run --network host --volume ./house:/house:ro --volume kvnode:/var/lib/house kvnode-house": HOUSE_IMAGE,
+        "docker build --target house --tag kvnode-house .": IMAGE,
+        "docker run --network host --volume ./house:/house:ro --volume kvnode:/var/lib/house kvnode-house": IMAGE,
     },
     "how-to/store": {
         "kv node install --name attic --secure --invite cellar --invite garage": SERVICES,
@@ -58,6 +59,11 @@ UNRUN: Final = {
         "docker compose up --build --detach": COMPOSE,
         "docker compose exec attic kv watch home": COMPOSE,
         "docker compose --profile knx --profile mqtt --profile hass up --build --detach": COMPOSE,
+        "docker build --tag kvnode .": IMAGE,
+        f"{RUN_NODE} --network none kvnode": IMAGE,
+        "docker exec attic kv cluster provision /run/kvnode/attic.sock --timeout 60": IMAGE,
+        "docker rm --force attic": IMAGE,
+        f"{RUN_NODE} --env KVNODE_INSECURE=false --publish 27590:27590 kvnode": IMAGE,
         "docker compose ps": COMPOSE,
         "docker compose --profile '*' config --format json"
         " | python3 compose/secure.py docker-compose.override.yml": COMPOSE,

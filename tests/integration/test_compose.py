@@ -10,6 +10,7 @@ import shlex
 import subprocess
 import sys
 from functools import cache
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -91,7 +92,7 @@ def test_a_node_takes_its_environment(services: dict[str, Any], name: str) -> No
     (port,) = service["ports"]
     assert port["target"] == settings.config.listen_address.port
     assert all(peer.port == port["target"] for peer in settings.config.peer_addresses)
-    (volume,) = service["volumes"]
+    (volume,) = (volume for volume in service["volumes"] if volume["source"] == name)
     assert volume["target"] == settings.config.data
 
 
@@ -122,6 +123,7 @@ def test_an_agent_takes_its_command(kind: str) -> None:
     assert services[kind]["entrypoint"] is None, "the image's own: kv"
     command = services[kind]["command"]
     asyncio.run(parsed(command))
+    assert len({address for option, address in pairwise(command) if option == "--node"}) == len(NODES)
     assert {word.partition(":")[0] for word in command if re.fullmatch(r"[a-z-]+:[0-9]+", word)} <= set(services)
 
 

@@ -8,6 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 from tests.integration.build_context import ROOT
 
@@ -31,3 +33,12 @@ def test_it_ends_as_an_unprivileged_user_with_a_health_check() -> None:
 def test_images_are_plain_debian_and_name_no_registry() -> None:
     images = re.findall(r"^FROM (\S+)(?: AS (\S+))?", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
     assert {image for image, _ in images} - {stage for _, stage in images} == {"debian:12-slim"}
+
+
+def test_the_lock_file_pins_every_library_of_the_images() -> None:
+    script = [sys.executable, "distribution/libraries.py", "pyproject.toml", "all"]
+    wanted = map(Requirement, subprocess.check_output(script, cwd=ROOT, text=True).splitlines())
+    pinned = dict(re.findall(r"(?m)^([\w-]+)==(\S+)", (ROOT / "distribution/requirements.lock").read_text()))
+    fits = {library.name: pinned[canonicalize_name(library.name)] in library.specifier for library in wanted}
+    assert {"anyio", "xknx", "zeroconf"} <= fits.keys()
+    assert all(fits.values()), fits

@@ -45,6 +45,12 @@ class Podman:
     def __call__(self, *words: str | Path) -> str:
         return run(*self._command, *words, **self._env)
 
+    def log(self, container: str) -> str:
+        """Standard output and standard error of a container."""
+        return Path(
+            self("inspect", "--type=container", "--format={{.HostConfig.LogConfig.Path}}", container)
+        ).read_text()
+
     def build(self, tag: str, context: str | Path, *options: str) -> None:
         """Only builds have this machine's network, for apt and pip."""
         how = ("--format=docker", "--layers", "--pull-never", "--network=host", f"--tag={tag}")

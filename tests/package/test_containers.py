@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -15,6 +16,8 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError, run
+from kvnode.testing.cable import Cable
+from kvnode.testing.processes import NodeProcess
 from tests.docs.unrun import commands_of
 from tests.package.podman import PROOF, Podman, eventually
 from tests.support.nodes import wait_for
@@ -23,6 +26,7 @@ pytestmark = PROOF
 
 PROFILES = os.environ.get("PROFILES", "*")
 """Which agents to build and run, besides onewire; separated by commas."""
+NODES = ("attic", "cellar", "garage")
 SIMULATED = {"meter": "home.grid.power", "ocpp": "home.car.power"}
 """A value that these agents get from their simulated devices."""
 
@@ -55,6 +59,8 @@ def test_compose_runs_open_and_then_secured(podman: Podman, tmp_path: Path) -> N
         subprocess.run(script, input=compose("config", "--format=json"), text=True, cwd=tmp_path, check=True)
         compose("up", "--detach", "--no-build")
         for name in (name for name, s in services.items() if s.get("build", {}).get("target", "agent") == "agent"):
+            if name == "knx-entries":  # it has ended
+                continue
             eventually(podman, "healthcheck", "run", f"house-{name}-1")
         agents = [s["command"][2] for s in services.values() if (s.get("command") or [""])[0] == "agent"]
         checks = "; ".join(f"grep '^{kind}/.* running' /tmp/status" for kind in agents)
@@ -70,10 +76,66 @@ def test_compose_runs_open_and_then_secured(podman: Podman, tmp_path: Path) -> N
             sh("onewire", "kv get home.door --node attic:27590")
         assert "may not" not in compose("logs") + sh("garage", "kv dump @.errors")
 
-        compose("stop", "attic")
+        compose("stop", *NODES)
         eventually(sh, "onewire", "find $KV_HEALTH_FILE ! -newermt '-31 seconds' | grep .")
         with pytest.raises(BuildError, match="unhealthy"):
             podman("healthcheck", "run", "house-onewire-1")
+
+
+def test_readings_and_commands_go_on_when_any_one_node_stops(podman: Podman, tmp_path: Path) -> None:
+    shutil.copytree(ROOT / "compose", tmp_path / "compose")
+    shutil.copy(ROOT / "docker-compose.yml", tmp_path)
+    (tmp_path / ".env").write_text("COMPOSE_PROJECT_NAME=house\nCOMPOSE_PROFILES=knx\n")
+    with podman.compose(tmp_path) as compose:
+        build_images(podman, compose)
+        script = [sys.executable, "compose/secure.py", "docker-compose.override.yml"]
+        config = compose("--profile=*", "config", "--format=json")
+        subprocess.run(script, input=config, text=True, cwd=tmp_path, check=True)
+        compose("up", "--detach", "--no-build")
+        eventually(compose, "exec", "--no-TTY", "garage", "kv", "get", "home.knx.lamp")
+        for stopped, asked in zip(NODES, (*NODES[1:], NODES[0]), strict=True):
+            kv = partial(podman, "exec", f"house-{asked}-1", "timeout", "180", "kv")
+            compose("stop", stopped)
+            for value in ("true", "false"):
+                assert "(done)" in kv("set", "home.knx.lamp", value, "--timeout=30")
+                kv("watch", "home.knx.outside", "--count=2")  # four readings outlast the verdict that a host is down
+            assert '"fresh"' in kv("get", "home.knx.outside", "--details", "--format=json")
+            compose("start", stopped)
+            eventually(kv, "verify")
+
+
+def test_a_single_node_warns_until_it_is_secured_as_the_manual_says(podman: Podman) -> None:
+    lines = [line for line in commands_of("install") if line.startswith("docker ") and "compose" not in line]
+    build, *steps = (shlex.split(line)[1:] for line in lines)
+    podman.build(build[2], ROOT)
+    for step in steps:
+        if step[0] == "rm":
+            assert "THIS STORE IS OPEN" in podman.log("attic")
+        podman(*step)
+    eventually(podman, "exec", "attic", "kv", "set", "x", "1")
+    assert "OPEN" not in podman.log("attic")
+    with pytest.raises(BuildError, match="secured"):
+        podman("run", "--rm", "--network=host", "kvnode", "get", "x", "--node=127.0.0.1:27590")
+    installed = podman("exec", "attic", "pip", "freeze", "--exclude=kvnode").lower()
+    locked = (ROOT / "distribution/requirements.lock").read_text()
+    assert set(re.sub("[_.]", "-", installed).split()) <= set(re.sub("[_.]", "-", locked).split())
+    podman("rm", "--force", "attic")
+
+
+def test_the_serial_example_replicates(podman: Podman, tmp_path: Path) -> None:
+    """A pseudo-terminal cannot be passed as a device, so it is mounted."""
+    shutil.copy(ROOT / "docs/examples/serial/compose.yml", tmp_path)
+    with Cable(tmp_path, 115_200) as cable, podman.compose(tmp_path) as compose:
+        near, far = (Path(port).resolve() for port in cable.ports)
+        os.chown(far, 0, 20)
+        far.chmod(0o660)
+        override = f'services: {{shed: {{devices: !reset [], volumes: ["{far}:/dev/ttyUSB0"]}}}}'
+        (tmp_path / "compose.override.yml").write_text(override)
+        build_images(podman, compose)
+        compose("up", "--detach", "--no-build")
+        with NodeProcess("house", tmp_path, peers=[f"serial:{near}"], args=["--no-discover"]) as house:
+            house.kv("set", "home.temp", "21.5")
+            assert eventually(compose, "exec", "--no-TTY", "shed", "kv", "get", "home.temp") == "21.5"
 
 
 def test_the_example_with_two_hosts_survives_the_loss_of_one(podman: Podman, tmp_path: Path) -> None:
