@@ -34,6 +34,7 @@ nav:
   - Start: index.md
   - Install: install.md
   - Tutorial: tutorial.md
+  - Tutorial for the store: store-tutorial.md
   - Concepts: concepts.md
   - Coming from Home Assistant, evcc or Node-RED: coming-from.md
   - Agents: []           # docs/navigation.py finds the pages in docs/agents

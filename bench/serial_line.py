@@ -1,4 +1,4 @@
-"""Two nodes on a rate-limited cable of pseudo-terminals: python -m bench.serial_line [copy] [idle] [resync]."""
+"""Two nodes on a rate-limited cable of pseudo-terminals: python -m bench.serial_line [MEASURE]..."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ from pathlib import Path
 
 import anyio
 
+from kvagents.framework.running.registry import load
+from kvagents.framework.running.run import serve
 from kvnode.client import Client, Put, connect
 from kvnode.testing.cable import Cable, Noise
 from kvnode.testing.processes import NodeProcess
+from kvnode.transport.tasks import background_tasks
 from kvsat.wire.frames import DATA, HEADER, Splitter
 
 COPY_S = 15
@@ -56,6 +59,29 @@ async def copy(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str:
 async def idle(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str:
     b.start()
     await anyio.sleep(5)
+    return await traffic(cable)
+
+
+async def agents(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str:
+    """One agent at each end, with nothing to do."""
+    return await traffic_with_agents(a, b, cable, ("near", "far"))
+
+
+async def standby(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str:
+    """One agent with nothing to do, and its standby at the other end."""
+    return await traffic_with_agents(a, b, cable, ("both", "both"))
+
+
+async def traffic_with_agents(a: NodeProcess, b: NodeProcess, cable: Cable, names: tuple[str, str]) -> str:
+    b.start()
+    async with background_tasks() as tasks:
+        for node, name in zip((a, b), names, strict=True):
+            tasks.start_soon(serve, load("pid"), name, [node.address])
+        await anyio.sleep(20)
+        return await traffic(cable)
+
+
+async def traffic(cable: Cable) -> str:
     before = sum(map(len, cable.sent))
     await anyio.sleep(IDLE_S)
     return f"{(sum(map(len, cable.sent)) - before) / IDLE_S:.0f} B/s in both directions together"
@@ -93,7 +119,7 @@ async def resync(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str
 
 
 def main() -> None:
-    measures = {measure.__name__: measure for measure in (copy, idle, resync)}
+    measures = {measure.__name__: measure for measure in (copy, idle, agents, standby, resync)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=list(measures))
     parser.add_argument("--baud", type=int, default=115_200)

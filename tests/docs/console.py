@@ -40,7 +40,7 @@ READS: Final = re.compile(
 )
 """Commands that are retried: nodes and agents that have just started need a moment."""
 FOREGROUND: Final = re.compile(
-    r"^(env )?(\S+=\S+ )*(kv (up|node run|watch|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
+    r"^(env )?(\S+=\S+ )*(kv (up|node run|watch(?!.* --snapshot)|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
 )
 
 _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *$")
@@ -63,11 +63,16 @@ class Step:
     expected: tuple[str, ...]
 
 
-def steps_of(page: Path) -> list[Step]:
-    """The steps of a page, in order."""
+def steps_of(page: Path, *, without_a_house: bool = False) -> list[Step]:
+    """The steps of a page, in order. On an agent's page, the section "Without a house" is a session of its own."""
+    is_in_section = False
     steps: list[Step] = []
     lines = iter(enumerate(page.read_text(encoding="utf-8").splitlines(), start=1))
     for start, line in lines:
+        if line.startswith("## "):
+            is_in_section = line == "## Without a house" and page.parent.name == "agents"
+        if is_in_section != without_a_house:
+            continue
         if line == "<!-- with a node -->":
             steps.append(
                 Step(start, "", "kv node run --name attic --data ./attic &", ("...", "kvnode attic ready ..."))

@@ -11,5 +11,5 @@ if __name__ == "__main__":
     if {"agent", "mqtt", "web"} & set(sys.argv):  # these dial the default port, which the test has replaced
         from kvagents.framework.running import run
 
-        run.DEFAULT_NODE = os.environ["KVNODE_LISTEN"]
+        run.DEFAULT_NODE = address.DEFAULT_ADDRESS = os.environ["KVNODE_LISTEN"]
     main.run()

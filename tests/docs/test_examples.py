@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 import sys
@@ -11,7 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.console import Session, steps_of
+from kvagents.framework.running.survey import survey
+from kvnode.core.path import Path as TreePath
+from tests.docs.console import Session, Step, steps_of
 
 KV = (sys.executable, "-m", "tests.docs.kv")
 ROOT = Path(__file__).parents[2]
@@ -24,7 +27,7 @@ def test_the_pages_for_beginners_have_examples() -> None:
     assert {"README.md", "docs/tutorial.md", "docs/agents/onewire.md"} <= set(PAGES)
 
 
-@pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md"])
+@pytest.mark.parametrize("name", ["README.md", "docs/tutorial.md", "docs/store-tutorial.md"])
 def test_nothing_to_type_is_left_out(name: str) -> None:
     """There, whatever stands in a block is a step: each block is a session or a file, and none is skipped."""
     text = (ROOT / name).read_text(encoding="utf-8")
@@ -53,13 +56,35 @@ def home() -> Iterator[Path]:
 @pytest.mark.integration
 @pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in PAGES])
 def test_examples(name: str, home: Path) -> None:
+    run_steps(name, steps_of(ROOT / name), home)
+
+
+KINDS = sorted(page.stem for page in (ROOT / "docs/agents").glob("*.md") if page.stem != "index")
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_each_agent_shows_valid_entries_for_use_without_a_house(kind: str) -> None:
+    steps = steps_of(ROOT / f"docs/agents/{kind}.md", without_a_house=True)
+    writes = [shlex.split(step.command)[2:] for step in steps if step.command.startswith("kv set ")]
+    assert writes
+    assert survey({TreePath.parse(path): json.loads(value) for path, value in writes}).problems == []
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("kind", [pytest.param(kind, marks=MARKS.get(f"docs/agents/{kind}.md", ())) for kind in KINDS])
+def test_without_a_house(kind: str, home: Path) -> None:
+    name = f"docs/agents/{kind}.md"
+    run_steps(name, steps_of(ROOT / name, without_a_house=True), home)
+
+
+def run_steps(name: str, steps: list[Step], home: Path) -> None:
     kv = home / ".local/bin/kv"
     kv.parent.mkdir(parents=True)
     kv.write_text(f'#!/bin/sh\nexec {shlex.join(KV)} "$@"\n', encoding="utf-8")
     kv.chmod(0o755)
     session = Session(ROOT / name, home, Path(sys.executable).parent, ROOT, {"kv": KV, "python": [sys.executable]})
     try:
-        for step in steps_of(ROOT / name):
+        for step in steps:
             wrong = session.run(step)
             assert wrong is None, f"{name}:{step.line}: {step.command}\n{wrong}"
     finally:

@@ -24,6 +24,7 @@ import asyncclick as click
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.errors import Unreachable as Unreachable
+from kvnode.cli import address
 from kvnode.cli.command import Callback, KvCommand, KvGroup
 from kvnode.cli.command import command as command
 from kvnode.cli.command import parameters as parameters
@@ -85,7 +86,7 @@ def lazily(where: str, kind: str | None = None) -> Callback:
 def nodes_of(ctx: click.Context, given: Sequence[str]) -> list[str]:
     """Return the nodes for a program that runs for good: its own ``--node``, the global one, or the default."""
     general = getattr(ctx.find_root().obj, "node", None)
-    return list(given) or [general or os.environ.get("KV_NODE") or "127.0.0.1:27590"]
+    return list(given) or [general or os.environ.get("KV_NODE") or address.DEFAULT_ADDRESS]
 
 
 @contextmanager
