@@ -20,9 +20,9 @@ from kvhouse.folder import Item
 from kvhouse.hosts import PORTS, Layout, Settings, lineup, local, name_of, user_of_program
 from kvhouse.launching import FILES, MANAGED, BadOption, launch_of, node_settings, normalised
 from kvhouse.lineup import NODE, Description, Lineup
-from kvnode._extras import install_command
 from kvnode.cli.errors import complain
 from kvnode.client import AddressError
+from kvnode.data.system._extras import install_command
 from kvnode.service.install import Places
 
 MAX_SOCKET_BYTES: Final = 103

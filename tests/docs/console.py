@@ -40,7 +40,8 @@ READS: Final = re.compile(
 )
 """Commands that are retried: nodes and agents that have just started need a moment."""
 FOREGROUND: Final = re.compile(
-    r"^(env )?(\S+=\S+ )*(kv (up|node run|watch(?!.* --snapshot)|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
+    r"^(env )?(\S+=\S+ )*"
+    r"(kv (up|node run|watch(?!.* --snapshot)|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
 )
 
 _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *$")

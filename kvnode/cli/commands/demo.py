@@ -16,11 +16,11 @@ from typing import Final
 import anyio
 import asyncclick as click
 
-from kvnode._extras import install_command
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
+from kvnode.data.system._extras import install_command
 from kvnode.data.system.entry_points import DEMOS, installed
 
 from .demo_cluster import Story

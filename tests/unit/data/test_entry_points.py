@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from kvnode._extras import install_command
 from kvnode.cli.main import HOUSE_COMMANDS
+from kvnode.data.system._extras import install_command
 from kvnode.data.system.entry_points import AGENTS, COMMANDS, DEMOS, PAGES, complaint, installed
 
 ROOT = Path(__file__).parents[3]

@@ -6,7 +6,6 @@ as at each restart of a container, leaves the entry alone. So the newer of the t
 
 from __future__ import annotations
 
-import hashlib
 import logging
 from collections.abc import Mapping
 from contextlib import suppress
@@ -16,8 +15,8 @@ from kvagents.framework.claims.claim import CLAIMS
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.tree.reads import value_at
 from kvnode.client import AckTimeout, Client
-from kvnode.codec.values import pack
 from kvnode.core.path import Path
+from kvnode.data.applied import digest
 
 log: Final = logging.getLogger(__name__)
 
@@ -34,10 +33,10 @@ async def apply_options(kv: Client, root: Path, options: Mapping[str, Any]) -> N
         last_hashes = {}
     if not isinstance(last_hashes, dict):
         last_hashes = {}
-    hashes = {key: hashlib.sha256(pack(value)).hexdigest()[:16] for key, value in options.items()}
+    hashes = {key: digest(root, value) for key, value in options.items()}
     changed = {key: value for key, value in options.items() if hashes[key] != last_hashes.get(key)}
-    for key, value in options.items():
-        if pack(entry.get(key)) == pack(value):
+    for key in options:
+        if digest(root, entry.get(key)) == hashes[key]:
             continue
         if key not in changed:
             log.warning("--%s is ignored, because it was edited later in the tree; see kv edit %s", key, root)

@@ -20,9 +20,9 @@ from kvagents.series import svg
 from kvagents.series.commands.common import check_period, opened
 from kvagents.series.plot import Curve, Look, plot
 from kvagents.series.when import before
-from kvnode._extras import install_command
 from kvnode.client import KvError
 from kvnode.core.path import Path
+from kvnode.data.system._extras import install_command
 
 MOST_LINES: Final = 100
 

@@ -18,7 +18,7 @@ async def test_an_edit_survives_restarts_until_its_option_changes(caplog: pytest
             return (await kv.get(ROOT)).value
 
         await start(server="old", dest="home")
-        assert (await kv.get("@.claims.onewire.house.options")).value["server"] == "68295f3ada9f6a26"
+        assert (await kv.get("@.claims.onewire.house.options")).value["server"] == "d6d13014ef18"
         await kv.update(ROOT, {"server": "edited"})
         assert await start(server="old", dest="garden") == {"server": "edited", "dest": "garden"}
         assert "--server is ignored" in caplog.text
