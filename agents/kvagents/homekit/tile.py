@@ -202,6 +202,8 @@ class Panel:
         return names
 
     def _has_worked(self, result: Result) -> bool:
+        if result.outcome is Outcome.PENDING and self.is_lost:
+            return False
         if result.outcome is Outcome.PENDING or (result.outcome is Outcome.SENT and result.message):
             return not self._has_ignored_a_command or self._habits.kind in PATIENCE_S
         if result.is_carried_out:
