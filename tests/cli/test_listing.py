@@ -10,11 +10,11 @@ from kvnode.client import ABSENT, OMITTED, EventItem, Gap, Undecodable, Uptodate
 from kvnode.client.items import gone
 from kvnode.core.path import Path
 from tests.cli.conftest import Result
-from tests.cli.fake import FakeClient, change, reading, sibling
+from tests.cli.fake import INC, FakeClient, change, reading, sibling
 
 Kv = Callable[..., Result]
 
-ROW = {"node": "a", "tick": 1, "time": "2026-01-01T00:00:00.123Z", "author": "kv"}
+ROW = {"node": "a", "tick": 1, "time": "2026-01-01T00:00:00.123Z", "author": "kv", "dot": f"{INC}:1"}
 
 
 def _house(fake: FakeClient) -> FakeClient:
@@ -123,10 +123,10 @@ def test_watch_for_programs(kv: Kv, fake: FakeClient) -> None:
     assert done.lines == [
         {"path": "home.temp", "value": 21.5, **ROW},
         {"uptodate": True},
-        {"path": "home.temp", **ROW, "tick": 2},
+        {"path": "home.temp", **ROW, "tick": 2, "dot": f"{INC}:2"},
         {"gap": "too slow"},
-        {"path": "home.door", "node": None, "tick": None, "time": None, "author": None},
-        {"path": "home.temp", "value": None, **ROW, "tick": 3},
+        {"path": "home.door", "node": None, "tick": None, "time": None, "author": None, "dot": None},
+        {"path": "home.temp", "value": None, **ROW, "tick": 3, "dot": f"{INC}:3"},
     ]
     assert kv("watch", "home", "--format", "json", "--count", "3").out == done.out
 
@@ -185,12 +185,23 @@ def test_options_of_a_watch_go_to_the_node(kv: Kv, fake: FakeClient) -> None:
 
 def test_keys_only(kv: Kv, fake: FakeClient) -> None:
     fake.put(reading("home.x", 1))
-    row = {"path": "home.x", "node": "a", "tick": 1, "time": "2026-01-01T00:00:00.123Z", "author": "kv"}
+    row = {
+        "path": "home.x",
+        "node": "a",
+        "tick": 1,
+        "time": "2026-01-01T00:00:00.123Z",
+        "author": "kv",
+        "dot": f"{INC}:1",
+    }
     assert kv("list", "--keys", "--format", "jsonl").lines == [row | {"conflict": False}]
     assert kv("list", "--keys").out.splitlines()[0].split() == ["PATH", "AGE", "NODE", "AUTHOR"]
     fake.items = [change("home.x", OMITTED), Uptodate(), change("home.x", ABSENT, 2)]
     watched = ("watch", "--keys", "--count", "1")
-    assert kv(*watched, "--format", "jsonl").lines == [row, {"uptodate": True}, row | {"tick": 2, "deleted": True}]
+    assert kv(*watched, "--format", "jsonl").lines == [
+        row,
+        {"uptodate": True},
+        row | {"tick": 2, "dot": f"{INC}:2", "deleted": True},
+    ]
     assert fake.calls[-1][2]["keys"] is True
     assert kv(*watched).out.splitlines()[0].endswith("home.x written  (a, kv)")
 

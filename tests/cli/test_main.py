@@ -20,6 +20,7 @@ from kvnode.cli.elsewhere import NAMES
 from kvnode.cli.errors import EXIT_MEANING, CliError, Exit, explain, unwrap
 from kvnode.cli.main import COMMANDS, FIRST_WEEK, main, root
 from kvnode.client import errors
+from kvnode.data.system._extras import install_command
 from tests.cli.conftest import Result
 from tests.cli.fake import FakeClient, reading
 from tests.support.command_lines import parse_example
@@ -414,4 +415,4 @@ def test_the_demo_says_what_is_missing(kv: Kv, monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr("kvnode.cli.commands.demo.find_spec", lambda name: None)
     done = kv("demo")
     assert done.code == Exit.FAILED
-    assert done.err == "kv: the demo needs pyownet to read thermometers; run pip install pyownet\n"
+    assert done.err == f"kv: the demo needs pyownet to read thermometers; run {install_command('onewire')}\n"

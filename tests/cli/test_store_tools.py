@@ -190,3 +190,12 @@ def test_verify_passes_at_the_end_of_a_chain_only_while_the_far_end_confirms(kv_
         far.kill()
         put(near, "x", 2)
         assert kv_here("verify", "--node", near.address, "--with", "c", "--wait", "0").code in (1, 3)
+
+
+def test_a_command_for_a_stopped_agent_has_the_exit_code_of_an_open_outcome(kv: Kv, tree: SyncClient) -> None:
+    source = {"agent": "wago/plc", "config": Path.parse("agent.wago.plc"), "set": Path.parse("pump.set")}
+    tree.set("@.sources.pump", source | {"accepts": "level"})
+    tree.set("@.status.agent.wago.plc", {"state": "stopped", "down": []})
+    asked = kv("set", "pump", "true", "--format", "json")
+    assert (asked.code, asked.json["outcome"]) == (5, "pending")
+    assert "may still be carried out" in asked.err

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 import sys
 import tomllib
@@ -48,9 +49,12 @@ def test_without_extras_a_house_names_them_before_it_makes_a_key(tmp_path: Path)
     places = dict.fromkeys(("XDG_STATE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"), str(tmp_path))
     kv = partial(install(tmp_path, build_python(ROOT, tmp_path)[1]), **places)
     kv("init", "house")
-    with pytest.raises(BuildError, match=r"needs aiohttp.*pip install 'kvnode\[mqtt,rules,series,web\]'"):
+    with pytest.raises(BuildError, match=r"needs aiohttp.*install them with") as refusal:
         kv("up", "house", "--free-ports")
     assert not list(tmp_path.glob("kvnode/**/key.pem"))
+    advice = shlex.split(str(refusal.value).partition("install them with ")[2].splitlines()[0])
+    run(*advice)
+    run(next(word for word in advice if word.startswith(str(tmp_path))), "-c", "import aiohttp, astral, wsproto")
 
 
 def test_the_lock_file_has_every_library_of_the_package() -> None:

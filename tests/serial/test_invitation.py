@@ -16,14 +16,16 @@ def test_an_invitation_file_needs_no_network(kv_here, tmp_path: Path, monkeypatc
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     with Cable(tmp_path) as cable:
         house, shed = (
-            NodeProcess(name, tmp_path, peers=[f"serial:{port}"], args=["--no-discover"])
+            NodeProcess(
+                name, tmp_path, peers=[f"serial:{port}"], socket=tmp_path / f"{name}.sock", args=["--no-discover"]
+            )
             for name, port in zip(("house", "shed"), cable.ports, strict=True)
         )
         invitation = shed.data / "invitation"
         invitation.parent.mkdir()
-        monkeypatch.setenv("KV_NODE", house.address)
+        monkeypatch.setenv("KV_NODE", f"unix:{tmp_path}/house.sock")
         with house:
-            assert kv_here("cluster", "provision", house.address).code == 0
+            assert kv_here("cluster", "provision", f"{tmp_path}/house.sock").code == 0
             assert kv_here("cluster", "invite", "shed", "--file", str(invitation)).code == 0
             with shed:
                 assert kv_here("set", "door", "unlocked", "--ack", "peer:1", "--timeout", "60").code == 0

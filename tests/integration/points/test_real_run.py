@@ -85,7 +85,10 @@ class House:
         if lamp.mode == WORKING:
             assert (done.returncode, done.stdout.endswith("(done)\n")) == (0, True), done
         else:
-            assert (done.returncode, done.stderr.count("\n"), ": failed: " in done.stderr) == (4, 1, True), done
+            is_open = "may still be carried out" in done.stderr
+            assert is_open or lamp.mode == REFUSING, done
+            assert done.returncode == (5 if is_open else 4), done
+            assert (done.stderr.count("\n"), ": failed: " in done.stderr) == (1, True), done
         return "kv"
 
     def by_rule(self, lamp: Lamp, value: bool) -> str:

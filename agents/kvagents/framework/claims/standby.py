@@ -11,7 +11,7 @@ import anyio
 from kvagents.framework.claims.claim import WRITE_TIMEOUT_S
 from kvnode.client import Client, KvError, Put, Refused
 from kvnode.client.points import visible
-from kvnode.core.path import Path
+from kvnode.core.path import Path, Pattern
 from kvnode.data.hosts import CLAIMS, HOSTS, Standing
 
 log: Final = logging.getLogger(__name__)
@@ -53,7 +53,7 @@ async def standby_nodes(kv: Client) -> dict[str, set[str]]:
     """Return the nodes on which each agent has a standby, as far as this client may read that. Raises KvError."""
     nodes: dict[str, set[str]] = {}
     with suppress(Refused):
-        async with kv.tree(CLAIMS, f"{CLAIMS}.+.+.standby.+") as marks:
+        async with kv.tree(CLAIMS, Pattern(f"{CLAIMS}.+.+.standby.+")) as marks:
             async for mark in marks:
                 agent = f"{mark.path[2]}/{mark.path[3]}"
                 if not mark.expired and not await _is_gone(kv, agent, mark.node):
