@@ -64,14 +64,14 @@ async def verify(console: Console, path: Path, peer: str | None, wait_s: float) 
     """
     out = console.output()
     async with console.session() as link:
-        found = await link.client.inspection.verify(path, peer, wait_s)
-        found = await _with_distant_members(link, found, wait_s)
+        compared = await link.client.inspection.verify(path, peer, wait_s)
+        rows = await _with_distant_members(link, compared, wait_s)
         name = link.client.node
     if out.human:
-        _show(out, name, found)
+        _show(out, name, rows)
     else:
-        out.many(_row(row) for row in found)
-    return max((_CODES.get(row.result, Exit.FAILED) for row in found), default=Exit.OK)
+        out.many(_row(row) for row in rows)
+    return max((_CODES.get(row.result, Exit.FAILED) for row in rows), default=Exit.OK)
 
 
 async def _with_distant_members(link: CommandSession, rows: list[Verified], wait_s: float) -> list[Verified]:
