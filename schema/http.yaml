@@ -647,6 +647,7 @@ components:
         outcome: {enum: [pending, done, sent, adjusted, failed, expired, overruled]}
         message: {type: string}
         took: {$ref: "#/components/schemas/Value"}
+        retried: {type: boolean, description: "The command has failed, but the agent tries again."}
     Point:
       type: object
       required: [path, quality]
@@ -674,6 +675,8 @@ components:
             value: {$ref: "#/components/schemas/Value"}
             node: {type: string}
             tick: {type: integer}
+            dot: {$ref: "#/components/schemas/Dot"}
+            dots: {type: array, items: {$ref: "#/components/schemas/Dot"}}
             time: {type: string}
             author: {type: string}
             until: {type: string}
@@ -681,6 +684,7 @@ components:
             outcome: {enum: [pending, done, sent, adjusted, failed, expired, overruled]}
             message: {type: string}
             took: {$ref: "#/components/schemas/Value"}
+            retried: {type: boolean, description: "The command has failed, but the agent tries again."}
     Holds:
       type: object
       required: [rows]
@@ -984,5 +988,6 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         message: {type: string}
         took: {$ref: "#/components/schemas/Value"}
+        retried: {type: boolean, description: "The command has failed, but the agent tries again."}
         outcome: {type: string}
         missing: {type: array, items: {type: string}}

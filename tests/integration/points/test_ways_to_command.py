@@ -74,7 +74,7 @@ def test_kv_set_and_the_client(house, chip):
 
     chip.unplug()
     house.rates("home.lamp", Quality.LOST)
-    assert house.kv("set", "home.lamp", "false").code == 4
+    assert house.kv("set", "home.lamp", "false").code == 5  # it is retried
     for words in (
         ("get", "home.door"),
         ("list", "home"),
