@@ -33,7 +33,7 @@ from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result
 from kvnode.data.system.backoff import backoff_s
 
 INPUTS_S: Final = 10.0
-"""After an outage, a wish that lost inputs have caused waits this long for them, because a rule may replace it."""
+"""After an outage, a wish that may be outdated waits this long for its rule's inputs, which may replace it."""
 MAX_RETURNS: Final = 3
 """It waits at this many returns at most, so that it still reaches a device that keeps dropping out."""
 LONGEST_REACTION_S: Final = 30.0
@@ -194,7 +194,7 @@ class Sender:
                 return math.inf
         if delivery.cause in PROTECTIVE or name == STOP:
             return at
-        if delivery.command is not None and LAPSE in delivery.command.mark.after and part.returns <= MAX_RETURNS:
+        if _may_be_taken_back(part, delivery) and part.returns <= MAX_RETURNS:
             at = max(at, part.returned_at + INPUTS_S)
         for other in part.others:
             if other is part.main and other.is_caught_up and other.delivery is not None and not other.delivery.attempts:
@@ -436,6 +436,13 @@ class Sender:
         if only is None or part.error == only:
             part.error = None
             self.troubles.append(Trouble(part.key))
+
+
+def _may_be_taken_back(part: Part, delivery: Delivery) -> bool:
+    """Return True for a wish whose rule has yet to see its sensors: a lapse, or one from before a power cut."""
+    if delivery.command is None:
+        return False
+    return LAPSE in delivery.command.mark.after or (delivery.cause is Cause.RESTORE and part.was_down)
 
 
 def _as_final(part: Part, delivery: Delivery, result: Result) -> Result:

@@ -226,6 +226,7 @@ class DeviceMachine:
         reports = part.reports
         reports.is_unread = True
         if was_down:
+            part.was_down = True
             reports.blackout_until = math.inf if traits.tells_absence else self._now + BOOT_S
         reports.may_be_outdated = may_be_outdated
         must_read = traits.is_read and reports.value is not None and not traits.is_set_at_start
@@ -491,6 +492,8 @@ class DeviceMachine:
     def _take_wish(self, part: Part, wish: Command) -> None:
         if part.wish is None or part.wish.dot != wish.dot:
             part.returns = 0
+            if part.is_caught_up:
+                part.was_down = False
             if self._wall - wish.written > LATE:
                 part.note_return(self._now)
         part.wish = wish

@@ -160,6 +160,8 @@ class Part:
 
     # The binding, and its node
     started_at: float | None = None
+    was_down: bool = False
+    """True from a start after a power cut until the rules make their next wish."""
     is_restarted: bool = False
     knows_holds: bool = False
     has_command: bool = False
