@@ -41,10 +41,11 @@ DEFAULT_NAME: Final = "house"
 SERVERS: Final = ("node", "broker", "web")
 LABELS: Final[Mapping[str, type]] = {
     "name": str, "area": str, "options": list, "hass": bool, "id": str, "min": Real, "max": Real, "step": Real,
-    "type": str, "entrance": bool, "members": list, "role": str,
+    "type": str, "entrance": bool, "members": list, "role": str, "icon": str, "confirm": bool, "adults": bool,
 }  # fmt: skip
 """The keys of a value that go to ``@.about``, with their types."""
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
+_FLAGS: Final = ("set", *(key for key, sort in LABELS.items() if sort is bool))
 _EXPECTED: Final = {str: "text", list: "a list", bool: "true or false", Real: "a number"}
 _CHOICES: Final[Mapping[str, Collection[str]]] = {"type": device_types(), "role": tuple(PartRole)}
 _DERIVED: Final = ("dest", "src", "state")
@@ -175,9 +176,7 @@ class _Compiler:
 
     def _value(self, text: str, item: Item) -> None:
         path, given = _path(text), _attributes(item.value)
-        given = given | {
-            key: word for key in ("set", "hass", "entrance") if (word := word_of(given.get(key))) is not None
-        }
+        given = given | {key: word for key in _FLAGS if (word := word_of(given.get(key))) is not None}
         if "set" in path:
             raise Mistake("a value cannot have an element 'set', which is for commands")
         if path[0] in ("@", "agent"):

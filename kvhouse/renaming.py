@@ -21,7 +21,7 @@ from kvnode.data.text.yaml_text import Node, located_nodes
 _NOT_PATHS: Final = frozenset({
     "hosts", "zone", "name", "title", "area", "id", "kind", "unit", "options", "host", "server", "url", "topic",
     "command_topic", "available", "bridge", "topics", "field", "command_field", "table", "program", "args",
-    "to", "from", "entity", "entity_id", "role",
+    "to", "from", "entity", "entity_id", "role", "icon",
 })  # fmt: skip
 """Keys whose values may look like a path without being one."""
 _ONLY_PATHS: Final = frozenset({"in", "at", "dest", "src", "state", "set", "path", "pattern", "input", "output"})

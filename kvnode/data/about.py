@@ -27,7 +27,8 @@ class About:
     the texts of a choice. `min`, `max` and `step` limit a number.
 
     The rest corrects what is known about a device: its `type`, whether it is an `entrance` to the house, the `members`
-    of a group, and the `role` of a part.
+    of a group, and the `role` of a part. Pages show it with its `icon`, and with `confirm` they ask before each
+    command. With `adults`, children and guests cannot use it.
     """
 
     name: str | None = None
@@ -45,6 +46,9 @@ class About:
     entrance: bool | None = None
     members: tuple[Path, ...] = ()
     role: str | None = None
+    icon: str | None = None
+    confirm: bool = False
+    adults: bool = False
 
     @property
     def describes_a_value(self) -> bool:
@@ -74,6 +78,9 @@ class About:
             entrance=_flag(value.get("entrance")),
             members=tuple(filter(None, map(_path, members))) if isinstance(members, list) else (),
             role=_text(value.get("role")),
+            icon=_text(value.get("icon")),
+            confirm=value.get("confirm") is True,
+            adults=value.get("adults") is True,
         )
 
 

@@ -18,13 +18,14 @@ import msgspec
 from kvnode.codec import greeting as g
 from kvnode.codec.client_messages import Auth
 from kvnode.codec.framing import HEADER_BYTES
+from kvnode.data.clock import SYSTEM
 from kvnode.security.authors import signed
 from kvnode.security.certificates import acceptor, dialler
 from kvnode.security.greeting import Other, Stranger, accept, dial, raw_statements, read_statements
 from kvnode.security.identity import Identity
 from kvnode.security.keys import PrivateKey
 from kvnode.security.logins import logins_of
-from kvnode.security.rights import Rights, rights_of
+from kvnode.security.rights import Rights, rights_of, visit_of
 from kvnode.security.statements import GRANT, NODE, SETTING, USER, Statement, StatementError
 from kvnode.security.trustset import Taken, TrustSet
 from kvnode.transport.address import Address
@@ -179,8 +180,11 @@ class Membership:
     def user(self, name: str) -> Caller:
         """Return the caller for an authenticated user."""
         value = None if self.identity is None else self.identity.trust.value(USER, name)
-        operator = value is not None and value.get("operator") is True
-        return Caller(user=name, operator=operator, is_known=value is not None)
+        if value is None:
+            return Caller(user=name, operator=False, is_known=False)
+        visit = visit_of(value)
+        has_left = visit is not None and visit.until_s <= SYSTEM.now().timestamp()
+        return Caller(user=name, operator=value.get("operator") is True, is_known=not has_left)
 
     async def log_in(self, caller: Caller, auth: Auth, address: str) -> Caller:
         """Authenticate a caller that presents a password or token, or asks to act as another user."""

@@ -71,9 +71,28 @@ def _device(group: Group, roles: Mapping[Path, PartRole], abouts: Mapping[Path, 
             guesses.append("a way into the house")
     members = next((about.members for about in said if about.members), declared.members if declared else ())
     main_part = None if main is None else parts[0]
+    marks = _annotations_over(group, abouts) + said
     return Device(
-        group.path, type, given or default, room, main_part, parts, is_entrance, members, group.whole, tuple(guesses)
+        group.path,
+        type,
+        given or default,
+        room,
+        main_part,
+        parts,
+        is_entrance,
+        members,
+        group.whole,
+        tuple(guesses),
+        icon=next((about.icon for about in said if about.icon), None),
+        needs_confirmation=any(about.confirm for about in marks),
+        is_for_adults=any(about.adults for about in marks),
     )
+
+
+def _annotations_over(group: Group, abouts: Mapping[Path, About]) -> list[About]:
+    """Return the annotations of a group's points, and those above the group."""
+    above = [abouts.get(Path(group.path[:size]), _NOTHING) for size in range(1, len(group.path))]
+    return above + [point.about for point in group.points]
 
 
 def _part(point: Point, group: Group, known_as: Mapping[Path, str], role: PartRole) -> Part:

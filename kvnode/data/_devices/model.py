@@ -52,6 +52,10 @@ class Device:
     """For a channel, such as one relay of two, the path of the hardware that has it."""
     guesses: tuple[str, ...] = ()
     """The conclusions drawn from its names alone, such as "a valve"."""
+    icon: str | None = None
+    """The icon that its owner has chosen."""
+    needs_confirmation: bool = False
+    is_for_adults: bool = False
 
     @property
     def is_everyday(self) -> bool:

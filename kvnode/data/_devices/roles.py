@@ -15,6 +15,7 @@ GATEWAY: Final = "gateway"
 _GATEWAY_MODEL: Final = re.compile(r"(?i)(\w+ )?(bridge|coordinator)")
 _MAINTENANCE: Final = frozenset({"restart", "identify", "update", "firmware"})
 """The device classes of buttons that service a device."""
+_DETECTED: Final = frozenset({"leak", "smoke", "problem", "open", "motion"})
 _SCRATCH: Final = ("home", "automation")
 """Imported rules keep their intermediate results here."""
 
@@ -42,6 +43,15 @@ def role_of(point: Point, abouts: Mapping[Path, About]) -> PartRole:
     if point.about.role not in (PartRole.CONTROL, PartRole.READING) and _is_technical(point, abouts):
         return PartRole.SETTING if takes_commands and point.source is not None else PartRole.DIAGNOSTIC
     return PartRole.CONTROL if takes_commands and stated != PartRole.READING else PartRole.READING
+
+
+def is_reported(point: Point) -> bool:
+    """Return True if a value comes from a device, or from a script or a rule that stands in for a sensor."""
+    if point.source is not None:
+        return point.source.set != point.path
+    if point.about.role is not None:
+        return point.about.role == PartRole.READING
+    return point.kind_name in _DETECTED
 
 
 def is_of_gateway(point: Point, abouts: Mapping[Path, About]) -> bool:

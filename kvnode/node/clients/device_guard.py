@@ -1,108 +1,117 @@
-"""Keeps two decisions about devices for admins: their settings, and which of them are ways into the house.
+"""Keeps people from getting around their rights by describing a device differently.
 
 A right to write a value also covers its entries in ``@.about`` and ``@.sources``, so that people can name their
-devices. These checks keep that right from reaching further.
+devices. But :mod:`kvnode.security.household` and the rules depend on those entries. So the guard lists the facts that
+protect the devices before and after a write, and refuses it if one of them would be lost.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.path import Path
 from kvnode.core.tree import Tree
-from kvnode.data._devices import PartRole, find_devices
-from kvnode.data._devices.roles import role_of
+from kvnode.data._devices import Device, Part, PartRole, find_devices
+from kvnode.data._devices.roles import is_reported
 from kvnode.data.about import ABOUT, About
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES
+from kvnode.security.household import BRANCH_DEPTH, refusal
 from kvnode.security.rights import WRITE, Rights
 
+from .device_index import DESCRIPTIONS, DeviceIndex, unpacked, value_at
 from .validation import checked_path
 
-_DESCRIPTIONS: Final = (ABOUT, SOURCES)
+_ALARMS: Final = ("leak", "smoke", "problem")
+"""Safety rules may find the sensors of these kinds by their room and name."""
 
 
-def forbidden(tree: Tree, rights: Rights, writes: Mapping[tuple[str | int, ...], bytes | None]) -> str | None:
-    """Name the first of these writes that takes an admin, although the user's rights cover its path."""
+class _Fact(NamedTuple):
+    """Something that only an admin may change about a path. `change` completes "you may not"."""
+
+    path: Path
+    change: str
+    value: object = None
+
+
+def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | int, ...], bytes | None]) -> str | None:
+    """Name the first of these writes that is refused, although the user's rights cover its path."""
     if rights.is_agent:
         return None
-    described = {
-        checked_path(path): _unpacked(value)
-        for path, value in writes.items()
-        if path[:2] in _DESCRIPTIONS and not any(rule.covers(path, WRITE) for rule in rights.rules)
-    }
-    for path in writes:
-        if _only_as_family(rights, path) and path[-1] == "set" and _is_setting(tree, checked_path(path[:-1])):
-            return f"change the setting {checked_path(path[:-1])}; an admin can"
-    return _lost_protection(tree, rights, described) if described else None
-
-
-def _only_as_family(rights: Rights, path: tuple[str | int, ...]) -> bool:
-    if not rights.of_family:
-        return False
-    covering = [rule for rule in rights.rules if rule.covers(path, WRITE)]
-    return bool(covering) and all(rule in rights.of_family for rule in covering)
-
-
-def _is_setting(tree: Tree, path: Path) -> bool:
-    points = _index({top / path: _value_at(tree, top / path) for top in _DESCRIPTIONS})
-    source = points.sources.get(path)
-    if source is not None and source.device is not None:
-        points.take(ABOUT / source.device.path, _value_at(tree, ABOUT / source.device.path))
-    return path in _settings(points)
+    described = {}
+    for elements, value in writes.items():
+        path = checked_path(elements)
+        if path[:2] in DESCRIPTIONS and not any(rule.covers(path, WRITE) for rule in rights.rules):
+            described[path] = unpacked(value)
+        is_value = path[:1] != ("@",)
+        if is_value and rights.depends_on_devices and (reason := refusal(index.household, rights, path)):
+            return reason
+    for entry in described:
+        subject = Path(entry[2:])
+        if not rights.is_adult:
+            return f"rename or describe {subject}; an adult can"
+        if entry[:2] == SOURCES and rights.is_for_everyday_use(subject):
+            return f"declare where {subject} comes from; an admin can"
+    return _lost_protection(index.tree, rights, described) if described else None
 
 
 def _lost_protection(tree: Tree, rights: Rights, described: Mapping[Path, Any]) -> str | None:
     """Compare the devices around these entries before and after the writes."""
-    scopes = {Path(path[2:4]) for path in described}
+    scopes = {Path(path[2:][:BRANCH_DEPTH]) for path in described}
     entries = dict(entry for scope in scopes for entry in _descriptions(tree, scope))
-    before, after = _index(entries), _index({**entries, **described})
-    cleared = [
-        path
-        for path, about in after.abouts.items()
-        if about.entrance is False and before.abouts.get(path, About()).entrance is not False
-    ]
-    lost = (path for path in _entrances(before) - _entrances(after) if path in before.sources or after.is_point(path))
-    if path := min((*cleared, *lost), key=str, default=None):
-        return f"declare that {path} is not a way into the house; an admin can"
-    promoted = (path for path in _settings(before) - _settings(after) if _only_as_family(rights, path))
-    if path := min(promoted, key=str, default=None):
-        return f"declare that {path} is not a setting; an admin can"
+    before = _index(entries)
+    after = _index({**entries, **described})
+    for entry in described:
+        path = Path(entry[2:])
+        old = before.abouts.get(path, About())
+        new = after.abouts.get(path, About())
+        if new.entrance is False and old.entrance is not False:
+            return f"declare that {path} is not a way into the house; an admin can"
+        if (new.adults, new.confirm) != (old.adults, old.confirm):
+            return f"change who may use {path}, or whether it asks first; an admin can"
+    kept = set(_facts(after, rights))
+    for fact in _facts(before, rights):
+        is_deleted_helper = not after.is_point(fact.path) and not is_reported(before.point(fact.path))
+        if fact not in kept and (fact.path in before.sources or not is_deleted_helper):
+            return f"{fact.change}; an admin can"
     return None
 
 
-def _entrances(points: Points) -> set[Path]:
-    """Return the controls of all ways into the house."""
-    devices = (device for device in find_devices(points).values() if device.is_entrance)
-    return {part.path for device in devices for part in device.parts if part.role is PartRole.CONTROL}
+def _facts(points: Points, rights: Rights) -> Iterator[_Fact]:
+    for device in find_devices(points).values():
+        for part in device.parts:
+            path = part.path
+            if device.is_entrance and part.role is PartRole.CONTROL:
+                yield _Fact(path, f"declare that {path} is not a way into the house")
+            if device.is_for_adults:
+                yield _Fact(path, f"declare that {path} is not for adults only")
+            if rights.is_for_everyday_use(path):
+                yield from _facts_for_the_family(device, part)
 
 
-def _settings(points: Points) -> set[Path]:
-    settable = (path for path, source in points.sources.items() if source.set is not None)
-    return {path for path in settable if not role_of(points.point(path), points.abouts).is_everyday}
+def _facts_for_the_family(device: Device, part: Part) -> Iterator[_Fact]:
+    path = part.path
+    point = part.point
+    if point.source is not None and not part.role.is_everyday:
+        yield _Fact(path, f"declare that {path} is not a setting")
+    if not is_reported(point):
+        return
+    meaning = (point.kind_name, point.unit, point.min, point.max, point.options, part.role, device.members)
+    yield _Fact(path, f"change what {path} means", meaning)
+    if part is device.main and path != device.path:
+        yield _Fact(path, f"change which value stands for {device.path}", device.path)
+    if part is device.main and point.kind_name in _ALARMS and device.room is not None:
+        yield _Fact(path, f"rename or move {device.name}, which safety rules may rely on", (device.name, device.room))
 
 
 def _descriptions(tree: Tree, scope: Path) -> Iterator[tuple[Path, Any]]:
     """Yield the entries that describe the points at and below a path, and the annotation above it."""
-    yield ABOUT / scope.parent, _value_at(tree, ABOUT / scope.parent)
-    for top in _DESCRIPTIONS:
+    yield ABOUT / scope.parent, value_at(tree, ABOUT / scope.parent)
+    for top in DESCRIPTIONS:
         for key, _ in tree.scan(top / scope):
             path = Path.from_key(key)
-            yield path, _value_at(tree, path)
-
-
-def _value_at(tree: Tree, path: Path) -> Any:
-    versions = [version for version in tree.at(path) if not version.is_tombstone]
-    return _unpacked(max(versions, key=lambda version: version.stamp).details.value) if versions else None
-
-
-def _unpacked(value: bytes | None) -> Any:
-    with suppress(ValueCodecError):
-        return None if value is None else unpack(value)
-    return None
+            yield path, value_at(tree, path)
 
 
 def _index(entries: Mapping[Path, Any]) -> Points:

@@ -15,10 +15,13 @@ from kvnode.node.membership import Caller, Membership
 from kvnode.security.greeting import Knock, raw_statements, read_statements
 from kvnode.security.identity import set_of
 from kvnode.security.keys import PrivateKey
-from kvnode.security.rights import READ, WRITE, rights_of
+from kvnode.security.rights import WRITE, Rights, rights_of
 from kvnode.security.statements import LOGIN, NODE, USER, StatementError
 from kvnode.security.trustset import TrustSet
 
+from .device_guard import forbidden
+from .device_index import DeviceIndex
+from .guests import with_rooms
 from .validation import RequestError
 
 POLL_S: Final = 20.0
@@ -32,7 +35,8 @@ Answer = Callable[[Any], Awaitable[Any]]
 class TrustCalls:
     """Handlers for `caller`'s requests to `membership`. `answers` supplies the result for each request type."""
 
-    def __init__(self, membership: Membership, caller: Caller) -> None:
+    def __init__(self, membership: Membership, caller: Caller, devices: DeviceIndex) -> None:
+        self._devices: Final = devices
         self._membership: Final = membership
         self._caller: Final = caller
         self._knocks: Final[deque[tuple[int, Knock]]] = deque(maxlen=64)
@@ -107,11 +111,18 @@ class TrustCalls:
 
     async def _may(self, request: t.May) -> Any:
         identity = self._membership.identity
-        mode = WRITE if request.write else READ
         if identity is None or _is_node(identity.trust, request.user):
             return [True] * len(request.paths)
-        rights = rights_of(identity.trust, request.user)
-        return [rights.may(path, mode) for path in request.paths]
+        rights = with_rooms(rights_of(identity.trust, request.user), self._devices)
+        if request.write:
+            return [self._may_write(rights, path) for path in request.paths]
+        return [rights.reads_whole(path) for path in request.paths]
+
+    def _may_write(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
+        if not rights.may(path, WRITE):
+            return False
+        is_guarded = rights.depends_on_devices and path[:1] != ("@",)
+        return not is_guarded or forbidden(self._devices, rights, {path: None}) is None
 
     async def _secure(self, request: t.Secure) -> Any:
         if not self._caller.is_local:
