@@ -177,7 +177,7 @@ class OpenStreams:
             stream.close()
 
     def _encoder_for(self, request: p.Tree | p.Watch | Follow) -> RowEncoder:
-        return self._shared.key_encoder if request.keys else self._shared.encoder
+        return self._shared.key_encoder if request.keys else self._shared.encoder_for(self._gate)
 
     def _tree(self, request: p.Tree) -> None:
         cursor = Cursor(checked_scope(request, self._gate.view), request.after)
@@ -195,7 +195,7 @@ class OpenStreams:
 
     def _changes(self, request: Changes) -> None:
         patterns = checked_patterns(request.patterns)
-        stream = ChangesStream(request, patterns, self._driver, self._limits.changes_bytes, self._gate.view)
+        stream = ChangesStream(request, patterns, self._driver, self._limits.changes_bytes, self._gate.view_of_the_past)
         self._open(stream)
         self._tasks.start_soon(stream.begin)
 

@@ -42,7 +42,11 @@ class ClientServer(Shared):
         self._sessions: Final[dict[ClientSession, None]] = {}
         self.house: Final = HouseView(driver)
         self.membership.on_change(lambda news: self._rights_changed())
-        self._remove: Final = (driver.on_notify(self._notify), driver.on_deliver(self._deliver))
+        self._remove: Final = (
+            driver.on_notify(self._notify),
+            driver.on_system_notify(self._update_devices),
+            driver.on_deliver(self._deliver),
+        )
 
     async def serve(
         self, connection: Connection, frames: Frames, hello: p.ClientHello, caller: Caller = OPERATOR
@@ -76,6 +80,11 @@ class ClientServer(Shared):
     def _rights_changed(self) -> None:
         for session in list(self._sessions):
             session.rights_changed()
+
+    def _update_devices(self, changes: Sequence[Notify]) -> None:
+        if self.devices.update(changes):
+            for session in list(self._sessions):
+                session.devices_changed()
 
     def close(self) -> None:
         """Unsubscribe from the driver."""

@@ -20,13 +20,15 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import FEATURES, LAST_REQUEST, WireError, decode_request, encode_part, framed, id_of
 from kvnode.codec.framing import FrameError, frame
 from kvnode.core.path import path_key
+from kvnode.data.clock import SYSTEM
 from kvnode.node.membership import Caller
-from kvnode.security.rights import Rights
+from kvnode.security.rights import Rights, Visit
 from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.frame_reader import Frames
 
 from .calls import ClientCalls
 from .gate import Gate
+from .guests import with_rooms
 from .open_streams import OpenStreams
 from .outside_view import check_read
 from .shared import Shared
@@ -38,6 +40,8 @@ SOFTWARE: Final = "kvnode"
 
 AUTHORS_KEPT: Final = 512
 """The number of checked authors that a session remembers."""
+VISIT_CHECK_S: Final = 10.0
+"""The longest that a guest stays connected after the clock has been set past the end of their visit."""
 
 
 class ClientSession:
@@ -56,8 +60,9 @@ class ClientSession:
         self._caller: Final = caller
         self._author: Final = hello.author
         self._signed: Final = lru_cache(AUTHORS_KEPT)(partial(shared.membership.signed, caller))
-        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.driver.replica.tree)
-        self._trust: Final = TrustCalls(shared.membership, caller)
+        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.devices)
+        self._encoder: Final = shared.encoder_for(self._gate)
+        self._trust: Final = TrustCalls(shared.membership, caller, shared.devices)
         self._shared: Final = shared
         self._driver: Final = shared.driver
         self._node_view: Final = shared.driver.replica.state.view
@@ -114,6 +119,8 @@ class ClientSession:
         self._streams.start()
         self._tasks.start_soon(self._close_when_idle)
         self._tasks.start_soon(self._writes.run)
+        if self._gate.rights.visit is not None:
+            self._tasks.start_soon(self._close_after, self._gate.rights.visit)
         try:
             await self._read()
         except ConnectionClosed:
@@ -138,13 +145,19 @@ class ClientSession:
         self._trust.changed()
         self._signed.cache_clear()
         rights = self._shared.membership.rights(self._caller)
-        if rights.operator != self._gate.rights.operator:
-            self._connection.close("the user's rights have changed")  # an operator's streams are unfiltered
+        before = self._gate.rights
+        if rights.operator != before.operator or rights.visit != before.visit:
+            self._connection.close("the user's rights have changed")  # a session is set up for these when it begins
             return
-        if rights.rules == self._gate.rights.rules:
-            return
-        self._gate.rights = rights
-        self._streams.begin_anew()
+        self._gate.rights = with_rooms(rights, self._shared.devices)
+        if rights.rules != before.rules:
+            self._streams.begin_anew()
+
+    def devices_changed(self) -> None:
+        """Restart a guest's streams, since a device may have entered or left their rooms."""
+        if self._gate.rights.visit is not None:
+            self._gate.rights = with_rooms(self._gate.rights, self._shared.devices)
+            self._streams.begin_anew()
 
     # -- tasks -----------------------------------------------------------------------------------------------
 
@@ -187,6 +200,12 @@ class ClientSession:
                 self._rest = payloads[at:]
                 return False
         return True
+
+    async def _close_after(self, visit: Visit) -> None:
+        while (left_s := visit.until_s - SYSTEM.now().timestamp()) > 0:  # noqa: ASYNC110  # a set clock raises no event
+            await anyio.sleep(min(left_s, VISIT_CHECK_S))
+        self._gate.rights = Rights(())
+        self._connection.close("the visit has ended")
 
     async def _close_when_idle(self) -> None:
         """Close the connection if the client has silently disappeared."""
@@ -231,7 +250,7 @@ class ClientSession:
 
     def _get(self, request: p.Get) -> None:
         id, key = request.id, request.key
-        self._send_encoded(id, self._shared.encoder.got(id, key, self._driver.replica.tree.get(key)))
+        self._send_encoded(id, self._encoder.got(id, key, self._driver.replica.tree.get(key)))
 
     def _status(self, request: p.Status) -> None:
         status = self._shared.status()

@@ -11,10 +11,13 @@ from kvnode.node.driver import Driver
 from kvnode.node.membership import Membership
 
 from .admin import Inspector
+from .device_index import DeviceIndex
 from .follow import Followers, Sender
+from .gate import Gate
 from .limits import ClientLimits
 from .recent_events import RecentEvents
 from .rows import RowEncoder
+from .status_excerpts import ExcerptEncoder
 from .streams import EventStream
 from .type_guard import TypeGuard
 from .watch import WatchIndex
@@ -37,10 +40,15 @@ class Shared(ABC):
         self.senders: Final[dict[int, Sender]] = {}
         """The local senders of undelivered events, by sequence number."""
         self.types: Final = TypeGuard(driver.replica.state)
+        self.devices: Final = DeviceIndex(driver.replica.tree)
         self.fenced: frozenset[str] = frozenset()
         """The agents that are active on another host."""
         self.keeps_back: Callable[[Sequence[Change], int], bool] = lambda changes, mono: False
         """Gets each batch with its time of arrival. Returns True if it has taken it, because this host has hung."""
+
+    def encoder_for(self, gate: Gate) -> RowEncoder:
+        """Return the encoder of the rows that the user of `gate` gets."""
+        return self.encoder if gate.rights.operator else ExcerptEncoder(self.driver, self.encoder, gate)
 
     @abstractmethod
     def status(self) -> dict[str, Any]:
