@@ -169,3 +169,24 @@ async def test_a_new_token_works_at_once_and_wrong_ones_share_a_request() -> Non
                 guesses.start_soon(log_in, new_token()[0])
         assert len(requests) == 1
         tasks.cancel_scope.cancel()
+
+
+async def test_a_child_gets_no_further_through_the_broker_than_at_the_node(tmp_path: Path) -> None:
+    trust, keys = cluster("a")
+    token, login = new_token()
+    trust.sign(ADMIN_KEY, USER, "child", {"groups": ["family", "children"]}, 5)
+    trust.sign(ADMIN_KEY, LOGIN, "child.phone", login, 5)
+    trust.sign(ADMIN_KEY, GRANT, "family", {"rules": [[["home.#"], [], "write"]]}, 5)
+    with NodeProcess("a", tmp_path, socket=tmp_path / "a.sock") as node:
+        async with connect(node.address) as kv:
+            await kv.trust.secure(keys["a"], trust)
+            source = {"agent": "knx/house", "config": KvPath.parse("agent.knx.house")}
+            await kv.set("@.sources.home.leak", source)
+            for name in ("lamp", "oven"):
+                await kv.set(f"@.sources.home.{name}", source | {"set": KvPath(("home", name, "set"))})
+            await kv.set("@.about.home.oven", {"adults": True})
+        with BrokerProcess(node, tmp_path, "--cluster-users") as broker:
+            client = Client(broker.port, "child", token)
+            answers = [client.publish(f"kv/home/{name}") for name in ("leak", "oven", "oven/set", "lamp")]
+            client.close()
+    assert answers == [*["Not authorized"] * 3, "Success"]

@@ -18,6 +18,9 @@ from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.tree.paths import STATUSES, TopicError, path_of
 from kvagents.mqtt.tree.wills import Problem
 from kvnode.client import Client, KvError
+from kvnode.core.path import Path
+from kvnode.data.points import Points
+from kvnode.security.household import Household, refusal
 from kvnode.security.identity import set_of
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.rights import READ, WRITE, Rights, rights_of
@@ -42,7 +45,10 @@ CATCH_UP_PAUSE_S: Final = 0.1
 class ClusterUsers:
     """Follows the trust set. Once there is one, clients of `server` have to log in."""
 
-    def __init__(self, server: Server, problem: Problem, clock: Callable[[], float]) -> None:
+    def __init__(
+        self, server: Server, problem: Problem, clock: Callable[[], float], points: Points | None = None
+    ) -> None:
+        self._household: Final = Household(points or Points())
         self._server: Final = server
         self._problem: Final = problem
         self._trust: TrustSet | None = None
@@ -114,9 +120,19 @@ class ClusterUsers:
         try:
             if not write and topic.startswith(f"{STATUSES}/"):
                 return rights.may(path_of(topic.removeprefix("$")), READ)
-            return rights.may(path_of(topic), WRITE if write else READ)
+            path = path_of(topic)
         except TopicError:
             return False
+        return self._may_write(rights, path) if write else rights.may(path, READ)
+
+    def _may_write(self, rights: Rights, path: Path) -> bool:
+        if not rights.may(path, WRITE):
+            return False
+        if not rights.depends_on_devices:
+            return True
+        points = self._household.points
+        written = points.point(points.commanded(path)).command or path  # a message for a point becomes its command
+        return refusal(self._household, rights, written) is None
 
     async def __call__(self, packet: Connect, peer: str, *, overheard: bool = False) -> str | None:
         """See :class:`~.server.Login`. Tokens and known passwords do not queue behind passwords being checked."""

@@ -89,7 +89,7 @@ class Parts:
 
     def cluster_users(self, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""
-        users = ClusterUsers(self.server, self._problem, SYSTEM.steady)
+        users = ClusterUsers(self.server, self._problem, SYSTEM.steady, self._view.typed.points)
         if now:
             users.take_over()
         return users

@@ -48,6 +48,11 @@ class TypedValues:
         self.statuses: Final = RetainedIndex()
         """The messages below ``$kv/``."""
 
+    @property
+    def points(self) -> Points:
+        """The descriptions of the values."""
+        return self._points
+
     def note(self, change: Change) -> None:
         """Apply a change below ``@``."""
         path, points = change.path, self._points
