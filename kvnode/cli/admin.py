@@ -246,6 +246,24 @@ class Admin:
         await self.change(kind, name, {**(self.trust.value(kind, name) or {}), "key": key})
         return self.trust if kind == NODE else self.trust.copy(without=LOGIN)
 
+    async def remove_user(self, name: str, login: str | None = None) -> None:
+        """Remove a user with their logins and their grant, or only one `login`. Raises CliError."""
+        from kvnode.security.statements import GRANT, LOGIN, USER
+
+        logins = [label for label in self.trust.names(LOGIN) if label.partition(".")[0] == name]
+        if login is not None:
+            if f"{name}.{login}" not in logins:
+                raise CliError(f"{name} has no login {login!r}", Exit.NOT_FOUND)
+            await self.sign(LOGIN, f"{name}.{login}", None)
+            return
+        if self.trust.value(USER, name) is None:
+            raise CliError(f"no user {name!r}", Exit.NOT_FOUND)
+        await self.sign(USER, name, None)
+        for label in logins:
+            await self.sign(LOGIN, label, None)
+        if self.trust.value(GRANT, name) is not None:
+            await self.sign(GRANT, name, None)
+
     async def grant(self, name: str, rules: Sequence[list[Any]]) -> list[Any]:
         """Add rules to the grant of a user or group. Returns all its rules."""
         from kvnode.security.statements import GRANT

@@ -123,17 +123,20 @@ async def may(console: Console, name: str, mode: str, path: Path) -> int:
 
     async with console.session() as link:
         trust = await held_by(link)
+        with link.limit():
+            (allowed,) = await link.client.trust.may(name, [path], write=mode == "write")
     if trust.value(USER, name) is None:
         raise CliError(f"no user {name!r}", Exit.NOT_FOUND)
     rights = rights_of(trust, name)
     rule = rights.rule_for(path, mode)
     if rights.operator:
         why = "operators have full access"
+    elif rule is not None and not allowed:
+        why = "only an excerpt of it" if mode == "read" else "it is a reading, a setting, or for adults only"
     elif rule is not None:
         why = f"by the rule {rule.mode} {rule.pattern.text}"
     else:
-        why = "no rule allows it"
-    allowed = rights.operator or rule is not None
+        why = "it is in one of the guest's rooms" if allowed else "no rule allows it"
     row = {"user": name, "mode": mode, "path": str(path), "allowed": allowed, "why": why}
     console.output().one(row, lambda: f"{'yes' if allowed else 'no'}: {why}")
     return 0 if allowed else 1

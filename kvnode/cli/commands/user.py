@@ -173,22 +173,8 @@ async def invite(console: Console, name: str, file: Path | None) -> None:
 @click.argument("login", required=False)
 async def remove(console: Console, name: str, login: str | None) -> None:
     """Remove the user NAME, or only their password or token LOGIN. Affected connections are closed at once."""
-    from kvnode.security.statements import GRANT, LOGIN, USER
-
     async with administering(console) as (_, admin):
-        logins = [label for label in admin.trust.names(LOGIN) if label.partition(".")[0] == name]
-        if login is not None:
-            if f"{name}.{login}" not in logins:
-                raise CliError(f"{name} has no login {login!r}", Exit.NOT_FOUND)
-            await admin.sign(LOGIN, f"{name}.{login}", None)
-        elif admin.trust.value(USER, name) is None:
-            raise CliError(f"no user {name!r}", Exit.NOT_FOUND)
-        else:
-            await admin.sign(USER, name, None)
-            for label in logins:
-                await admin.sign(LOGIN, label, None)
-            if admin.trust.value(GRANT, name) is not None:
-                await admin.sign(GRANT, name, None)
+        await admin.remove_user(name, login)
     gone = name if login is None else f"{name}'s login {login}"
     console.output().one({"removed": name, "login": login}, lambda: f"{gone} is removed")
 
