@@ -376,6 +376,28 @@ paths:
           description: As kv user list.
           content: {application/json: {schema: {$ref: "#/components/schemas/Users"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /users/{path}:
+    parameters: [{name: path, in: path, required: true, description: The name of the user., schema: {type: string}}]
+    put:
+      operationId: changeRole
+      summary: Make a user an adult, a child or a guest (operators only, with --admin-key)
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Role", required: [role]}}}
+      responses:
+        "200":
+          description: The user has the role.
+          content: {application/json: {schema: {$ref: "#/components/schemas/UserName"}}}
+        default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: removeUser
+      summary: Remove a person, or one of their logins (operators only, with --admin-key)
+      parameters: [{name: login, in: query, description: Remove only this login., schema: {type: string}}]
+      responses:
+        "200":
+          description: As kv user remove.
+          content: {application/json: {schema: {$ref: "#/components/schemas/UserName"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /invitations:
     post:
       operationId: inviteUser
@@ -384,7 +406,7 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object, required: [user, url], properties: {user: {type: string}, url: {type: string, maxLength: 250}}}
+            schema: {$ref: "#/components/schemas/Role", required: [user, url], properties: {user: {type: string}, url: {type: string, maxLength: 250}}}
       responses:
         "200":
           description: As kv web invite.
@@ -772,6 +794,17 @@ components:
         login: {type: string, description: "The token's label, for kv user remove."}
         link: {type: string}
         rows: {type: array, items: {type: string, pattern: "^[01]+$"}}
+    UserName:
+      type: object
+      required: [user]
+      properties:
+        user: {type: string}
+    Role:
+      type: object
+      properties:
+        role: {enum: [adult, child, guest]}
+        rooms: {type: array, items: {type: string}, maxItems: 50, description: The rooms of a guest.}
+        until: {$ref: "#/components/schemas/Time"}
     Users:
       type: object
       required: [rows]
@@ -789,6 +822,9 @@ components:
               groups: {type: array, items: {type: string}}
               logins: {type: array, items: {type: string}}
               service: {type: boolean, description: "The user of an agent, a server or an MQTT device, not a person."}
+              role: {enum: [adult, child, guest]}
+              rooms: {type: array, items: {type: string}}
+              until: {$ref: "#/components/schemas/Time"}
     QrCode:
       type: object
       required: [rows]
@@ -903,7 +939,7 @@ components:
         mode: {enum: [read, write]}
         pattern: {type: string}
         except: {type: array, items: {type: string}}
-        everyday: {type: boolean, description: It does not cover the settings of devices.}
+        everyday: {type: boolean, description: It does not cover the readings and settings of devices.}
     Session:
       type: object
       required: [login, user]
@@ -913,6 +949,7 @@ components:
         node: {type: [string, "null"]}
         may: {type: array, items: {enum: [read, write]}}
         rules: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: Absent if everything is allowed.}
+        role: {enum: [child, guest], description: Absent for an adult. The rooms of a guest are not among the rules.}
     Week:
       type: object
       required: [slots]
@@ -947,6 +984,7 @@ components:
         room: {type: [string, "null"]}
         main: {type: [string, "null"]}
         entrance: {type: boolean}
+        icon: {type: string, description: The name of a Lucide icon.}
         members: {type: array, items: {$ref: "#/components/schemas/Path"}}
         whole: {type: [string, "null"]}
         parts: {type: array, items: {type: object, required: [path, name, label, role, point]}}

@@ -57,6 +57,8 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/kinds"): house.kinds,
     ("GET", "/device-types"): house.device_types,
     ("GET", "/users"): people.users,
+    ("PUT", "/users/{path:.*}"): people.change_role,
+    ("DELETE", "/users/{path:.*}"): people.remove,
     ("POST", "/invitations"): people.invitation,
     ("POST", "/gateway-logins"): setup.gateway_login,
     ("POST", "/board-keys"): setup.board_key,
@@ -86,6 +88,7 @@ def make_app(
     app = web.Application(middlewares=[guarding(guard)], client_max_size=MAX_BODY_BYTES)
     app.on_response_prepare.append(add_headers)
     app[uses.SURVEYS] = uses.Surveys()
+    app[owntracks.OWN_CLIENT] = visitors.own_client
     if admin_key is not None:
         app[people.ADMIN_KEY] = admin_key
     if phones is not None:
@@ -159,7 +162,10 @@ async def _rights(visitor: Visitor) -> dict[str, Any]:
         | ({"everyday": True} if rule.mode == "write" and rule in rights.of_family else {})
         for rule in rights.rules
     ]
-    return {"may": sorted({rule.mode for rule in rights.rules}), "rules": rules}
+    if rights.visit is not None:
+        return {"may": ["read", "write"], "rules": rules, "role": "guest"}
+    role = {} if rights.is_adult else {"role": "child"}
+    return {"may": sorted({rule.mode for rule in rights.rules}), "rules": rules, **role}
 
 
 async def _first_view(visitors: Visitors, request: web.Request) -> web.Response:

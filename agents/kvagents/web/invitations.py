@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from datetime import datetime
 from itertools import count
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, urlsplit
 
 from kvnode.cli.errors import usage
 from kvnode.cli.rows import check_names
+from kvnode.client.points import load_subtree
+from kvnode.data._devices import find_devices
 from kvnode.data._dialling import ADDRESS
+from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
-from kvnode.data.sources import STATUS, state_of
+from kvnode.data.points import Points
+from kvnode.data.sources import SOURCES, STATUS, state_of
+from kvnode.data.text.spelling import did_you_mean
 from kvnode.security.logins import new_token
+from kvnode.security.rights import CHILDREN, GUEST, Visit, rights_of
 from kvnode.security.rights import FAMILY as FAMILY
 from kvnode.security.statements import GRANT, LOGIN, USER
 
@@ -21,6 +29,7 @@ if TYPE_CHECKING:
 
 FAMILY_RULES: Final = ([["home.#", "web.rooms"], [], "read"], [["home.#"], [], "write"])
 DEVICE: Final = "phone"
+MAX_ROOMS: Final = 50
 
 
 def is_local(url: str) -> bool:
@@ -36,18 +45,66 @@ async def served_url(client: Client) -> str | None:
     return min(filter(None, (status.get("url") for status in shared or running)), key=is_local, default=None)
 
 
-async def invite(admin: Admin, user: str, url: str) -> tuple[str, str]:
+def membership(role: str, rooms: Sequence[str] = (), until: datetime | None = None) -> dict[str, Any]:
+    """Return the fields that make a user an ``adult``, a ``child`` or a ``guest``. Raises CliError."""
+    if role != GUEST:
+        if rooms or until is not None:
+            raise usage("only a guest has rooms and an end")
+        return {"groups": [FAMILY, CHILDREN] if role == "child" else [FAMILY]}
+    if not 0 < len(rooms) <= MAX_ROOMS or until is None:
+        raise usage(f"a guest needs 1 to {MAX_ROOMS} rooms, and a time at which the visit ends")
+    if until <= SYSTEM.now():
+        raise usage("the end of the visit has passed")
+    return {"groups": [], GUEST: Visit(tuple(rooms), int(until.timestamp())).value()}
+
+
+async def check_rooms(client: Client, rooms: Sequence[str]) -> None:
+    """Raise CliError unless each of these rooms has a device."""
+    if not rooms:
+        return
+    points = Points()
+    for top in (SOURCES, ABOUT):
+        await load_subtree(client, points, top)
+    devices = find_devices(points)
+    for room in rooms:
+        if not devices.in_room(room):
+            raise usage(f"the house has no room {room!r}{did_you_mean(room, devices.rooms)}")
+
+
+async def set_membership(admin: Admin, user: str, fields: Mapping[str, Any]) -> None:
+    """Add a user with the `fields` from :func:`membership`, or change one. Raises CliError.
+
+    If the group ``family`` has no grant yet, it gets to read and write ``home.#``.
+    """
+    if user in (FAMILY, CHILDREN):
+        raise usage(f"{user} is the name of a group")
+    old = admin.trust.value(USER, user) or {}
+    other_groups = [group for group in old.get("groups", ()) if group not in (FAMILY, CHILDREN)]
+    if old.get("operator") or rights_of(admin.trust, user).is_agent:
+        raise usage(f"{user} is an operator or an agent; change that with kv user add")
+    if GUEST in fields and (other_groups or admin.trust.value(GRANT, user)):
+        raise usage(f"{user} has grants that reach beyond a guest's rooms; choose another name")
+    kept = {key: value for key, value in old.items() if key != GUEST}
+    await admin.change(USER, user, {**kept, **fields, "groups": [*other_groups, *fields["groups"]]})
+    if FAMILY in fields["groups"] and admin.trust.value(GRANT, FAMILY) is None:
+        await admin.grant(FAMILY, FAMILY_RULES)
+
+
+async def invite(admin: Admin, user: str, url: str, fields: Mapping[str, Any] | None = None) -> tuple[str, str]:
     """Give `user` another token, and return its label and the link for the page at `url`. Raises CliError.
 
-    A new user joins the group ``family``. If that has no grant yet, it gets to read and write ``home.#``.
+    `fields` come from :func:`membership`. Without them, a new user is an adult, and any other stays as they are.
     """
     check_names([user])
     if "." in user:
         raise usage(f"{user!r}: the name must not contain a dot")
-    if admin.trust.value(USER, user) is None:
-        await admin.change(USER, user, {"groups": [FAMILY]})
-        if admin.trust.value(GRANT, FAMILY) is None:
-            await admin.grant(FAMILY, FAMILY_RULES)
+    visit = rights_of(admin.trust, user).visit
+    if visit is not None and visit.until_s <= SYSTEM.now().timestamp():
+        if fields is None:
+            raise usage(f"the visit of {user} has ended; give it rooms and a new end")
+        await admin.remove_user(user)  # the links of an earlier guest of this name must not work again
+    if fields is not None or admin.trust.value(USER, user) is None:
+        await set_membership(admin, user, fields or membership("adult"))
     labels = (DEVICE if number == 1 else f"{DEVICE}-{number}" for number in count(1))
     label = next(one for one in labels if admin.trust.value(LOGIN, f"{user}.{one}") is None)
     token, login = new_token()

@@ -10,11 +10,15 @@ from kvagents.framework import Failed, ask, values_below
 from kvagents.web.arguments import object_in
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.client import Client
+from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import STATUS, state_of
 
 FIELDS: Final = ("_type", "tst", "event", "desc", "inregions", "lat", "lon")
 MAX_BYTES: Final = 1 << 20
+OWN_CLIENT: Final = web.AppKey("own_client", Client)
+"""The server's own connection to the node."""
 
 
 async def report(request: web.Request, visitor: Visitor) -> web.Response:
@@ -29,13 +33,22 @@ async def report(request: web.Request, visitor: Visitor) -> web.Response:
         "message": {key: message[key] for key in FIELDS if key in message},
     }
     visitor.count_write()
-    statuses = await values_below(visitor.kv, STATUS / ("inv",))
+    statuses = await _inv_statuses(request, visitor)
     running = [str(path[-1]) for path, status in statuses.items() if state_of(status, SYSTEM.now()) == "running"]
     if statuses and not running:
         raise Problem("unavailable", "the inv agent is not running")
     if not any([await _pass_on(visitor, name, arguments) for name in running]):
         raise Problem("not_found", f"no person has owntracks: {arguments['user']}")
     return answer([])
+
+
+async def _inv_statuses(request: web.Request, visitor: Visitor) -> dict[Path, Any]:
+    """Find the inv agents. The login of a phone may not read their statuses, so the server looks if it can."""
+    own = request.app[OWN_CLIENT]
+    statuses = await values_below(own if own.is_connected else visitor.kv, STATUS / ("inv",))
+    if not statuses and not own.is_connected:
+        raise Problem("unavailable", "kv web cannot find the inv agent without a key of its own in --data")
+    return statuses
 
 
 async def _pass_on(visitor: Visitor, agent: str, arguments: dict[str, Any]) -> bool:

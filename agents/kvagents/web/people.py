@@ -1,21 +1,24 @@
-"""The part of the API that lists users, and invites them."""
+"""The part of the API that lists users, invites them, and removes them."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
 
 import anyio.to_thread
+import msgspec
 from aiohttp import web
 
 from kvagents.web.arguments import object_in
 from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.data.text.times import rfc3339
 from kvnode.security.identity import KEY
-from kvnode.security.rights import Rights, rights_of
+from kvnode.security.rights import FAMILY, Rights, rights_of
 
 if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
@@ -31,6 +34,12 @@ PHONES: Final = web.AppKey("phones", Phones)
 """The listener for phones, if the server itself listens only on this machine."""
 
 
+class _Role(msgspec.Struct):
+    role: Literal["adult", "child", "guest"]
+    rooms: tuple[str, ...] = ()
+    until: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
+
+
 async def users(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET users``: the data behind ``kv user list``."""
     await check_operator(visitor)
@@ -44,10 +53,20 @@ async def users(request: web.Request, visitor: Visitor) -> web.Response:
         logins = [label for owner, _, label in labels if owner == name]
         groups = [str(group) for group in user.get("groups", ())]
         row = {"user": name, "operator": user.get("operator") is True, "groups": groups, "logins": logins}
-        rows.append(row | {"service": _is_service(name, rights_of(trust, name))})
+        rights = rights_of(trust, name)
+        rows.append(row | {"service": _is_service(name, rights)} | _role_row(rights, groups))
     can_invite = ADMIN_KEY in request.app and await anyio.Path(request.app[ADMIN_KEY], KEY).exists()
     phones = {"phones": request.app[PHONES].url} if PHONES in request.app else {}
     return answer({"rows": rows, "can_invite": can_invite, **phones})
+
+
+def _role_row(rights: Rights, groups: list[str]) -> dict[str, Any]:
+    if rights.visit is not None:
+        until = datetime.fromtimestamp(rights.visit.until_s, UTC)
+        return {"role": "guest", "rooms": rights.visit.rooms, "until": rfc3339(until)}
+    if FAMILY in groups and not rights.operator:
+        return {"role": "adult" if rights.is_adult else "child"}
+    return {}
 
 
 def _is_service(name: str, rights: Rights) -> bool:
@@ -75,8 +94,47 @@ async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
     if not (isinstance(user, str) and isinstance(url, str) and len(url) <= MAX_URL_CHARACTERS and url.isprintable()):
         raise Problem("bad_request", f"an invitation needs a user, and a url of up to {MAX_URL_CHARACTERS} characters")
     async with administering(request, visitor, "kv web invite") as admin:
-        label, link = await invite(admin, user, url)
+        has_role = not given.keys().isdisjoint(_Role.__struct_fields__)
+        fields = await _membership(visitor, given) if has_role else None
+        label, link = await invite(admin, user, url, fields)
     return answer({"user": user, "login": label, "link": link, "rows": _modules(link)})
+
+
+async def change_role(request: web.Request, visitor: Visitor) -> web.Response:
+    """``PUT users/NAME``: make a user an adult, a child or a guest. Their logins stay."""
+    from kvagents.web.invitations import set_membership
+
+    user = request.match_info["path"]
+    given = await object_in(request)
+    async with administering(request, visitor, "kv web invite") as admin:
+        if admin.trust.value("user", user) is None:
+            raise Problem("not_found", f"no user {user!r}")
+        await set_membership(admin, user, await _membership(visitor, given))
+    return answer({"user": user})
+
+
+async def remove(request: web.Request, visitor: Visitor) -> web.Response:
+    """``DELETE users/NAME``: remove a person, or with ``?login=`` one of their logins."""
+    user = request.match_info["path"]
+    login = request.query.get("login")
+    async with administering(request, visitor, "kv user remove") as admin:
+        rights = rights_of(admin.trust, user)
+        if login is None and (rights.operator or rights.is_agent):
+            raise Problem("bad_request", f"{user} is an operator or an agent; remove it with kv user remove")
+        await admin.remove_user(user, login)
+    return answer({"user": user})
+
+
+async def _membership(visitor: Visitor, given: dict[str, Any]) -> dict[str, Any]:
+    from kvagents.web.invitations import check_rooms, membership
+
+    try:
+        wanted = msgspec.convert(given, _Role)
+    except msgspec.ValidationError as error:
+        raise Problem("bad_request", f"expected the role adult, child or guest: {error}") from None
+    fields = membership(wanted.role, wanted.rooms, wanted.until)
+    await check_rooms(visitor.kv, wanted.rooms)
+    return fields
 
 
 @asynccontextmanager
@@ -102,7 +160,8 @@ async def administering(request: web.Request, visitor: Visitor, command: str) ->
     except (IdentityError, OSError) as error:
         raise Problem("denied", f"the admin key cannot be used: {error}") from None
     except CliError as error:
-        raise Problem("bad_request" if error.exit == Exit.USAGE else "denied", str(error)) from None
+        codes = {Exit.USAGE: "bad_request", Exit.NOT_FOUND: "not_found"}
+        raise Problem(codes.get(error.exit, "denied"), str(error)) from None
 
 
 def _modules(text: str) -> list[str]:

@@ -122,6 +122,11 @@ class Visitors:
         self._needed = anyio.Event()
 
     @property
+    def own_client(self) -> Client:
+        """The server's own connection. Nothing that it reads may reach a visitor."""
+        return self._kv
+
+    @property
     def needs_login(self) -> bool:
         """True if anonymous requests are refused."""
         return self._wants_login or self._is_secured

@@ -52,6 +52,8 @@ ATTEMPTS = {
     ("GET", "/log/{path:.*}"): (None, 403),
     ("POST", "/invitations"): ({"user": "eva", "url": "https://attic/"}, 403),
     ("GET", "/users"): (None, 403),
+    ("PUT", "/users/{path:.*}"): ({"role": "adult"}, 403),
+    ("DELETE", "/users/{path:.*}"): (None, 403),
     ("PUT", "/weeks/{path:.*}"): ({"slots": [{"day": 0, "time": "06:00", "value": 21}]}, 403),
     ("POST", "/gateway-logins"): ({"program": "zigbee2mqtt"}, 403),
     ("POST", "/board-keys"): ({"entry": "agent.esphome.house.porch", "key": ""}, 403),
