@@ -1,21 +1,25 @@
-"""Lists, in the agent's status, the values that follow a week and those that only rules need.
+"""Lists, in the agent's status, the values that follow a week or a timer, and those that only rules need.
 
-The family may not read the rules. Pages learn from these lists what a thermostat does next, and which values need no
-card.
+The family may not read the rules. Pages learn from these lists what a thermostat does next, how long a valve stays
+open, and which values need no tile.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Link
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.rule import Rule, Send, Write
+from kvagents.rules.state import PendingSteps
 from kvnode.core.path import Path
 
 MAX_LISTED: Final = 100
+SHORTEST_TIMER_S: Final = 10
+"""A shorter delay is not worth a new status."""
 _CHOSEN: Final = ("setpoint", "brightness", "colour_temp", "cover", "percent", "duration")
 """The kinds of numbers that people choose."""
 
@@ -28,32 +32,54 @@ class _Share(NamedTuple):
 
 
 class Outline:
-    """Keeps the fields ``weeks`` and ``scratch`` of one agent's status."""
+    """Keeps the fields ``weeks``, ``timers`` and ``scratch`` of one agent's status."""
 
     def __init__(self) -> None:
         self._shares: Final[dict[Path, _Share]] = {}
+        self._timers: Final[dict[Path, list[dict[str, Any]]]] = {}
 
     @contextmanager
     def including(self, rule: Rule, link: Link) -> Iterator[None]:
         """List a rule during a block."""
         share = _Share(weeks_of(rule), scratch_of(rule))
-        if not share.weeks and not share.scratch:
-            yield
-            return
-        self._shares[rule.path] = share
-        self._publish(link)
+        if share.weeks or share.scratch:
+            self._shares[rule.path] = share
+            self._publish(link)
         try:
             yield
         finally:
+            self.note_state(rule, {}, link)
             if self._shares.get(rule.path) is share:
                 del self._shares[rule.path]
-            self._publish(link)
+                self._publish(link)
+
+    def note_state(self, rule: Rule, state: Mapping[str, Any], link: Link) -> None:
+        """List the timers of a rule whose stored state has changed."""
+        timers = timers_of(rule, state)
+        if timers != self._timers.get(rule.path, []):
+            self._timers[rule.path] = timers
+            listed = [timer for own in self._timers.values() for timer in own]
+            link.facts(timers=listed[:MAX_LISTED] or None)
 
     def _publish(self, link: Link) -> None:
         shares = [self._shares[path] for path in sorted(self._shares, key=lambda path: path.key)]
         weeks = [week for share in shares for week in share.weeks]
         scratch = sorted({path for share in shares for path in share.scratch})
         link.facts(weeks=weeks[:MAX_LISTED] or None, scratch=scratch[:MAX_LISTED] or None)
+
+
+def timers_of(rule: Rule, state: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """List the values that a rule may set when its present delay ends, given its stored state."""
+    if not state.get("progress"):
+        return []
+    progress = PendingSteps.from_entry(state["progress"])
+    steps = rule.do if progress.did == "do" else rule.otherwise
+    pending = [step for step in steps if step.number in progress.numbers] or steps[-len(progress.waits) :]
+    if not pending or pending[0].until is not None or pending[0].wait_s < SHORTEST_TIMER_S:
+        return []
+    together = [pending[0], *takewhile(lambda step: not step.wait_s, pending[1:])]
+    paths = {str(act.path) for step in together for act in step.acts if isinstance(act, Write)}
+    return [{"path": path, "due": progress.due} for path in sorted(paths)]
 
 
 def weeks_of(rule: Rule) -> list[dict[str, Any]]:
