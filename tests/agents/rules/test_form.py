@@ -126,3 +126,43 @@ def test_a_state_gives_back_what_it_has_borrowed() -> None:
     home.set("09:00", "home.door", True)
     home.until("13:00")
     assert home.log() == ["09:00:30 home.goal = 12", "12:00:00 home.goal = 21"]
+
+
+def test_a_fall_within_a_time_acts_only_while_nobody_is_at_home() -> None:
+    form = Form(causes=[shapes.Trend("home.temp", "falls", 2, 600)], only_if=Condition([shapes.People(False)]), do=[ON])
+    entry = written(form)
+    assert isinstance(form_of(entry).causes[0], shapes.Trend)
+    home = House({"it": entry}, "01:00", ABOUT, temp=24, **{"people.eva": True})
+    home.set("02:00", "home.temp", 21)
+    home.set("03:00", "home.people.eva", False)
+    for clock, degrees in (("04:00", 20), ("05:00", 19), ("05:05", 18)):
+        home.set(clock, "home.temp", degrees)
+    home.until("06:00")
+    assert home.log() == ["05:05:00 home.lamp = True"]
+
+    form.only_if = Condition()
+    assert "use" not in edited(entry, form_of(entry), form)
+
+
+def test_the_time_of_a_helper_repeats_until_a_condition_holds() -> None:
+    before_the_alarm = shapes.At(shapes.Time(minutes=-20, path="home.bedroom.alarm", name="home.bedroom.alarm"), [3])
+    is_open = Condition([Comparison("home.door", "==", True)])
+    entry = written(Form(causes=[before_the_alarm], repeat_s=300, until=is_open, do=[shapes.Message("Up")]))
+    assert form_of(entry).causes == [before_the_alarm]
+    home = House({"it": entry}, "01:00", ABOUT, door=False, **{"bedroom.alarm": "07:00"})
+    home.set("06:47", "home.door", True)
+    home.until("08:00")
+    assert [line[:5] for line in home.log()] == ["06:40", "06:45"]
+
+
+def test_a_random_offset_and_a_question_are_written_as_in_the_manual() -> None:
+    if_agreed = Branch([Case(Condition([shapes.Answer(QUOTED)]), [OFF])])
+    steps = [shapes.Message("Off?", buttons=[QUOTED, "No"]), shapes.Wait(900, until_answered=True), if_agreed]
+    entry = written(Form(causes=[shapes.At(shapes.Time("22:00"), [3])], random_s=600, do=steps))
+    assert entry["random"] == "10 min"
+    assert entry["do"] == [
+        {"event": {"home.notify": {"message": "Off?", "actions": [QUOTED, "No"]}}},
+        "15 min or until answered",
+        {"if": f"answer == {QUOTED!r}", "then": {"home.lamp": False}},
+    ]
+    assert DRAFT.check(entry)[1] == []

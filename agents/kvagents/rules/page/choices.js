@@ -111,13 +111,18 @@ export function choices(kv, devices, edited) {
 
   const clock = (label, value, give) => html`<input type="time" required aria-label=${label} value=${value} @input=${on((typed) => typed && give(typed))} />`;
 
-  /** A time on the clock, or around sunrise or sunset. */
-  function time(label, given) {
-    const sorts = [[null, label], ["sunrise", t("Sunrise")], ["sunset", t("Sunset")]];
+  /** A time on the clock, or around sunrise or sunset. With `takesHelpers`, also around the time in a helper. */
+  function time(label, given, takesHelpers = false) {
+    const isTime = ({ main, isEveryday }) => isEveryday && ["time_of_day", "time"].includes(main.kind);
+    const offered = takesHelpers ? devices().filter(isTime).map((device) => device.main.path) : [];
+    const helpers = [...new Set([...offered, given.path].filter(Boolean))];
+    const sorts = [[null, label], ["sunrise", t("Sunrise")], ["sunset", t("Sunset")], ...helpers.map((path) => [path, spokenNames(devices()).get(path) ?? path])];
+    const base = given.path || given.sun;
+    const setBase = (chosen) => Object.assign(given, { name: "" }, helpers.includes(chosen) ? { sun: null, path: chosen } : { sun: chosen, path: "" });
     const offsets = [...new Set([-120, -60, -45, -30, -20, -10, 0, 10, 20, 30, 45, 60, 120, given.minutes])].sort((a, b) => a - b);
     const offset = (minutes) => [minutes, !minutes ? t("on the dot") : minutes < 0 ? t("{count} min before", { count: -minutes }) : t("{count} min after", { count: minutes })];
-    return html`<span class="time">${select(`${label}: ${t("Kind")}`, sorts, given.sun, (sun) => (given.sun = sun))}
-      ${given.sun ? select(label, offsets.map(offset), given.minutes, (minutes) => (given.minutes = minutes)) : clock(label, given.clock, (typed) => (given.clock = typed))}</span>`;
+    return html`<span class="time">${select(`${label}: ${t("Kind")}`, sorts, base, setBase)}
+      ${base ? select(label, offsets.map(offset), given.minutes, (minutes) => (given.minutes = minutes)) : clock(label, given.clock, (typed) => (given.clock = typed))}</span>`;
   }
 
   /** Days to tick. The last one cannot be unticked. */
@@ -130,5 +135,7 @@ export function choices(kv, devices, edited) {
     return html`<div class="days" role="group" aria-label=${t("Days")}>${EVERY_DAY.map(box)}</div>`;
   }
 
-  return { on, select, deviceList, partList, sortOf, statesOf, textField, valueField, firstValue, duration, clock, time, days };
+  const hasPeople = () => devices().some((device) => device.path.startsWith("home.people."));
+
+  return { on, hasPeople, numberField, select, deviceList, partList, sortOf, statesOf, textField, valueField, firstValue, duration, clock, time, days };
 }

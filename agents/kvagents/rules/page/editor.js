@@ -4,14 +4,20 @@ import { EVERY_DAY } from "./choices.js";
 
 const SIGNS = { ">": "is above", "<": "is below", ">=": "is at least", "<=": "is at most", "==": "is", "!=": "is not" };
 const LAMPS = "lamps: ";
+const MOST_BUTTONS = 3;
 
 const newTime = (clock) => ({ clock, sun: null, minutes: 0 });
 const newCondition = (...tests) => ({ tests, join: "and" });
 const newComparison = () => ({ type: "device", path: "", sign: "==", value: null });
+const newTrend = () => ({ type: "trend", path: "", how: "rises", amount: null, within_s: 600 });
+const newPeople = () => ({ type: "people", is_home: false });
 const newAction = () => ({ type: "set", path: "", how: "set", value: null });
 
+/** These actions, and those in their branches. */
+const allActions = (list) => list.flatMap((action) => (action.type === "branch" ? [action, ...allActions([...action.cases.flatMap((one) => one.actions), ...action.otherwise])] : [action]));
+
 /** The form of a new rule. */
-export const emptyForm = () => ({ is_state: false, causes: [], state: newCondition(), spans: [], until: newCondition(), for_s: 0, linger_s: 0, only_if: newCondition(), do: [], otherwise: [] });
+export const emptyForm = () => ({ is_state: false, causes: [], state: newCondition(), spans: [], until: newCondition(), for_s: 0, linger_s: 0, random_s: 0, repeat_s: 0, only_if: newCondition(), do: [], otherwise: [] });
 
 /**
  * Return a function that draws the fields of `form`, and changes it in place.
@@ -89,9 +95,29 @@ export function ruleFields(kv, form, fields, inWords) {
     return html`<button type="button" class="plain optional" @click=${on(open)}>${parts.icon("add")}${label} …</button>`;
   }
 
+  function trend(item) {
+    const device = point(item, (part) => isReadable(part) && sortOf(part.path) === "number", () => ({}));
+    return html`${device}${select(t("Change"), [["rises", t("rises by")], ["falls", t("falls by")]], item.how, (how) => (item.how = how))}
+      ${fields.numberField(t("Value"), item.amount, (amount) => (item.amount = Math.abs(amount)), item.path && values.about(item.path).unit)}
+      <span class="lasting">${word(t("within"))}${duration(t("within"), item, "within_s")}</span>`;
+  }
+
+  const people = (item, nobody, someone) => select(t("People"), [[false, nobody], [true, someone]], item.is_home, (isHome) => (item.is_home = isHome));
+
+  /** The adders for the items that are both causes and tests. */
+  const trendAndPeople = () => [[t("Rise or fall"), newTrend], ...(fields.hasPeople() ? [[t("People"), newPeople]] : [])];
+
+  /** Only times on the clock and of the sun can vary. */
+  function randomOffset(items) {
+    const canVary = items.some((item) => item.type === "span" || (item.type === "time" && !item.time.path));
+    return canVary || form.random_s ? html`<div>${optionalDuration(t("vary randomly by up to"), form, "random_s")}</div>` : nothing;
+  }
+
   function cause(item) {
+    if (item.type === "trend") return trend(item);
+    if (item.type === "people") return people(item, t("The last person leaves"), t("The first person comes home"));
     if (item.type === "device") return html`${point(item, canTrigger, firstChange)}${change(item)}`;
-    if (item.type === "time") return html`${fields.time(t("Time of day"), item.time)}${fields.days(item)}`;
+    if (item.type === "time") return html`${fields.time(t("Time of day"), item.time, true)}${fields.days(item)}`;
     if (item.type === "span") return html`${fields.time(t("From"), item.begin)}${fields.time(t("Until"), item.end)}${fields.days(item)}`;
     if (item.type === "every") return html`${word(t("Every"))}${duration(t("Every"), item, "seconds")}`;
     return kept(inWords({ [item.key]: item.is_json ? JSON.parse(item.text) : item.text }));
@@ -110,7 +136,18 @@ export function ruleFields(kv, form, fields, inWords) {
     return html`${select(t("Comparison"), signs.map(([sign, title]) => [sign, t(title)]), test.sign, (sign) => (test.sign = sign))}${valueField(test.path, test.value, give)}`;
   }
 
+  const everyAction = () => allActions([...form.do, ...form.otherwise]);
+  const allButtons = () => everyAction().flatMap((action) => action.buttons ?? []);
+
+  function answer(item) {
+    const options = [...new Set([...allButtons(), item.button, ""])].map((button) => [button, button ? t("The answer is “{button}”", { button }) : t("Nobody has answered")]);
+    return select(t("Answer"), options, item.button, (button) => (item.button = button));
+  }
+
   function test(item) {
+    if (item.type === "trend") return trend(item);
+    if (item.type === "people") return people(item, t("Nobody is at home"), t("Someone is at home"));
+    if (item.type === "answer") return answer(item);
     if (item.type === "device") return html`${point(item, canBeTested, firstTest)}${comparison(item)}`;
     if (item.type === "days") return fields.days(item);
     if (item.type === "daylight") return select(t("Daylight"), [[false, t("It is dark outside")], [true, t("It is light outside")]], item.is_up, (isUp) => (item.is_up = isUp));
@@ -122,6 +159,7 @@ export function ruleFields(kv, form, fields, inWords) {
     [t("Device"), newComparison],
     [t("Time"), () => ({ type: "hours", begin: "22:00", end: "06:00" })],
     [t("Days"), () => ({ type: "days", days: EVERY_DAY.slice(0, 5) })],
+    ...trendAndPeople(),
     [t("Daylight"), () => ({ type: "daylight", is_up: false })],
   ];
 
@@ -168,25 +206,60 @@ export function ruleFields(kv, form, fields, inWords) {
 
   function branch(item, canRestore) {
     const newCase = () => ({ condition: newCondition(newComparison()), actions: [] });
+    const answers = allButtons().length ? [[t("Answer"), () => ({ type: "answer", button: allButtons().at(-1) })]] : [];
     const drawCase = (one, at) => {
       const remover = html`<button type="button" class="plain optional" @click=${on(() => item.cases.splice(at, 1))}>${parts.icon("remove")}${t("Remove this case")}</button>`;
-      return html`<div id=${idOf(one)}>${group(at ? t("Otherwise, if") : t("If"), condition(one.condition))}${group(t("Then"), actions(one.actions, canRestore))}${at ? remover : nothing}</div>`;
+      return html`<div id=${idOf(one)}>${group(at ? t("Otherwise, if") : t("If"), condition(one.condition, [...TESTS(), ...answers]))}${group(t("Then"), actions(one.actions, canRestore))}${at ? remover : nothing}</div>`;
     };
     return html`<div class="branch">${repeat(item.cases, idOf, drawCase)}${adders(item.cases, [[t("Another case"), newCase]])}${group(t("Otherwise"), actions(item.otherwise, canRestore))}</div>`;
+  }
+
+  /** The first button of a message brings the steps that wait for its answer and act on it. */
+  function addButton(item, list) {
+    const button = [t("Yes"), t("No"), t("Later")].find((title) => !item.buttons.includes(title));
+    const after = list.indexOf(item) + 1;
+    if (!item.buttons.length && !list[after]?.until_answered) {
+      const ifPressed = { condition: newCondition({ type: "answer", button }), actions: [] };
+      list.splice(after, 0, { type: "wait", seconds: 900, until_answered: true }, { type: "branch", cases: [ifPressed], otherwise: [] });
+    }
+    item.buttons.push(button);
+    kv.focusSoon(`#${idOf(item)}-${item.buttons.length - 1}`);
+  }
+
+  /** The tests of a button follow its title. They are looked up before the typing, which may pass through another title. */
+  let testsOfButton = [];
+  function buttonField(item, at) {
+    const findTests = () => {
+      const tests = everyAction().flatMap((action) => action.cases ?? []).flatMap((one) => one.condition.tests);
+      testsOfButton = tests.filter((one) => one.button === item.buttons[at]);
+    };
+    const rename = (title) => {
+      item.buttons[at] = title;
+      for (const one of testsOfButton) one.button = title;
+    };
+    const label = `${t("Button")} ${at + 1}`;
+    return html`<span class="time"><input id="${idOf(item)}-${at}" required aria-label=${label} .value=${kv.bound(item.buttons[at])} @focus=${findTests} @input=${on(rename)} />
+      <button type="button" class="plain optional" aria-label=${t("Remove {name}", { name: label })} @click=${on(() => item.buttons.splice(at, 1))}>${parts.icon("trash")}</button></span>`;
+  }
+
+  function message(item, list) {
+    const adder = html`<button type="button" class="plain optional" @click=${on(() => addButton(item, list))}>${parts.icon("add")}${t("Button")}</button>`;
+    return html`${word(t("Message"))}${fields.textField(t("Message"), item.text, (text) => (item.text = text))}
+      ${item.buttons.map((_, at) => buttonField(item, at))}${item.buttons.length < MOST_BUTTONS ? adder : nothing}`;
   }
 
   function actions(list, canRestore) {
     const action = (item) => {
       if (item.type === "branch") return branch(item, canRestore);
-      if (item.type === "wait") return html`${word(t("Wait"))}${duration(t("Wait"), item, "seconds")}`;
-      if (item.type === "message") return html`${word(t("Message"))}${fields.textField(t("Message"), item.text, (text) => (item.text = text))}`;
+      if (item.type === "wait") return html`${word(item.until_answered ? t("Wait for an answer, at most") : t("Wait"))}${duration(t("Wait"), item, "seconds")}`;
+      if (item.type === "message") return message(item, list);
       if (item.type === "other") return kept(inWords({ do: JSON.parse(item.json) }));
       return html`${target(item)}${setting(item, canRestore || list.slice(0, list.indexOf(item)).some((one) => one.type === "wait"))}`;
     };
     return html`${listed(list, action)}${adders(list, [
       [t("Device"), newAction],
       [t("Wait"), () => ({ type: "wait", seconds: 300 })],
-      [t("Message"), () => ({ type: "message", text: "" })],
+      [t("Message"), () => ({ type: "message", text: "", buttons: [] })],
       [t("Branch"), () => ({ type: "branch", cases: [{ condition: newCondition(newComparison()), actions: [] }], otherwise: [] })],
     ])}`;
   }
@@ -198,14 +271,15 @@ export function ruleFields(kv, form, fields, inWords) {
       [t("Device"), () => ({ type: "device", path: "", how: "changes", value: null })],
       [t("Time"), () => ({ type: "time", time: newTime("07:00"), days: EVERY_DAY })],
       [t("Interval"), () => ({ type: "every", seconds: 900 })],
+      ...trendAndPeople(),
     ];
-    return group(form.causes.length > 1 ? t("When any of these happens") : t("When"), html`${listed(form.causes, cause)}${adders(form.causes, sorts)}`);
+    return group(form.causes.length > 1 ? t("When any of these happens") : t("When"), html`${listed(form.causes, cause)}${randomOffset(form.causes)}${adders(form.causes, sorts)}`);
   }
 
   function state() {
     const span = [t("Time"), () => ({ type: "span", begin: newTime("18:00"), end: newTime("23:00"), days: EVERY_DAY }), form.spans];
-    const sorts = [[t("Device"), newComparison], span, TESTS().at(-1)];
-    return group(t("While"), html`${listed(form.spans, cause)}${condition(form.state, sorts)}<div>${optionalDuration(t("for at least"), form, "for_s")}</div>`);
+    const sorts = [[t("Device"), newComparison], span, ...trendAndPeople(), TESTS().at(-1)];
+    return group(t("While"), html`${listed(form.spans, cause)}${randomOffset(form.spans)}${condition(form.state, sorts)}<div>${optionalDuration(t("for at least"), form, "for_s")}</div>`);
   }
 
   function switchTo(isState) {
@@ -216,7 +290,7 @@ export function ruleFields(kv, form, fields, inWords) {
   const sort = (isState, label) => html`<button type="button" aria-pressed=${form.is_state === isState} @click=${on(() => switchTo(isState))}>${label}</button>`;
 
   return () => html`<div class="group sorts" role="group" aria-label=${t("Kind")}>${sort(false, t("When it happens"))}${sort(true, t("While it lasts"))}</div>
-    ${form.is_state ? state() : moment()} ${group(t("Only if"), condition(form.only_if))} ${group(t("Then"), actions(form.do, false))}
-    ${form.until.tests.length ? group(t("Until"), condition(form.until)) : nothing}
+    ${form.is_state ? state() : moment()} ${group(t("Only if"), condition(form.only_if))} ${group(t("Then"), html`${actions(form.do, false)}<div>${optionalDuration(t("repeat every"), form, "repeat_s")}</div>`)}
+    ${form.until.tests.length || (form.repeat_s && !form.is_state) ? group(t("Until"), condition(form.until)) : nothing}
     ${form.is_state ? group(t("When that ends"), html`<div>${optionalDuration(t("after"), form, "linger_s")}</div>${actions(form.otherwise, true)}`) : nothing}`;
 }

@@ -184,7 +184,7 @@ async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     if "zone" not in house.shared:
         rule["zone"] = str(arguments.get("zone", "UTC"))
     about = {key: value for key, value in about.items() if value is not None}
-    await _create(client, {ABOUT / path: about, path: text, house.free(house.root, f"{slug}_week"): rule})
+    await _create(client, {ABOUT / path: about, path: text, house.free(house.root, _slug(f"{device.name} week")): rule})
     return {"path": str(path)}
 
 

@@ -170,7 +170,8 @@ export default function rules(kv) {
   function drawRule(rule) {
     const { row, name, word, said, problem } = rule;
     if (form?.path === row.path) return form.draw();
-    const title = values.title(paths.split(name));
+    // The rule of a week may be named after its device's address.
+    const title = said.follower && /_week(_\d+)?$/.test(name) ? t("{name} week", { name: said.follower }) : values.title(paths.split(name));
     const isPaused = word === "paused";
     const verb = isPaused ? t("Resume") : t("Pause");
     return html`<article class="card" aria-label=${name}>

@@ -34,6 +34,10 @@ _BY_DAY: Final = re.compile(rf"({_NUMBER}) <= hour < ({_NUMBER})")
 _BY_NIGHT: Final = re.compile(rf"hour >= ({_NUMBER}) or hour < ({_NUMBER})")
 _DAYS: Final = re.compile(r"day_of_week (?:== '(\w+)'|in \(((?:'\w+',? ?)+)\))")
 _EDGES: Final[Mapping[str, Any]] = {"==": "becomes", ">": "rises", "<": "falls"}
+_TREND: Final = re.compile(rf"change_over\(({NAME}), ?([^()]+)\) (>= |<= -)(\d+(?:\.\d+)?)")
+_ANSWER: Final = re.compile(rf"answer == ({_QUOTED})")
+_FROM_VALUE: Final = re.compile(rf"({NAME})(?: ([-+]) (\d+) min)?")
+UNTIL_ANSWERED: Final = " or until answered"
 _LAMPS: Final = re.compile(r"light in (.+)")
 
 
@@ -42,7 +46,7 @@ def read_form(entry: Mapping[str, Any], names: Names) -> Form | None:
     if "compute" in entry:
         return None
     try:
-        return _Reader(names).form(entry)
+        return _Reader(names, entry.get("use", {})).form(entry)
     except AttributeProblem:
         return None
 
@@ -149,12 +153,37 @@ def _constant(point: Point, text: str) -> shapes.Constant | None:
     return value if isinstance(value, bool | int | float) or is_quoted or domain.options else None
 
 
+def _answer(text: str) -> shapes.Answer | None:
+    if parsed := _ANSWER.fullmatch(text):
+        with suppress(ValueError, SyntaxError):
+            return shapes.Answer(ast.literal_eval(parsed[1]))
+    return None
+
+
+def _message(to: str, sent: Any) -> shapes.Message | None:
+    match sent:
+        case str():
+            return shapes.Message(sent, to)
+        case {"message": str(text), "actions": list(buttons), **others} if not others:
+            if all(isinstance(button, str) for button in buttons):
+                return shapes.Message(text, to, buttons)
+    return None
+
+
+def _wait(step: Any) -> shapes.Wait:
+    """Read a delay. Raises AttributeProblem."""
+    if isinstance(step, str) and step.endswith(UNTIL_ANSWERED):
+        return shapes.Wait(read_seconds({"do": step.removesuffix(UNTIL_ANSWERED)}, "do"), until_answered=True)
+    return shapes.Wait(read_seconds({"do": step}, "do"))
+
+
 def _other(value: Any, *, whole: bool = False) -> shapes.OtherAction:
     return shapes.OtherAction(json.dumps(to_data(value)), whole)
 
 
 class _Reader:
-    def __init__(self, names: Names) -> None:
+    def __init__(self, names: Names, use: Mapping[str, Any]) -> None:
+        self._use: Final = use
         self._names: Final = names
 
     def form(self, entry: Mapping[str, Any]) -> Form:
@@ -162,17 +191,19 @@ class _Reader:
         when = as_list(entry.get("when", []))
         at = [str(text) for text in as_list(entry.get("at", []))]
         has_several = len(when) + len(at) > 1
-        changes: list[Change | shapes.WrittenCause] = []
+        changes: list[Change | shapes.Trend | shapes.People | shapes.WrittenCause] = []
         for item in when:
             changes += [self._edge(item)] if isinstance(item, dict) else self._changes(str(item), clauses, has_several)
         return Form(
             is_state=not when and not at and bool(entry.keys() & {"while", "during"}),
-            causes=[*changes, *map(_at, at)],
+            causes=[*changes, *(self._at_value(text) or _at(text) for text in at)],
             state=self._whole_condition(entry.get("while")),
             spans=[_span(str(text)) for text in as_list(entry.get("during", []))],
             until=self._whole_condition(entry.get("until")),
             for_s=read_seconds(entry, "for"),
             linger_s=read_seconds(entry, "linger"),
+            random_s=read_seconds(entry, "random"),
+            repeat_s=read_seconds(entry, "repeat"),
             only_if=self._condition(clauses),
             do=self._actions(entry.get("do", [])),
             otherwise=self._actions(entry.get("else", [])),
@@ -191,6 +222,18 @@ class _Reader:
         point = self._names.catalogue.point(paths[0])
         return None if point.kind_name == WEEK else point
 
+    def _at_value(self, text: str) -> shapes.At | None:
+        """Read a time such as ``alarm - 20 min mon-fri``."""
+        try:
+            text, days = moments.split_days(text)
+        except moments.MomentError:
+            return None
+        parsed = _FROM_VALUE.fullmatch(text)
+        if parsed is None or (point := self._point(parsed[1])) is None:
+            return None
+        minutes = int(parsed[2] + parsed[3]) if parsed[2] else 0
+        return shapes.At(shapes.Time(minutes=minutes, path=str(point.path), name=parsed[1]), sorted(days))
+
     def _changes(self, name: str, clauses: list[str], has_several: bool) -> list[Change | shapes.WrittenCause]:
         """Read an item of ``when``. The clause that selects its values is taken out of `clauses`."""
         point = self._point(name)
@@ -206,8 +249,10 @@ class _Reader:
                 return [change for change in changes if change is not None]
         return [Change(str(point.path), name=name)]
 
-    def _edge(self, item: Mapping[str, Any]) -> Change | shapes.WrittenCause:
+    def _edge(self, item: Mapping[str, Any]) -> Change | shapes.Trend | shapes.People | shapes.WrittenCause:
         test = self._test(_text(item.get("becomes")))
+        if isinstance(test, shapes.Trend | shapes.People) and item.keys() == {"becomes"}:
+            return test
         if isinstance(test, shapes.Comparison) and test.sign in _EDGES and item.keys() <= {"becomes", "for"}:
             with suppress(AttributeProblem):
                 return Change(test.path, _EDGES[test.sign], test.value, read_seconds(item, "for"), True, test.name)
@@ -246,7 +291,27 @@ class _Reader:
                 return shapes.Comparison(str(point.path), "==", value == (sign == "=="), found[1])
             if value is not None and not isinstance(value, bool) and (sign in ("==", "!=") or type(value) is not str):
                 return shapes.Comparison(str(point.path), sign, value, found[1])
-        return shapes.Formula(text)
+        return self._trend(text) or self._people(text) or _answer(text) or shapes.Formula(text)
+
+    def _trend(self, text: str) -> shapes.Trend | None:
+        parsed = _TREND.fullmatch(text)
+        if parsed is None:
+            return None
+        name, period, sign, amount = parsed.groups()
+        point = self._point(name)
+        if point is None or not float(amount):
+            return None
+        try:
+            within_s = read_seconds({"period": period}, "period")
+        except AttributeProblem:
+            return None
+        return shapes.Trend(str(point.path), "rises" if sign == ">= " else "falls", float(amount), within_s, name)
+
+    def _people(self, text: str) -> shapes.People | None:
+        parsed = _STATE.fullmatch(text)
+        if parsed is None or self._use.get(parsed[2]) != shapes.ANYONE:
+            return None
+        return shapes.People(is_home=parsed[1] is None, name=parsed[2])
 
     def _actions(self, given: Any) -> list[Action]:
         actions: list[Action] = []
@@ -260,7 +325,7 @@ class _Reader:
     def _step(self, step: Any) -> Iterator[Action]:
         if not isinstance(step, dict):
             try:
-                yield shapes.Wait(read_seconds({"do": step}, "do"))
+                yield _wait(step)
             except AttributeProblem:
                 yield _other(step, whole=True)
         elif step.keys() & {"if", "then", "choose"}:
@@ -284,8 +349,8 @@ class _Reader:
         return shapes.Branch(read, self._actions(otherwise))
 
     def _event(self, to: str, sent: Any) -> Action | None:
-        if isinstance(sent, str) and f"{to}.".startswith("home.notify."):
-            return shapes.Message(sent, to)
+        if f"{to}.".startswith("home.notify.") and (message := _message(to, sent)) is not None:
+            return message
         point = self._point(to)
         if sent is True and point is not None and point.is_event and point.source is None:
             return shapes.Set(str(point.path), "press", name=to)

@@ -17,14 +17,15 @@ const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const WAIT = /^(?:([^']{1,50}?) or )?until (.+)$/s;
 const PLACEHOLDER = /\{\{(.+?)\}\}/gs;
-/** A test of the time, the day or the daylight that stands alone between connectives. */
-const OF_TIME = /(?<=(?:^|\band|\bor)[\s(]*)(?:([\d.]+) <= hour < ([\d.]+)|(?<=^|\()hour >= ([\d.]+) or hour < ([\d.]+)(?=$|\))|day_of_week (?:==|in) (\([^()]*\)|'\w+')|sun ([<>]) 0)(?=[\s)]*(?:$|\b(?:and|or)\b))/g;
+/** A test of the time, the day, the daylight or a trend that stands alone between connectives. */
+const OF_TIME = /(?<=(?:^|\band|\bor)[\s(]*)(?:([\d.]+) <= hour < ([\d.]+)|(?<=^|\()hour >= ([\d.]+) or hour < ([\d.]+)(?=$|\))|day_of_week (?:==|in) (\([^()]*\)|'\w+')|sun ([<>]) 0|change_over\(([^(), ]+), ?([^()]+)\) (>= |<= -)([\d.]+))(?=[\s)]*(?:$|\b(?:and|or)\b))/g;
 const VALUE_TEST = /(?:not value|value(?: == (?:'[^']*'|-?[\d.]+))?)/.source;
 const GROUP = /^(any|all|count|min|max|mean|names) (.+?)(?: where (.+))?$/s;
 const GROUPS = { any: "any {things}", names: "any {things}", all: "each {things}", count: "the number of {things}", min: "the lowest {things}", max: "the highest {things}", mean: "the mean {things}" };
 const LAMPS = /^light in (.+)$/;
 const STEP = /^(?:min|max)\(([\w.]+) ([-+]) ([\d.]+), [\d.]+\)$/;
 const EVERY_ONE = { s: "every second", min: "every minute", h: "every hour" };
+const ANYONE = /^any home\.people\.\+$/;
 const FADE = ".fade";
 const CALLS = "home.hass.call.";
 
@@ -102,6 +103,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
   /** @type {(name: string, isTrue: boolean) => string} */
   function state(name, isTrue) {
     const [kind, gaps] = [pointOf(name)?.kind, { name: token(name) }];
+    if (ANYONE.test(rule.use?.[name])) return isTrue ? t("someone is at home") : t("nobody is at home");
     if (group(name)) return group(name).holds(isTrue);
     if (kind === "button" && isTrue) return t("{name} is pressed", gaps);
     if (sensesMotion(name)) return isTrue ? t("{name} detects motion", gaps) : t("{name} detects no motion", gaps);
@@ -120,7 +122,11 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
   }
 
   /** @param {RegExpMatchArray} found */
-  function ofTime([, begin, end, evening, morning, days, sun]) {
+  function ofTime([, begin, end, evening, morning, days, sun, name, period, sign, amount]) {
+    if (name) {
+      const gaps = { name: token(name), amount: shown(Number(amount), pathOf(name)), time: duration(period) };
+      return sign === ">= " ? t("{name} has risen by {amount} within {time}", gaps) : t("{name} has fallen by {amount} within {time}", gaps);
+    }
     if (sun) return sun === "<" ? t("it is dark outside") : t("it is light outside");
     if (days) return t("it is {days}", { days: someDays(days.match(/\w+/g)) });
     return t("it is between {begin} and {end}", { begin: clock(begin ?? evening), end: clock(end ?? morning) });
@@ -142,6 +148,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     text.replace(CLAUSE, (found, not, name, sign, other) => {
       if (!name) return token(found);
       if (!sign) return state(name, !not);
+      if (name === "answer" && sign === "==" && !not && /^['"]/.test(other)) return other.length > 2 ? t("the answer is “{button}”", { button: other.slice(1, -1) }) : t("nobody has answered");
       const unit = /^[-\d]/.test(other) && values.about(pathOf(name) ?? "").unit;
       const text = t(COMPARISONS[sign], { a: token(name), b: unit ? `${decimals(other)} ${unit}` : token(other) });
       return not ? `${WORDS.not} (${text})` : text;
@@ -158,12 +165,14 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
   function wait(step) {
     const [, limit, test] = WAIT.exec(step) ?? [];
     if (!test) return t("wait {time}", { time: duration(step) });
+    if (limit && test === "answered") return t("wait up to {time} for an answer", { time: duration(limit) });
     return limit ? t("wait up to {time} until {condition}", { time: duration(limit), condition: condition(test) }) : t("wait until {condition}", { condition: condition(test) });
   }
 
   /** @param {[string, any]} entry */
   function sent([path, message]) {
     if (path.startsWith(CALLS)) return t("call {service} in Home Assistant", { service: path.slice(CALLS.length) });
+    if (Array.isArray(message?.actions)) return t("ask “{message}” ({buttons})", { message: shown(message.message), buttons: message.actions.map((one) => one?.title ?? one).join(" / ") });
     return message === true ? t("trigger {name}", { name: called(path) }) : t("send “{message}”", { message: shown(message?.message ?? message) });
   }
 
@@ -284,5 +293,5 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     ...(rule.hands ? [t("A change by hand stays for {time}.", { time: duration(rule.hands) })] : []),
     ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it.")] : []),
   ];
-  return { text: sentences.join(" "), inputs: [...inputs], results: [...results], outputs: [...outputs, ...results] };
+  return { text: sentences.join(" "), follower: followsWeek ? called(followers[0][0]) : "", inputs: [...inputs], results: [...results], outputs: [...outputs, ...results] };
 }

@@ -6,7 +6,7 @@ An item's `name` is the word by which the rule calls its point. It is kept for a
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import Struct, field
@@ -16,14 +16,18 @@ Days = Annotated[list[Day], msgspec.Meta(min_length=1)]
 Clock = Annotated[str, msgspec.Meta(pattern=r"^([01]\d|2[0-3]):[0-5]\d$")]
 Seconds = Annotated[float, msgspec.Meta(ge=0)]
 Constant = bool | int | float | str
+ANYONE: Final = "any home.people.+"
+"""The selection that is true while someone is at home."""
 
 
 class Time(Struct):
-    """A time on the clock, or some minutes after sunrise or sunset."""
+    """A time on the clock, or some minutes after sunrise, sunset, or the time in the value at `path`."""
 
     clock: Clock = "00:00"
     sun: Literal["sunrise", "sunset"] | None = None
     minutes: int = 0
+    path: str = ""
+    name: str = ""
 
 
 class Comparison(Struct, tag="device"):
@@ -33,6 +37,29 @@ class Comparison(Struct, tag="device"):
     sign: Literal["==", "!=", "<", "<=", ">", ">="]
     value: Constant
     name: str = ""
+
+
+class Trend(Struct, tag="trend"):
+    """A number has risen or fallen by at least `amount` within some time."""
+
+    path: str
+    how: Literal["rises", "falls"]
+    amount: Annotated[float, msgspec.Meta(gt=0)]
+    within_s: Seconds
+    name: str = ""
+
+
+class People(Struct, tag="people"):
+    """Someone is at home, or nobody is."""
+
+    is_home: bool
+    name: str = ""
+
+
+class Answer(Struct, tag="answer"):
+    """This button of the rule's message was pressed. It is empty if nobody has answered."""
+
+    button: str
 
 
 class Hours(Struct, tag="hours"):
@@ -60,7 +87,7 @@ class Formula(Struct, tag="formula"):
     text: str
 
 
-Test = Comparison | Hours | Weekdays | Daylight | Formula
+Test = Comparison | Trend | People | Answer | Hours | Weekdays | Daylight | Formula
 
 
 class Condition(Struct):
@@ -131,16 +158,18 @@ class Lamps(_Action, tag="lamps"):
 
 
 class Message(_Action, tag="message"):
-    """Sends a text."""
+    """Sends a text, which may have buttons."""
 
     text: str
     to: str = "home.notify"
+    buttons: list[str] = field(default_factory=list)
 
 
 class Wait(_Action, tag="wait"):
-    """A delay."""
+    """A delay, which the answer to a message may end early."""
 
     seconds: Seconds
+    until_answered: bool = False
 
 
 class OtherAction(_Action, tag="other"):
@@ -171,12 +200,14 @@ class Form(Struct):
     """A rule that acts at its `causes`, or, with `is_state`, for as long as `state` holds within its `spans`."""
 
     is_state: bool = False
-    causes: list[Change | At | Every | WrittenCause] = field(default_factory=list)
+    causes: list[Change | Trend | People | At | Every | WrittenCause] = field(default_factory=list)
     state: Condition = field(default_factory=Condition)
     spans: list[Span | WrittenCause] = field(default_factory=list)
     until: Condition = field(default_factory=Condition)
     for_s: Seconds = 0
     linger_s: Seconds = 0
+    random_s: Seconds = 0
+    repeat_s: Seconds = 0
     only_if: Condition = field(default_factory=Condition)
     do: list[Action] = field(default_factory=list)
     otherwise: list[Action] = field(default_factory=list)

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import count
 from typing import Any, Final
 
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.page import shapes
-from kvagents.rules.page.reading import NAME, outer_words
+from kvagents.rules.page.reading import NAME, UNTIL_ANSWERED, outer_words
 from kvagents.rules.page.shapes import Action, Change, Condition, Form
 from kvagents.rules.rule import CAUSE
 from kvnode.data._weeks import days_text
@@ -25,13 +25,20 @@ _UNITS: Final = (("h", 3600), ("min", 60))
 
 def edited(entry: Mapping[str, Any], before: Form, after: Form) -> dict[str, Any]:
     """Return the entry after its form has been changed. Raises ValueError."""
-    old = _Writer(entry).attributes(before)
+    former = _Writer(entry)
+    old = former.attributes(before)
     writer = _Writer(entry)
     new = writer.attributes(after)
     result = {key: value for key, value in entry.items() if key in new or key not in old}
     result |= {key: value for key, value in new.items() if value != old.get(key)}
-    if writer.aliases:
-        result["use"] = {**entry.get("use", {}), **writer.aliases}
+    use = {**entry.get("use", {}), **writer.aliases}
+    for name in former.aliases.keys() - writer.aliases.keys():
+        if not any(name in str(value) for key, value in result.items() if key != "use"):
+            use.pop(name, None)
+    if use:
+        result["use"] = use
+    elif entry.get("use"):
+        del result["use"]
     return result
 
 
@@ -52,14 +59,6 @@ def _constant(value: shapes.Constant | None) -> str:
     return str(int(value)) if value == int(value) else str(value)
 
 
-def _time(time: shapes.Time) -> str:
-    if time.sun is None:
-        return time.clock
-    if not time.minutes:
-        return time.sun
-    return f"{time.sun} {'+' if time.minutes > 0 else '-'} {abs(time.minutes)} min"
-
-
 def _on_days(text: str, days: Sequence[int]) -> str:
     return text if len(set(days)) == len(DAYS) else f"{text} {days_text(days)}"
 
@@ -68,6 +67,19 @@ def _hour(clock: str) -> str:
     """Round down, so that the minute itself is reached."""
     hours, minutes = map(int, clock.split(":"))
     return _constant(math.floor((hours + minutes / 60) * 10_000) / 10_000)
+
+
+def _test_of_time(test: shapes.Hours | shapes.Weekdays | shapes.Daylight) -> str:
+    match test:
+        case shapes.Hours(begin, end):
+            if begin < end:
+                return f"{_hour(begin)} <= hour < {_hour(end)}"
+            return f"hour >= {_hour(begin)} or hour < {_hour(end)}"
+        case shapes.Weekdays(days):
+            listed = ", ".join(repr(DAYS[day]) for day in sorted(set(days)))
+            return f"day_of_week in ({listed})" if len(set(days)) > 1 else f"day_of_week == {listed}"
+        case shapes.Daylight(is_up):
+            return "sun > 0" if is_up else "sun < 0"
 
 
 def _joined(texts: Sequence[str], word: str) -> str:
@@ -91,11 +103,11 @@ def _is_edge(change: Change) -> bool:
 
 
 class _Writer:
-    """Writes one form. `aliases` are the names for paths that an expression cannot spell."""
+    """Writes one form. `aliases` are the names for paths and selections that an expression cannot spell."""
 
     def __init__(self, entry: Mapping[str, Any]) -> None:
         self.aliases: Final[dict[str, str]] = {}
-        self._taken: Final = set(entry.get("use", {}))
+        self._use: Final[dict[str, Any]] = dict(entry.get("use", {}))
 
     def attributes(self, form: Form) -> dict[str, Any]:
         written: dict[str, Any] = {}
@@ -114,26 +126,49 @@ class _Writer:
         elif form.only_if.tests:
             clauses.append(self._condition(form.only_if))
         written["if"] = _joined(clauses, "and")
+        written["random"] = form.random_s and _duration(form.random_s)
+        written["repeat"] = form.repeat_s and _duration(form.repeat_s)
         written["until"] = self._condition(form.until)
         written["do"] = self._steps(form.do)
         written["else"] = self._steps(form.otherwise) if form.is_state else []
         return {key: value for key, value in written.items() if value}
 
-    def _in_expression(self, item: shapes.Comparison | shapes.Set) -> str:
+    def _in_expression(self, item: shapes.Comparison | shapes.Set | shapes.Trend | shapes.Time) -> str:
         name = item.name or item.path
         if re.fullmatch(NAME, name) and (item.name or "." in name):
             return name
-        alias = next((alias for alias, path in self.aliases.items() if path == item.path), None)
+        return self._alias(item.path, (f"device{number}" for number in count(1)))
+
+    def _alias(self, meaning: str, candidates: Iterable[str]) -> str:
+        """Return the rule's name for a path or a selection, or else the first free one of the candidates."""
+        known = self._use | self.aliases
+        alias = next((name for name, given in known.items() if given == meaning), None)
         if alias is None:
-            aliases = (f"device{number}" for number in count(1))
-            alias = next(alias for alias in aliases if alias not in self._taken and alias not in self.aliases)
-            self.aliases[alias] = item.path
+            alias = next(name for name in candidates if name not in known)
+        self.aliases[alias] = meaning
         return alias
+
+    def _people(self, test: shapes.People) -> str:
+        name = self._alias(shapes.ANYONE, (f"{test.name or 'anyone_home'}{number or ''}" for number in count()))
+        return name if test.is_home else f"not {name}"
+
+    def _trend(self, test: shapes.Trend) -> str:
+        change = f"change_over({self._in_expression(test)}, {_duration(test.within_s)})"
+        amount = _constant(test.amount)
+        return f"{change} >= {amount}" if test.how == "rises" else f"{change} <= -{amount}"
+
+    def _time(self, time: shapes.Time) -> str:
+        base = self._in_expression(time) if time.path else time.sun
+        if base is None:
+            return time.clock
+        if not time.minutes:
+            return base
+        return f"{base} {'+' if time.minutes > 0 else '-'} {abs(time.minutes)} min"
 
     def _span(self, span: shapes.Span | shapes.WrittenCause) -> str:
         if isinstance(span, shapes.WrittenCause):
             return span.text
-        return _on_days(f"{_time(span.begin)}..{_time(span.end)}", span.days)
+        return _on_days(f"{self._time(span.begin)}..{self._time(span.end)}", span.days)
 
     def _causes(self, form: Form) -> tuple[list[Any], list[str], list[str]]:
         """Return the items of ``when`` and of ``at``, and the clauses that select the values of each point."""
@@ -142,12 +177,12 @@ class _Writer:
         edges = []
         at = []
         for cause in form.causes:
-            if isinstance(cause, Change) and _is_edge(cause):
+            if isinstance(cause, shapes.Trend | shapes.People) or (isinstance(cause, Change) and _is_edge(cause)):
                 edges.append(self._edge(cause))
             elif isinstance(cause, Change):
                 changes.setdefault(names.setdefault(cause.path, cause.name or cause.path), []).append(cause)
             elif isinstance(cause, shapes.At):
-                at.append(_on_days(_time(cause.time), cause.days))
+                at.append(_on_days(self._time(cause.time), cause.days))
             elif isinstance(cause, shapes.Every):
                 at.append(f"every {_duration(cause.seconds)}")
             elif cause.is_json:
@@ -163,7 +198,9 @@ class _Writer:
                 clauses.append(_joined([*others, *map(_value_test, own)], "or"))
         return [*changes, *edges], at, clauses
 
-    def _edge(self, change: Change) -> dict[str, Any]:
+    def _edge(self, change: Change | shapes.Trend | shapes.People) -> dict[str, Any]:
+        if not isinstance(change, Change):
+            return {"becomes": self._test(change)}
         if change.value is None:
             raise ValueError("a comparison lacks its value")
         test = shapes.Comparison(change.path, _SIGNS[change.how], change.value, change.name)
@@ -179,15 +216,14 @@ class _Writer:
                 return name if value == (test.sign == "==") else f"not {name}"
             case shapes.Comparison():
                 return f"{self._in_expression(test)} {test.sign} {_constant(test.value)}"
-            case shapes.Hours(begin, end):
-                if begin < end:
-                    return f"{_hour(begin)} <= hour < {_hour(end)}"
-                return f"hour >= {_hour(begin)} or hour < {_hour(end)}"
-            case shapes.Weekdays(days):
-                listed = ", ".join(repr(DAYS[day]) for day in sorted(set(days)))
-                return f"day_of_week in ({listed})" if len(set(days)) > 1 else f"day_of_week == {listed}"
-            case shapes.Daylight(is_up):
-                return "sun > 0" if is_up else "sun < 0"
+            case shapes.Trend():
+                return self._trend(test)
+            case shapes.People():
+                return self._people(test)
+            case shapes.Answer(button):
+                return f"answer == {_constant(button)}"
+            case shapes.Hours() | shapes.Weekdays() | shapes.Daylight():
+                return _test_of_time(test)
             case shapes.Formula(text):
                 return text.strip()
 
@@ -224,9 +260,10 @@ class _Writer:
             case shapes.Lamps():
                 return {f"light in {action.place}": action.value}
             case shapes.Message():
-                return {"event": {action.to: action.text}}
+                sent = {"message": action.text, "actions": action.buttons} if action.buttons else action.text
+                return {"event": {action.to: sent}}
             case shapes.Wait():
-                return _duration(action.seconds)
+                return _duration(action.seconds) + (UNTIL_ANSWERED if action.until_answered else "")
             case shapes.OtherAction():
                 return parse_json(action.json)
             case shapes.Branch():
