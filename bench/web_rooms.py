@@ -16,7 +16,7 @@ from tests.support.browser import launch, new_tab
 
 DEVICES = 2_000
 FIRST_VALUE = """new MutationObserver((_, self) => {
-  if (document.querySelector(".line b")?.textContent.includes("21.5")) {
+  if (document.querySelector(".device .status")?.textContent.includes("21.5")) {
     window.firstValue = performance.now();
     self.disconnect();
   }

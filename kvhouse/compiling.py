@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import cache
+from importlib.util import find_spec
 from ipaddress import IPv4Address
 from numbers import Real
 from typing import Any, Final
@@ -308,6 +309,15 @@ def _has_zone(kind: AgentKind[Any] | None) -> bool:
     return is_option or (kind.schema is not None and "zone" in read_schema(kind.schema)["properties"])
 
 
+def _check_icon(name: str | None) -> None:
+    if name is None or find_spec("lucide") is None:  # without the extra web, no page shows it
+        return
+    from kvagents.web.icons import icon_names
+
+    if name not in icon_names():
+        raise Mistake(f"expected the name of a Lucide icon{did_you_mean(name, sorted(icon_names()))}", "icon")
+
+
 def _check_own(given: Mapping[str, Any]) -> None:
     for key, value in given.items():
         if key in _OWN and (not isinstance(value, _OWN[key]) or (_OWN[key] is Real and isinstance(value, bool))):
@@ -315,6 +325,7 @@ def _check_own(given: Mapping[str, Any]) -> None:
         if key in _CHOICES and value not in _CHOICES[key]:
             raise Mistake(f"expected one of {', '.join(_CHOICES[key])}{did_you_mean(value, _CHOICES[key])}", key)
     _check_limits(given)
+    _check_icon(given.get("icon"))
     if not all(isinstance(member, str) for member in given.get("members", ())):
         raise Mistake("expected a list of paths", "members")
     if not isinstance(given.get("set", False), (bool, str)):

@@ -22,6 +22,7 @@ agents:
 
 values:
   # These have no device yet. To try the rule, run: kv set home.hall.motion true
+  # The page shows these two samples until the house has a real device.
   home.hall.motion: {kind: motion, name: Motion, area: Hall, initial: false}
   home.hall.lamp: {kind: light, name: Ceiling, area: Hall}
   # To connect a value to a device, add its agent. "set: true" lets it take commands.

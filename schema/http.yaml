@@ -977,6 +977,7 @@ components:
         reason: {type: string}
         since: {$ref: "#/components/schemas/Time"}
         point: {type: object, description: "The meaning of the value, and its place in its device."}
+        timer: {$ref: "#/components/schemas/Time"}
         follows: {$ref: "#/components/schemas/Path"}
         week: {$ref: "#/components/schemas/Week"}
         type: {type: string, description: "This and the fields up to parts are those of a device."}

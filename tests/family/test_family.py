@@ -69,7 +69,9 @@ def test_the_recipes_for_six_wishes(hosts: int, tmp_path: Path) -> None:
 
 
 @pytest.mark.proof
-@pytest.mark.parametrize("story", [pytest.param("no_terminal", marks=IN_THE_FAMILYS_HOUSE)])
+@pytest.mark.parametrize(
+    "story", [pytest.param(name, marks=IN_THE_FAMILYS_HOUSE) for name in ("no_terminal", "home_screen")]
+)
 def test_the_family_at_the_page(story: str) -> None:
     done = live(1, story)
     assert done.returncode == 0, done.stderr

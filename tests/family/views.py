@@ -79,7 +79,7 @@ class Page:
     name = "the page"
     _CARDS = """() => Object.fromEntries([...document.querySelectorAll("[data-device]")].map((card) => [
         card.dataset.device,
-        {quality: card.dataset.quality, text: card.innerText},
+        {quality: card.dataset.quality, text: card.querySelector(".status").textContent},
     ]))"""
 
     def __init__(self, token: str) -> None:
@@ -94,7 +94,7 @@ class Page:
         self._tab.open(f"#login=owner:{token}")
 
     def tap(self, device: str, role: str, name: str = "") -> None:
-        """Tap a control on a device's card."""
+        """Tap a control on a device's tile."""
 
         def tap() -> None:
             self._tab.page.locator(f'[data-device="{device}"]').get_by_role(role, name=name).first.click()
@@ -127,23 +127,26 @@ _WORDS = {
     "light": ("off", "on"),
     "switch": ("off", "on"),
     "open": ("closed", "open"),
-    "motion": ("absent", "present"),
+    "motion": ("no motion", "motion"),
     "leak": ("dry", "wet"),
     "smoke": ("clear", "detected"),
     "lock": ("unlocked", "locked"),
 }
 """The page's words for false and true."""
+_POSITIONS = {"closed": 0, "open": 100}
 
 
 def _read_card(card: dict[str, Any], truth: Truth) -> Any:
     if card["quality"] != "fresh":
         return UNSURE
-    text = " ".join(card["text"].lower().replace(truth.name.lower(), "", 1).split())
+    text = " ".join(card["text"].lower().split())
     if truth.sort in _WORDS:
         no, yes = _WORDS[truth.sort]
         if re.search(rf"\b{no}\b", text):
             return False
         return True if re.search(rf"\b{yes}\b", text) else text
+    if text in _POSITIONS:
+        return _POSITIONS[text]
     number = re.search(r"\d+(\.\d+)?", text)
     return float(number[0]) if number else text
 

@@ -13,9 +13,10 @@ from aiohttp import web
 
 from kvagents.web import answers, calls, entries, house, owntracks, past, people, points, setup, streams, uses, weeks
 from kvagents.web.arguments import MAX_BODY_BYTES, object_in
-from kvagents.web.assets import MANIFEST, Assets
+from kvagents.web.assets import FOR_EVER, MANIFEST, Assets
 from kvagents.web.first_view import first_view
 from kvagents.web.guard import Guard, add_headers, guarding
+from kvagents.web.icons import picture
 from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
 from kvagents.web.remembered import KEPT_S
@@ -190,6 +191,13 @@ def description() -> Any:
     return yaml_text.load(schema_file("http.yaml").read_text(encoding="utf-8"))
 
 
+async def _icon(request: web.Request) -> web.Response:
+    svg = picture(request.match_info["name"])
+    if svg is None:
+        raise Problem("not_found", "no such icon")
+    return web.Response(body=svg, content_type="image/svg+xml", headers={"Cache-Control": FOR_EVER})
+
+
 def _add_pages(app: web.Application, load: Callable[[], Assets]) -> None:
     assets: Assets | None = None  # a server whose pages nobody opens never loads them
 
@@ -210,4 +218,5 @@ def _add_pages(app: web.Application, load: Callable[[], Assets]) -> None:
 
     app.router.add_get("/", index)
     app.router.add_get(f"/{MANIFEST}", manifest)
+    app.router.add_get("/{version:[0-9a-f]{16}}/icons/{name}.svg", _icon)
     app.router.add_get("/{version:[0-9a-f]{16}}/{name:.+}", file)

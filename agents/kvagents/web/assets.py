@@ -23,6 +23,7 @@ from typing import Any, Final
 from aiohttp import web
 
 from kvagents.framework.cli.page import MODULE, Page
+from kvagents.web.icons import OFFERED
 from kvnode.data.kinds import catalogue
 from kvnode.data.system.entry_points import PAGES, complaint, installed
 
@@ -80,7 +81,7 @@ class Assets:
             | {"needs": json.loads(found.get(f"pages/{name}/needs.json", b"null"))}
             for name, page in sorted(self.pages.items())
         ]
-        index = index.replace("{catalogue}", escape(json.dumps(catalogue()))).replace(
+        index = index.replace("{catalogue}", escape(json.dumps({**catalogue(), "icons": OFFERED}))).replace(
             "{pages}", escape(json.dumps(listed))
         )
         self.index: Final = _asset(INDEX, index.encode())

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from kvagents.web.icons import icon_of
 from kvnode.core.path import Path
 from kvnode.data._devices import Device, Devices, Part
 from kvnode.data._devices.finding import devices_among
+from kvnode.data._devices.roles import is_reported
 from kvnode.data.points import Points
 from kvnode.data.text.value_text import to_data
 
@@ -14,7 +16,7 @@ from kvnode.data.text.value_text import to_data
 def device_row(device: Device) -> dict[str, Any]:
     """Return the row of a device, with the description of each part."""
     parts = [part.row() | {"point": _description(device, part)} for part in device.parts]
-    return device.row() | {"parts": parts}
+    return device.row() | {"icon": icon_of(device), "parts": parts}
 
 
 def describe(points: Points, devices: Devices, path: Path) -> dict[str, Any] | None:
@@ -46,6 +48,9 @@ def _description(device: Device, part: Part) -> dict[str, Any]:
         "part": part.name,
         "role": str(part.role),
         "entrance": device.is_entrance or None,
+        "confirm": device.needs_confirmation or None,
+        "adults": device.is_for_adults or None,
+        "reported": (point.source is None and is_reported(point)) or None,
         "kind": point.kind_name,
         "unit": point.unit,
         "min": point.min,

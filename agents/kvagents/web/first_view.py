@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.web.descriptions import device_row
 from kvagents.web.feeds import MAX_ROWS, stream_row
+from kvagents.web.outline import Outline
 from kvnode.client import MISSING, Change, Client, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data._devices import find_devices
@@ -60,7 +61,8 @@ async def first_view(kv: Client) -> FirstView:
     rows = [stream_row(str(change.path), change) for change in entries]
     for path, change in (values | order).items():
         rows.append(stream_row(str(path), change, index.judge(path, change, now).row()))
-    return FirstView(rows, [device_row(device) for device in find_devices(index).values()])
+    devices = Outline(index.statuses).without_scratch(find_devices(index))
+    return FirstView(rows, [device_row(device) for device in devices.values()])
 
 
 def first_places(about: Mapping[Path, Any], rooms: Sequence[Any] = ()) -> list[Path]:

@@ -22,6 +22,7 @@ from kvnode.data._weeks import WEEK
 from kvnode.data.clock import SYSTEM
 from kvnode.data.quality import AgentStatus, next_change
 from kvnode.data.sources import STATUS, state_of
+from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
 
 TICK_S: Final = 1.0
@@ -121,6 +122,8 @@ class PointFeed(Feed):
         self._deadlines[path] = points.next_change(path, written, now)
         if (week := self._index.outline.week_behind(path)) is not None:
             fields["follows"] = week
+        if (timer := self._index.outline.timer_of(path)) is not None:
+            fields["timer"] = rfc3339(timer)
         if written is not None and "point" in fields and fields["point"].get("kind") == WEEK:
             fields["week"], due = week_row(points.point(path), written.value, self._index.outline, now)
             self._deadlines[path] = min(self._deadlines[path], due)

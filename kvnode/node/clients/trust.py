@@ -16,7 +16,7 @@ from kvnode.security.greeting import Knock, raw_statements, read_statements
 from kvnode.security.identity import set_of
 from kvnode.security.keys import PrivateKey
 from kvnode.security.rights import WRITE, Rights, rights_of
-from kvnode.security.statements import LOGIN, NODE, USER, StatementError
+from kvnode.security.statements import GRANT, LOGIN, NODE, USER, Statement, StatementError
 from kvnode.security.trustset import TrustSet
 
 from .device_guard import forbidden
@@ -74,7 +74,12 @@ class TrustCalls:
         if trust.hash == request.known:
             return {"hash": trust.hash}
         shown = [statement for statement in trust if self._caller.operator or statement.said.kind != LOGIN]
+        if self._membership.rights(self._caller).visit is not None:
+            shown = [statement for statement in shown if not self._names_another_user(statement)]
         return {"hash": trust.hash, "statements": raw_statements(shown)}
+
+    def _names_another_user(self, statement: Statement) -> bool:
+        return statement.said.kind in (USER, GRANT) and statement.said.name != self._caller.user
 
     async def _put(self, request: t.TrustPut) -> Any:
         if self._membership.identity is None:

@@ -14,7 +14,7 @@ from tests.support.browser import PHONE, expect, new_tab
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("chromium")]
 
-CUT_OFF = """[...document.querySelectorAll(".tile :is(.name, .big, b)")].filter((text) => {
+CUT_OFF = """[...document.querySelectorAll(".tile :is(.name, .big, .status)")].filter((text) => {
   const [range, card] = [document.createRange(), text.closest(".tile").getBoundingClientRect()];
   range.selectNodeContents(text);
   const box = range.getBoundingClientRect();
@@ -41,13 +41,16 @@ def test_each_device_has_one_card_in_its_room(tab, web):
     expect(card(page, "Meter")).to_contain_text("98,221.37 kWh")
     expect(page.get_by_text("Linkquality")).to_have_count(0)
     tab.check("rooms")
-    card(page, "Ceiling lamp").get_by_role("slider").fill("30")
+    tab.press(page.get_by_role("link", name="Ceiling lamp"))
+    page.get_by_role("slider").fill("30")
     web.wait_for("home.lamp.light.brightness.set", 30)
-    tab.press(button(page, "Down: Blind"))
+    tab.press(button(tab.open(), "Down: Blind"))
     web.wait_for("home.living_room.blind.move.set", True)
+    tab.press(page.get_by_role("link", name="Thermostat"))
     tab.press(button(page, "Raise Thermostat"))
     web.wait_for("home.living_room.thermostat.setpoint.set", 21.5)
 
+    expect(card(tab.open(), "Meter")).to_contain_text("kWh")
     page.set_viewport_size(PHONE)
     page.evaluate("document.body.style.cssText = 'font-family: monospace; letter-spacing: 0.2em'")
     assert page.evaluate(CUT_OFF) == []
@@ -66,6 +69,8 @@ def test_a_devices_page_explains_it_and_moves_it_to_another_room(tab, web):
     web.ask("PUT", f"entries/{lamp}.set?author=rules/house.evening", True)
     page = tab.open(f"#/value/{lamp}")
     expect(page.locator("h1")).to_have_text("Ceiling lamp")
+    expect(page.get_by_text("Linkquality")).to_be_hidden()
+    page.get_by_text("Settings and diagnostics").click()
     for text in ("Set to on by the rule evening", "while motion", "on requested by the rule evening", "Linkquality"):
         expect(page.get_by_text(text).first).to_be_visible()
     expect(page.locator(".card", has_text="Used by").get_by_role("link")).to_have_text(["Rule eveningsets it"])

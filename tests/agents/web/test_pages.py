@@ -32,7 +32,7 @@ def tab(chromium, web):
 def test_the_board_fills_itself_sends_commands_and_is_arranged(tab, web):
     page = tab.open("#/")
     light, temp = page.locator(".tile", has_text="Light"), page.locator(".tile", has_text="Temperature")
-    expect(temp).to_contain_text("21.5°C")
+    expect(temp).to_contain_text("21.5 °C")
     expect(temp.get_by_role("button")).to_have_count(0)
     tab.press(light.get_by_role("switch"), "Space")
     expect(light).to_contain_text("waiting")

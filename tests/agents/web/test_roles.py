@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from kvnode.client import Refused, sync
+from kvnode.client import Refused, connect, sync
 from kvnode.security.statements import USER
 from tests.agents.web.adopted import LAMP, STATUS, device
 from tests.agents.web.server import WebProcess
@@ -62,6 +62,9 @@ class People:
 
     def ask(self, user, method, route, body=None):
         return self.web.ask(method, route, body, self.headers[user])
+
+    def login(self, user):
+        return tuple(self.headers[user]["Authorization"].removeprefix("Bearer ").split(":"))
 
     def invite(self, user, **role):
         made = self.ask("owner", "POST", "invitations", {"user": user, "url": self.web.url, **role})
@@ -121,8 +124,7 @@ def test_a_write_is_judged_by_what_its_point_is(people, node, path, value, allow
 
 
 def test_a_reading_can_neither_be_deleted_nor_sent_as_an_event(people, node):
-    login = tuple(people.headers["adult"]["Authorization"].removeprefix("Bearer ").split(":"))
-    with sync.connect(node.address, login=login) as adult:
+    with sync.connect(node.address, login=people.login("adult")) as adult:
         with pytest.raises(Refused, match="overwrite the reading"):
             adult.delete("home.leak.wet")
         with pytest.raises(Refused, match="overwrite the reading"):
@@ -134,6 +136,12 @@ def test_a_guest_reads_nothing_of_other_rooms_doors_or_people(people):
     assert "home.lamp.brightness" in everything
     for hidden in ("home.desk.switch", "home.back", "grandma", "cellar", "holiday"):
         assert hidden not in everything
+
+
+@pytest.mark.anyio
+async def test_a_guest_cannot_list_the_other_users(people, node):
+    async with connect(node.address, login=people.login("guest")) as guest:
+        assert list((await guest.trust.get()).names(USER)) == ["guest"]
 
 
 def test_an_excerpt_of_the_status_is_enough_to_judge_values(people):

@@ -34,7 +34,7 @@ def tab(chromium, web):
     web.write(HOUSE)
     with new_tab(chromium, web.url, viewport=PHONE, has_touch=True, locale="en-US") as opened:
         opened.open("#/")
-        expect(opened.page.get_by_role("slider", name="Brightness, Desk lamp")).to_be_visible()
+        expect(opened.page.get_by_role("switch", name="Desk lamp")).to_be_visible()
         yield opened
 
 
@@ -63,41 +63,75 @@ def swipe(page, slider, dx, dy):
 
 
 def test_a_finger_that_slides_commands_and_one_that_scrolls_does_not(tab, web, commands):
-    page = tab.page
-    swipe(page, page.get_by_role("slider", name="Brightness, Desk lamp"), -200, 0)
+    page = tab.open("#/value/home.desk.switch")
+    swipe(page, page.get_by_role("slider", name="Brightness, Desk lamp"), -310, 0)
     web.wait_for("home.desk.brightness.set", 0)
-    slider = page.get_by_role("slider", name="Brightness, Sofa lamp")
+    slider = tab.open("#/value/home.sofa.switch").get_by_role("slider", name="Brightness, Sofa lamp")
     swipe(page, slider, 0, -120)
     page.wait_for_function("() => document.querySelector('main').scrollTop > 0")
     tab.settle()
     expect(slider).to_have_value("60")
+    expect(page.locator(".dimmer b")).to_have_text("60 %")
     assert commands == ["home.desk.brightness"]
 
 
 def test_unlocking_and_opening_a_gate_ask_first(tab, web, commands):
     page, dialog = tab.page, tab.page.get_by_role("dialog")
-    for control in (page.get_by_role("switch", name="Front"), button(page, "Up: Gate")):
-        control.click()
-        button(dialog, "Cancel").click()
+    tab.open().get_by_role("switch", name="Front").click()
+    button(dialog, "Cancel").click()
     expect(page.get_by_role("switch", name="Front")).to_be_checked()
+    page.locator(".tile", has_text="Gate").click()
+    button(page, "Up: Gate").click()
+    button(dialog, "Cancel").click()
     button(page, "Down: Gate").click()
     web.wait_for("home.drive.move.set", True)
     assert commands == ["home.drive.move"]
-    page.get_by_role("switch", name="Front").click()
+    tab.open().get_by_role("switch", name="Front").click()
     button(dialog, "Unlock").click()
     web.wait_for("home.front.lock.set", False)
+
+
+def test_the_overview_answers_whether_all_is_well_and_opens_its_lists(tab, web):
+    page = tab.open()
+    answers = page.locator(".overview b")
+    expect(answers).to_have_text(["Gate open, Window open", "2 lights on", "All is well"])
+    added = device("home.sink", {"wet": ("leak", True), "temperature": ("temperature", None)}, area="Den")
+    added |= device("home.people.eva", {"here": ("presence", True)})
+    added |= device("home.hatch", {"contact": ("open", None), "battery": ("battery", 5, "diagnostic")}, area="Den")
+    web.write(added)
+    expect(answers).to_have_text(
+        ["Eva", "Gate open, Window open, Hatch unknown", "2 lights on", "Sink: wet and 1 more"]
+    )
+    tab.press(button(page, "Attention"))
+    expect(page.locator(".tile .status")).to_have_text(["wet", "no report yet"])
+    page.keyboard.press("Enter")
+    web.ask("POST", "batch", {"writes": [{"path": path, "delete": True} for path in added]})
+
+
+def test_a_marked_device_asks_first_and_a_siren_is_never_shown_as_on(tab, web, commands):
+    siren = device("home.horn", {"siren": ("switch", True, "set")}, area="Porch")
+    web.write(siren | {"@.about.home.fridge": {"area": "Den", "confirm": True, "icon": "beer"}})
+    fridge = tab.open().locator(".tile", has=tab.page.locator("[data-icon=beer]"))
+    expect(tab.page.locator(".tile:not(.on)", has_text="Horn")).to_contain_text("set off")
+    for choice in ("Cancel", "Turn off"):
+        fridge.tap()
+        button(tab.page.get_by_role("dialog"), choice).click()
+    web.wait_for("home.fridge.switch.set", False)
+    assert commands == ["home.fridge.switch"]
+    web.write({"home.fridge.switch": False})
 
 
 def test_a_room_has_lamps_scenes_readings_and_a_summary(tab, web, commands):
     page, den = tab.page, tab.page.locator(".room", has_text="Den")
     expect(den.locator("header")).to_contain_text("2 lights on, Window open")
-    expect(den.locator(".readings a")).to_have_text(["Windowopen", f"{MARKUP}21.5 °C"])
+    expect(den.locator(".status")).to_have_text(["on 60 %", "on 60 %", "off", "open", "21.5 °C"])
     tab.check("den")
-    den.get_by_label("Colour, Sofa lamp").fill("#0080ff")
+    den.get_by_role("link", name="Sofa lamp").click()
+    page.get_by_label("Colour, Sofa lamp").fill("#0080ff")
     web.wait_for("home.sofa.colour.set", {"red": 0, "green": 128, "blue": 255})
-    den.locator(".warmth").fill("4000")
+    page.locator(".warmth").fill("4000")
     web.wait_for("home.sofa.colour_temp.set", 4000)
-    button(den, "Film").click()
+    button(tab.open(), "Film").click()
     web.wait_for("home.film", True)
     commands.clear()
     button(page, "All off: Den").click()
@@ -111,11 +145,22 @@ def test_helpers_have_controls_before_they_have_values(tab, web):
     study = tab.page.locator(".room", has_text="Study")
     study.get_by_role("switch", name="Guests").click()
     for label, text in (("Alarm", "06:30"), ("Target", "19.5"), ("Note", "Hello")):
-        study.get_by_label(label).first.fill(text)
+        study.get_by_role("link", name=label).click()
+        tab.page.locator(".hero input").fill(text)
         tab.page.keyboard.press("Enter")
+        tab.open()
     for name, value in {"guests": True, "alarm": "06:30", "target": 19.5, "note": "Hello"}.items():
         web.wait_for(f"home.study.{name}", value)
     expect(tab.page.get_by_text("Flag")).to_have_count(0)
+
+
+def test_the_knob_of_a_dial_is_dragged(tab, web):
+    web.write({"home.study.target": 10})
+    page = tab.open("#/value/home.study.target")
+    expect(page.locator(".dial")).to_contain_text("10 °C")
+    page.get_by_role("slider").drag_to(page.locator(".dial"), target_position={"x": 125, "y": 10})
+    web.wait_for("home.study.target", 17.5)
+    tab.open()
 
 
 def test_new_devices_are_placed_and_rooms_are_ordered(tab, web):

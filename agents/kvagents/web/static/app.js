@@ -297,7 +297,7 @@ async function look() {
   try {
     const found = await ask("session");
     if (found.login) live.close();
-    Object.assign(session, { rules: undefined }, found);
+    Object.assign(session, { rules: undefined, role: undefined }, found);
   } catch {
     // the header already shows that the server is unreachable
   }
@@ -306,6 +306,7 @@ async function look() {
 
 /** @param {Tab} tab */
 async function lookInto({ name, needs }) {
+  if (session.role === "guest") return;
   // Everyone may read the status of an agent, but that alone rarely fills its page.
   for (const pattern of needs?.filter((one) => !session.rules || needs.length === 1 || !one.startsWith("@.status.")) ?? []) {
     const path = pattern.replace(/(^|\.)[+#].*/, "") || ":";

@@ -59,6 +59,18 @@ const ICONS = {
 export const icon = (name) =>
   html`<svg class="icon" viewBox="0 0 24 24" aria-hidden="true">${svg`<path d=${ICONS[name] ?? ICONS.page} />`}</svg>`;
 
+const WHILE_OPEN = /** @type {Record<string, string>} */ ({ lock: "lock-open", "door-closed": "door-open" });
+const LUCIDE = new URL("icons/", import.meta.url).href;
+
+/**
+ * The icon of a device, which the server takes from the Lucide set.
+ * @param {string} name
+ */
+export function deviceIcon(name, isActive = false) {
+  const shown = (isActive && WHILE_OPEN[name]) || name;
+  return html`<span class="glyph" data-icon=${shown} .style=${`--glyph: url("${LUCIDE}${shown}.svg")`}></span>`;
+}
+
 const LOOKS = new Map(
   [
     ["thermometer", "orange", "temperature"],

@@ -193,6 +193,24 @@ function opening(path, { letsIn, kindName, part }, value) {
   return opens ? t("Open") : undefined;
 }
 
+/** Stopping a motor never waits for an answer. @type {(path: string, what: About, value: any) => boolean} */
+const needsAsking = (path, what, value) => !!opening(path, what, value) || (what.asksFirst && what.part !== "stop");
+
+/** @type {(path: string, what: About, value: any) => Promise<boolean>} */
+function askFirst(path, what, value) {
+  const name = [what.name, what.area].filter(Boolean).join(", ");
+  const verb = opening(path, what, value);
+  if (verb) return confirm(name, html`<p>${t("This may let someone into the house.")}</p>`, verb, true);
+  return confirm(name, html`<p>${t("Are you sure?")}</p>`, commandInWords(what, value));
+}
+
+/** @type {(what: About, value: any) => string} */
+function commandInWords(what, value) {
+  if (what.isEvent) return t("Press");
+  if (what.kind?.states?.[1] === "on") return value ? t("Turn on") : t("Turn off");
+  return `${t("Set to")} ${withUnit({ path: "", value }, what)}`;
+}
+
 /**
  * Set a value, either at its own path or at its device's command path. Resolves to false if the user backs out.
  * @param {string} path
@@ -202,8 +220,7 @@ function opening(path, { letsIn, kindName, part }, value) {
 export async function command(path, what, value) {
   const to = what.writes;
   if (to === null) return;
-  const verb = opening(path, what, value);
-  if (verb && !(await confirm([what.name, what.area].filter(Boolean).join(", "), html`<p>${t("This may let someone into the house.")}</p>`, verb, true))) return false;
+  if (needsAsking(path, what, value) && !(await askFirst(path, what, value))) return false;
   if (to === path) return setInTurn(path, value);
   const asked = { value, since: live.now() };
   commands.set(path, asked);
@@ -278,6 +295,7 @@ export function control(path, what, { isWide = false } = {}) {
   const label = [what.name, what.area].filter(Boolean).join(", ");
   const give = (/** @type {any} */ next) => command(path, what, next);
   if (what.kind?.type === "event" || (what.source?.accepts === "action" && !what.kind && !what.source.category)) return html`<button aria-label=${label} @click=${() => give(true)}>${what.name}</button>`;
+  if (what.isSiren) return html`<span class="actions"><button @click=${() => give(true)}>${t("Sound")}</button><button @click=${() => give(false)}>${t("Stop")}</button></span>`;
   if (what.source?.accepts === "action" && what.kind?.states) {
     const press = (/** @type {string} */ state, /** @type {number} */ at) => html`<button aria-label="${t(state)}: ${label}" @click=${() => give(!!at)}>${t(state)}</button>`;
     return html`<span class="actions">${what.kind.states.map(press)}</span>`;

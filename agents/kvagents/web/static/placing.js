@@ -2,11 +2,12 @@
 
 import { ask, batch, set } from "./api.js";
 import { ROOM_ORDER } from "./devices.js";
+import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
 import { attempt, confirm, entered, icon, say } from "./parts.js";
 import { parent, split } from "./paths.js";
-import { may } from "./session.js";
-import { plain, words } from "./values.js";
+import { may, session } from "./session.js";
+import { about, offeredIcons, plain, words } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -31,27 +32,46 @@ export const entryAt = async (path) => (await ask("entries", { query: { path, de
  * @param {string} title
  * @param {{name?: string, room?: string, model?: string}} device
  * @param {string} yes
+ * @param {unknown} [more] further fields
  */
-export async function askPlace(title, { name = "", room = "", model }, yes) {
+export async function askPlace(title, { name = "", room = "", model }, yes, more = nothing) {
   const described = await rowsBelow("@.about").catch(() => []);
   const known = [...new Set(described.flatMap((row) => words(row.value?.area) ?? []))].sort();
   const choose = (/** @type {string} */ one) => (/** @type {HTMLInputElement} */ (document.getElementById("device-room")).value = one);
   const fields = html`${model ? html`<p class="quiet field">${model}</p>` : nothing}
     <div class="field"><label for="device-name">${t("Name")}</label><input id="device-name" .value=${name} /></div>
     <div class="field"><label for="device-room">${t("Room")}</label><input id="device-room" .value=${room} /></div>
-    <div class="actions chips">${known.map((one) => html`<button @click=${() => choose(one)}>${one}</button>`)}</div>`;
+    <div class="actions chips">${known.map((one) => html`<button @click=${() => choose(one)}>${one}</button>`)}</div>${more}`;
   if (await confirm(title, fields, yes)) return { name: entered("device-name") || undefined, area: entered("device-room") || undefined };
 }
 
 /** @param {Device} device */
 export const mayPlace = (device) => may("write", `@.about.${device.path}`);
 
+/** The choice of an icon, which is noted in `changes`. @type {(device: Device, changes: Record<string, unknown>) => unknown} */
+function iconField(device, changes) {
+  const choice = (/** @type {string} */ name) =>
+    html`<label title=${name}><input type="radio" name="icon" aria-label=${name} ?checked=${name === device.icon} @change=${() => (changes.icon = name)} />${deviceIcon(name)}</label>`;
+  return html`<details><summary>${t("Icon")}</summary><div class="icons" role="radiogroup" aria-label=${t("Icon")}>${[...new Set([...offeredIcons, device.icon])].map(choice)}</div></details>`;
+}
+
+/** "Ask first" and "Adults only". A mark from another entry than its `own` is only shown. @type {(device: Device, own: any, changes: Record<string, unknown>) => unknown} */
+function markFields(device, own, changes) {
+  const { asksFirst, isForAdults } = about(device.main.path);
+  const mark = (/** @type {string} */ key, /** @type {boolean} */ isSet, /** @type {string} */ label) =>
+    html`<label><input type="checkbox" ?checked=${isSet} ?disabled=${isSet && !own[key]} @change=${(/** @type {any} */ event) => (changes[key] = event.target.checked || undefined)} />${label}</label>`;
+  return html`<div class="ticks">${mark("confirm", asksFirst, t("Ask first"))}${mark("adults", isForAdults, t("Adults only"))}</div>`;
+}
+
 /** Name a device and put it into a room. Resolves to true once that is saved. @param {Device} device */
 export async function placeDevice(device, title = t("Name and room")) {
   const entry = `@.about.${device.path}`;
   const own = await entryAt(entry);
-  const given = await askPlace(title, { ...device, model: device.main.source?.device?.model }, t("Save"));
-  return !!given && !!(await attempt(() => set(entry, { ...own?.value, ...given }, own?.dots ?? [])));
+  /** @type {Record<string, unknown>} */
+  const changes = {};
+  const more = html`${iconField(device, changes)}${session.rules ? nothing : markFields(device, own?.value ?? {}, changes)}`;
+  const given = await askPlace(title, { ...device, model: device.main.source?.device?.model }, t("Save"), more);
+  return !!given && !!(await attempt(() => set(entry, { ...own?.value, ...given, ...changes }, own?.dots ?? [])));
 }
 
 /** Go through the devices until the user cancels. @param {Device[]} devices */

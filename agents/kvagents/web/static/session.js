@@ -4,7 +4,7 @@ import { matches, split } from "./paths.js";
 
 /** @typedef {{mode: string, pattern: string, except: string[], everyday?: boolean}} Rule One for `everyday` use does not cover settings. */
 
-/** @type {{login: boolean, user: string | null, rules?: Rule[]}} */
+/** @type {{login: boolean, user: string | null, rules?: Rule[], role?: "child" | "guest"}} */
 export const session = { login: false, user: null };
 
 /**
@@ -16,6 +16,9 @@ export const session = { login: false, user: null };
 export function may(mode, path, rules = session.rules) {
   if (!rules) return true;
   const [first, second, ...rest] = split(path);
+  if (session.role && mode === "write" && first === "@") return false;
+  // The node sends a guest only the devices of their rooms.
+  if (session.role === "guest" && !["@", "agent", "web"].includes(first)) return true;
   const covers = (/** @type {Rule} */ rule) =>
     rule.mode === mode && (first !== "@" || split(rule.pattern)[0] === "@") && matches(rule.pattern, path) && !rule.except.some((one) => matches(one, path));
   return rules.some(covers) || (first === "@" && ["sources", "about"].includes(second) && rest.length > 0 && may(mode, rest.join("."), rules));
@@ -25,7 +28,7 @@ export function may(mode, path, rules = session.rules) {
  * Whether the user may command a device's setting.
  * @param {string} path of its commands
  */
-export const mayConfigure = (path) => may("write", path, session.rules?.filter((rule) => !rule.everyday));
+export const mayConfigure = (path) => session.role !== "guest" && may("write", path, session.rules?.filter((rule) => !rule.everyday));
 
 /** True if the user may add rules, and so scenes and weeks. */
 export const mayMakeRules = () => may("write", "agent.rules.house.new");

@@ -4,7 +4,7 @@ import { parseExact } from "./api.js";
 import { colourName, isColour } from "./colours.js";
 import { live } from "./live.js";
 import { escape, shown, split } from "./paths.js";
-import { may, mayConfigure } from "./session.js";
+import { may, mayConfigure, session } from "./session.js";
 import { locale, numberOf, t } from "./words.js";
 
 /**
@@ -15,7 +15,7 @@ import { locale, numberOf, t } from "./words.js";
  *   min?: number, max?: number, options?: string[], category?: string, device_class?: string, device?: {path: any, type?: string, name?: string, model?: string, id?: string}}} Source
  * @typedef {{name: string, area: string, title: string, subtitle: string, kind: Kind | null, kindName: string, unit: string, digits: number | null,
  *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number, step?: number,
- *   part: string, isEvent: boolean, letsIn: boolean}} About
+ *   part: string, isEvent: boolean, letsIn: boolean, asksFirst: boolean, isForAdults: boolean, isSiren: boolean}} About
  * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality
  * @typedef {{quality: Quality, reason: string}} Verdict
  */
@@ -27,6 +27,9 @@ const catalogue = JSON.parse(document.body.dataset.catalogue ?? "{}");
 /** @type {Record<string, Kind>} */
 export const kinds = catalogue.kinds;
 if (kinds?.problem) kinds.problem.states = ["all clear", "alert"]; // "Storm warning: None" reads like a missing value
+
+/** The icons that an owner can choose from. @type {string[]} */
+export const offeredIcons = catalogue.icons;
 
 /** For pages written against release 0.2. The kinds now come with the index page. */
 export async function loadKinds() {}
@@ -68,7 +71,6 @@ export function about(path) {
   const name = point ? inLanguage(point.name, kindName) : title(split(path));
   const area = point ? (point.area ?? "") : title(split(path).slice(0, -1));
   const target = source ? source.set : path;
-  const isSetting = !!source && ["setting", "diagnostic"].includes(point?.role ?? "");
   // A tile for `home.attic.temp` has the title "Attic", but one for `home.power.grid` has "Grid".
   const isPlace = !!area && point?.name === kind?.title && !!kind;
   return {
@@ -88,8 +90,23 @@ export function about(path) {
     part: point?.part ?? "",
     isEvent: !!point?.event,
     letsIn: !!point?.entrance && point.role === "control",
-    writes: target && (isSetting ? mayConfigure(target) : may("write", target)) ? target : null,
+    asksFirst: !!point?.confirm,
+    isForAdults: !!point?.adults,
+    // Most sirens stop by themselves, and do not report that.
+    isSiren: kindName === "switch" && !!source?.set && path.endsWith(".siren"),
+    writes: target && mayCommand(target, point) ? target : null,
   };
+}
+
+/**
+ * Mirrors kvnode/security/household.py, to hide the controls that the node would refuse.
+ * @param {string} target the path of the commands
+ * @param {import("./live.js").Description | undefined} point
+ */
+function mayCommand(target, point) {
+  if (point?.adults && session.role) return false;
+  const isSetting = ["setting", "diagnostic"].includes(point?.role ?? "") && (!!point?.source || session.role === "guest");
+  return isSetting || point?.reported ? mayConfigure(target) : may("write", target);
 }
 
 /**
@@ -139,6 +156,7 @@ export function text(row, what) {
   if (typeof value === "boolean") return t(what?.kind?.states?.[Number(value)] ?? (value ? "on" : "off"));
   if (typeof value === "number") return number(value, what?.digits ?? null);
   if (typeof value === "object") return what ? inWords(value) : JSON.stringify(value);
+  if (what?.source && /^[a-z0-9]+(_[a-z0-9]+)+$/.test(value)) return value.replaceAll("_", " ");
   return row.value.$time ? when(value) : String(value);
 }
 

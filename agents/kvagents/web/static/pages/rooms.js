@@ -1,11 +1,13 @@
-// The house by room, with one card for each device. Only the cards near the screen are drawn and watched.
+// The house by room, with one tile for each device. Only the tiles near the screen are drawn and watched.
 
-import { card, isScene, isSmall, readingsCard, sceneButtons, shownParts, summarised, summary } from "../cards.js";
 import { House, ROOM_ORDER, roomsOf } from "../devices.js";
+import { Overview, summarised, summary } from "../overview.js";
 import { mayMakeRules } from "../session.js";
+import { isScene, shownParts } from "../states.js";
+import { sceneButtons, tile } from "../tiles.js";
 
 /** @typedef {import("../devices.js").Device} Device */
-/** @typedef {{key: string, title: string | null, room: import("../devices.js").Room, devices: Device[], small: Device[], scenes: Device[], summed: ReturnType<typeof summarised>}} Block
+/** @typedef {{key: string, title: string | null, room: import("../devices.js").Room, devices: Device[], scenes: Device[], summed: ReturnType<typeof summarised>}} Block
  *   `title` is null if it continues a room. */
 
 /** The number of cards in a block. It fills whole rows of up to six columns. */
@@ -15,7 +17,7 @@ const FEW = 120;
 const MOST_PATHS = 1000;
 const MOST_PLAIN = 48;
 const LOOK_MS = 10_000;
-const [CARD_WIDTH, CARD_HEIGHT, TITLE_HEIGHT] = [230, 150, 50];
+const [CARD_WIDTH, CARD_HEIGHT, TITLE_HEIGHT] = [200, 68, 44];
 
 /**
  * Paths of values, leaving out configuration, raw MQTT topics, the system's own entries, and the scratch values of rules.
@@ -52,6 +54,7 @@ export default function rooms(kv) {
   let observer = null;
   /** @type {Set<Element>} */
   let observed = new Set();
+  const overview = new Overview();
   let hasLooked = false;
   /** @type {(() => void) | null} */
   let stop = null;
@@ -59,6 +62,7 @@ export default function rooms(kv) {
   function close() {
     stop?.();
     house?.close();
+    overview.close();
     observer?.disconnect();
     watches.forEach((watch) => live.drop(watch));
     [house, observer, stop, watches, observed, covered] = [null, null, null, [], new Set(), new Set()];
@@ -80,7 +84,8 @@ export default function rooms(kv) {
     if (devices === layout.devices && filter === layout.filter && order === layout.order) return;
     const fits = (/** @type {Device} */ device) => filter.split(/\s+/).every((word) => `${device.name} ${device.room} ${device.path}`.toLowerCase().includes(word));
     const shown = devices.filter((device) => device.isEveryday && (!filter || fits(device)));
-    const found = roomsOf(shown);
+    // The overview has the people.
+    const found = roomsOf(shown.filter((device) => device.type !== "person" || device.room || filter));
     layout = { devices, filter, order, blocks: found.flatMap((room) => blocksOf(room, found.length)), count: shown.length };
   }
 
@@ -88,14 +93,11 @@ export default function rooms(kv) {
   function blocksOf(room, rooms) {
     const withCards = room.devices.filter((device) => shownParts(device).length);
     return Array.from({ length: Math.max(1, Math.ceil(withCards.length / BLOCK)) }, (_, at) => {
-      const all = withCards.slice(at * BLOCK, (at + 1) * BLOCK);
-      const small = all.filter(isSmall).length > 1 ? all.filter(isSmall) : [];
       return {
         key: `${at} ${room.name}`,
         title: at ? null : room.name || (rooms > 1 ? t("No room yet") : t("Devices")),
         room,
-        devices: all.filter((device) => !small.includes(device)),
-        small,
+        devices: withCards.slice(at * BLOCK, (at + 1) * BLOCK),
         scenes: at ? [] : room.devices.filter((device) => device.parts.some(isScene)),
         summed: at ? [] : summarised(room.devices),
       };
@@ -110,7 +112,8 @@ export default function rooms(kv) {
       watches.splice(0, watches.length - 1).forEach((watch) => live.drop(watch));
       covered = new Set(watches[0].scope.patterns);
     } else if (watches.length) return;
-    const wanted = layout.blocks.filter(isDrawn).flatMap((block) => [...[...block.devices, ...block.small].flatMap(shownParts), ...block.summed, ...block.scenes.map((device) => device.main)]);
+    const partsOf = (/** @type {Block} */ block) => [...block.devices.flatMap(shownParts), ...block.summed.map(({ part }) => part), ...block.scenes.map((device) => device.main)];
+    const wanted = overview.listed?.flatMap(shownParts) ?? layout.blocks.filter(isDrawn).flatMap(partsOf);
     const weeks = wanted.flatMap((part) => live.judged(part.path)?.follows ?? []);
     const patterns = [...new Set([...wanted.map((part) => part.path), ...weeks].map(paths.pattern))].slice(0, MOST_PATHS);
     if (patterns.some((one) => !covered.has(one))) watches.push(live.watch({ patterns }));
@@ -131,13 +134,13 @@ export default function rooms(kv) {
   /** @type {(block: Block, at: number) => any} */
   function drawBlock(block, at) {
     const isShown = isDrawn(block, at);
-    const height = heights.get(block.key) ?? TITLE_HEIGHT + CARD_HEIGHT * Math.ceil((block.devices.length + block.small.length / 2) / Math.max(2, Math.floor(innerWidth / CARD_WIDTH) - 1));
-    const draw = (/** @type {Device} */ device) => card(device, isLoaded(shownParts(device)[0].path));
-    const isWide = block.devices.length > 2 || block.small.length || block.scenes.length || !block.room.name;
+    const height = heights.get(block.key) ?? TITLE_HEIGHT + CARD_HEIGHT * Math.ceil(block.devices.length / Math.max(2, Math.floor(innerWidth / CARD_WIDTH) - 1));
+    const draw = (/** @type {Device} */ device) => tile(device, isLoaded(shownParts(device)[0].path));
+    const isWide = block.devices.length > 2 || block.scenes.length || !block.room.name;
     return html`<section class="room ${isWide ? "" : `of-${block.devices.length}`}" data-block=${block.key} .style=${isShown ? "" : `height: ${height}px`}>
       ${block.title === null ? nothing : html`<header><h2>${block.title}</h2>${!isShown ? nothing : block.room.name ? html`${summary(block.title, block.summed)}${sceneSaver(block.room)}` : placer(block.room.devices)}</header>`}
       ${isShown && block.scenes.length ? html`<div class="actions chips">${block.scenes.map(sceneButtons)}</div>` : nothing}
-      ${isShown ? html`<ul class="cards">${repeat(block.devices, (/** @type {Device} */ device) => device.path, draw)}${block.small.length ? readingsCard(block.small, isLoaded) : nothing}</ul>` : nothing}
+      ${isShown ? html`<ul class="cards">${repeat(block.devices, (/** @type {Device} */ device) => device.path, draw)}</ul>` : nothing}
     </section>`;
   }
 
@@ -149,7 +152,7 @@ export default function rooms(kv) {
     if (!mayMakeRules() || !devices.some(fits)) return nothing;
     const save = async () => (await import("../helpers.js")).saveScene(name);
     const label = t("Save this room as a scene");
-    return html`<button class="plain" title=${label} aria-label="${label}: ${name}" @click=${save}>${parts.icon("add")}${t("Scene")}</button>`;
+    return html`<button class="plain" title=${label} aria-label="${label}: ${name}" @click=${save}>${parts.icon("add")}<span>${t("Scene")}</span></button>`;
   }
 
   /** @param {Device[]} devices without a room */
@@ -164,17 +167,21 @@ export default function rooms(kv) {
     return html`<p><button class="plain" @click=${async () => (await placing()).orderRooms(names)}>${t("Order of rooms")}</button></p>`;
   }
 
+  const allRooms = () => html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>${orderer()}`;
+
   function cards() {
     house ??= new House({ hasPreview: true });
     arrange(house.devices);
     if (house.isComplete) stop ??= kv.poll(look, LOOK_MS);
+    overview.follow(house);
+    if (layout.filter) overview.closeList();
     follow();
     // The values on the screen go live first, then the rest of the house loads.
     if (house.isPreviewed && watches.every((watch) => watch.isComplete || watch.problem)) house.loadAll();
     if (house.isComplete) house.endPreview();
     const problem = house.problem ?? watches[0]?.problem;
     if (problem) return html`<p class="notice offline" role="alert">${problem.detail}</p>`;
-    if (layout.count || !house.isComplete || !hasLooked || house.isChanging) return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>${orderer()}`;
+    if (layout.count || !house.isComplete || !hasLooked || house.isChanging) return html`${layout.filter ? nothing : overview.draw()}${overview.listed ? nothing : allRooms()}`;
     if (layout.filter) return parts.empty("search", t("Nothing found"), html`<p><a href="#/tree">${t("Search all values")}</a></p>`);
     return parts.empty("board", t("Nothing to show yet"), html`<p>${t("Devices appear here as soon as an agent reports them.")}</p>`);
   }
@@ -184,13 +191,13 @@ export default function rooms(kv) {
     cards,
     /** Start loading, before the first frame. */
     open: () => void (house ??= new House({ hasPreview: true })),
-    mainParts: () => layout.blocks.flatMap((block) => [...block.devices, ...block.small].map((device) => shownParts(device)[0])),
+    mainParts: () => layout.blocks.flatMap((block) => block.devices.map((device) => shownParts(device)[0])),
     draw: () => html`<div class="page-head"><h1>${t("Rooms")}</h1></div>${cards()}`,
     drawn() {
       // The preview is observed too, so that the cards on the screen stay when the house turns out to be large.
       if (!house || (house.isComplete && layout.count <= FEW)) return;
       observer ??= new IntersectionObserver(moved, { root: document.querySelector("main"), rootMargin: "600px 0px" });
-      const present = new Set(document.querySelectorAll(".room"));
+      const present = new Set(document.querySelectorAll(".rooms > .room"));
       for (const element of present) if (!observed.has(element)) observer.observe(element);
       for (const element of observed) if (!present.has(element)) observer.unobserve(element);
       observed = present;

@@ -1,23 +1,23 @@
 // Setting up: gateways, devices to adopt, devices that need attention, helpers, and people.
 
 import { Zigbee, boardKeys, isBridge } from "../connecting.js";
-import { House } from "../devices.js";
+import { House, roomsOf } from "../devices.js";
 import { Follower } from "../follower.js";
 import { helpersCard } from "../helpers.js";
+import { LOW_BATTERY, SILENT, batteryOf, patternsFor } from "../overview.js";
 import { askPlace, entryAt } from "../placing.js";
 import presence from "../presence.js";
+import { changeRole, revoke, roleFields, roleInWords } from "../roles.js";
 
 /** @typedef {import("../devices.js").Device} Device */
 
-const LOW_BATTERY = 20;
 const LISTED = 100;
-const MOST_PATTERNS = 1000;
 const LOOK_MS = 10_000;
 const LOCAL = /^https?:\/\/(localhost|127\.|\[::1\])/;
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function setup(kv) {
-  const { api, live, changed, html, svg, nothing, paths, parts, values, t } = kv;
+  const { api, live, changed, html, svg, nothing, parts, values, t } = kv;
   /** @type {House | null} */
   let house = null;
   /** @type {import("../live.js").Watch | null} */
@@ -27,7 +27,7 @@ export default function setup(kv) {
   const zigbee = new Zigbee();
   /** @type {{devices: Device[] | null, paths: Set<string>}} */
   let followed = { devices: null, paths: new Set() };
-  /** @type {{user: string, operator: boolean, groups: string[], logins: string[]}[] | null} */
+  /** @type {import("../roles.js").Person[] | null} */
   let users = null;
   let canInvite = false;
   /** The address for phones: null while it is closed, and undefined if the server's options decide. @type {string | null | undefined} */
@@ -67,17 +67,11 @@ export default function setup(kv) {
 
   // -- batteries and dead devices --------------------------------------------------------------------------------
 
-  /** @param {Device} device */
-  const batteryOf = (device) => device.parts.find((part) => part.kind === "battery" && (!part.isEveryday || !part.path.endsWith(".soc")));
-
   /** Watch the main part and the battery of each device. */
   function follow(/** @type {Device[]} */ devices) {
     if (devices === followed.devices) return;
     const wanted = new Set(devices.flatMap((device) => [batteryOf(device)?.path, device.main.path]).filter((path) => path !== undefined));
-    const exact = [...wanted].map(paths.pattern);
-    const byName = [...new Set(exact.map((path) => paths.split(path).map((part, at, all) => (at && at < all.length - 1 ? "+" : part)).join(".")))];
-    const patterns = exact.length <= MOST_PATTERNS ? exact : byName.length <= MOST_PATTERNS ? byName : [...new Set(exact.map((path) => `${paths.split(path)[0]}.#`))];
-    readings.follow(patterns);
+    readings.follow(patternsFor([...wanted]));
     followed = { devices, paths: wanted };
   }
 
@@ -88,7 +82,7 @@ export default function setup(kv) {
     const rated = house.devices.map((device) => {
       const { quality, reason } = values.verdict(device.main.path);
       const level = live.get(batteryOf(device)?.path ?? "")?.value;
-      return { device, quality, reason, isDead: ["lost", "stale", "fault"].includes(quality), level: typeof level === "number" ? level : Infinity };
+      return { device, quality, reason, isDead: SILENT.includes(quality), level: typeof level === "number" ? level : Infinity };
     });
     const listed = rated.filter((one) => one.isDead || one.level < Infinity).sort((a, b) => Number(b.isDead) - Number(a.isDead) || a.level - b.level || 0);
     const item = (/** @type {(typeof rated)[0]} */ { device, quality, reason, isDead, level }) => html`<li><a href=${parts.href(device.main.path)}>
@@ -103,6 +97,8 @@ export default function setup(kv) {
   }
 
   // -- people ----------------------------------------------------------------------------------------------------
+
+  const roomNames = () => roomsOf(house?.devices.filter((device) => device.isEveryday) ?? []).map((room) => room.name).filter(Boolean);
 
   /** Show the QR code that logs a phone in. Without `user`, ask for a new person's name. @param {string} [user] */
   async function invite(user) {
@@ -120,10 +116,13 @@ export default function setup(kv) {
           ${t("If that computer is down, first run kv cluster recover on another host.")}</p>`;
       return void parts.confirm(title, how, t("Done"), false, false);
     }
-    const fields = html`${user ? nothing : html`<div class="field"><label for="person">${t("Name")}</label><input id="person" autocapitalize="none" /><span class="hint">${t("A new person gets the rights of the group family.")}</span></div>`}
+    const role = roleFields(roomNames);
+    const fields = html`${user ? nothing : html`<div class="field"><label for="person">${t("Name")}</label><input id="person" autocapitalize="none" /></div>${role.element}`}
       ${isLocal ? html`<div class="field"><label for="address">${t("Address of this page, as the phone reaches it")}</label><input id="address" .value=${url} /></div>` : nothing}`;
     if ((!user || isLocal) && !(await parts.confirm(title, fields, t("Show QR code")))) return;
-    const body = { user: user ?? parts.entered("person").toLowerCase(), url: parts.entered("address") || url };
+    const name = user ?? parts.entered("person").toLowerCase();
+    if (!user && users?.some((one) => one.user === name)) return parts.say(t("{name} is in the list already. Choose Invite there.", { name }));
+    const body = { user: name, url: parts.entered("address") || url, ...(user ? {} : role.chosen()) };
     const made = await parts.attempt(() => api.ask("invitations", { method: "POST", body }));
     if (!made) return;
     void look();
@@ -132,8 +131,7 @@ export default function setup(kv) {
     const code = html`<svg class="qr" viewBox="-4 -4 ${rows.length + 8} ${rows.length + 8}" role="img" aria-label=${t("QR code")}>${svg`<path d=${modules} />`}</svg>
       <p class="small"><input class="mono link" readonly aria-label=${t("Link")} .value=${made.link} /></p>
       ${LOCAL.test(made.link) ? html`<p class="notice">${onlyHere()}</p>` : nothing}
-      <p>${t("Anyone who scans this code is logged in as {name}. To revoke it:", { name: made.user })}</p>
-      <pre class="commands">kv user remove ${made.user} ${made.login}</pre>`;
+      <p>${t("Anyone who scans this code is logged in as {name}, until you revoke it.", { name: made.user })}</p>`;
     await parts.confirm(t("Invite {name}", { name: made.user }), code, t("Done"), false, false);
   }
 
@@ -163,9 +161,11 @@ export default function setup(kv) {
 
   function people() {
     if (!users) return nothing;
-    const item = (/** @type {NonNullable<typeof users>[0]} */ one) => html`<div class="item plain">
-      <div><h3>${one.user} ${one.operator ? html`<span class="tag">${t("operator")}</span>` : nothing}</h3><p class="quiet small">${[...one.groups, ...one.logins].join(", ")}</p></div>
-      <div class="actions"><button aria-label=${t("Invite {name}", { name: one.user })} @click=${() => invite(one.user)}>${t("Invite")}</button></div>
+    const item = (/** @type {NonNullable<typeof users>[0]} */ one) => html`<div class="item plain person">
+      <div><h3>${one.user} ${one.operator ? html`<span class="tag">${t("operator")}</span>` : nothing}</h3><p class="quiet small">${[roleInWords(one), one.logins.join(", ")].filter(Boolean).join(" · ")}</p></div>
+      <div class="actions"><button aria-label=${t("Invite {name}", { name: one.user })} @click=${() => invite(one.user)}>${t("Invite")}</button>
+        ${canInvite && one.role ? html`<button aria-label="${t("Edit")} ${one.user}" @click=${() => changeRole(one, roomNames).then(look)}>${t("Edit")}</button>` : nothing}
+        ${canInvite && !one.operator ? html`<button class="danger" aria-label=${t("Revoke {name}", { name: one.user })} @click=${() => revoke(one).then(look)}>${t("Revoke")}</button>` : nothing}</div>
     </div>`;
     return html`<section class="card">
       <h2>${t("People")}<span class="fill"></span><button @click=${() => invite()}>${parts.icon("add")}${t("Invite someone")}</button></h2>

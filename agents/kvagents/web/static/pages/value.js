@@ -1,11 +1,14 @@
 // One value and its device: state, controls, cause and past. Versions and other technical matters are under "Details".
 
-import { blindButtons, isMovable } from "../cards.js";
 import { deviceOf, partOf } from "../devices.js";
+import { largeControl, levelOf } from "../dial.js";
 import { removeHelper, tieRemote } from "../helpers.js";
+import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { mayMakeRules } from "../session.js";
+import { isActive, isMovable, sirenWords, timeLeft } from "../states.js";
 import { Story, holder } from "../story.js";
+import { movesOf } from "../tiles.js";
 import { nextOf } from "../week.js";
 import { WeekCard } from "../week_card.js";
 
@@ -100,16 +103,44 @@ export default function value(kv) {
    * @param {boolean} isEveryday
    */
   function otherParts(device, isEveryday) {
-    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && !(isMovable(device) && ["move", "stop"].some((name) => part === partOf(device, name)))) ?? [];
+    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && part !== level(device) && !(isMovable(device) && ["move", "stop"].some((name) => part === partOf(device, name)))) ?? [];
     const line = (/** @type {import("../devices.js").Part} */ part) => {
       const [row, what] = [live.get(part.path), { ...values.about(part.path), name: part.label, area: device?.name ?? "" }];
       const { quality } = values.verdict(part.path);
-      return html`<dt><a href=${parts.href(part.path)}>${what.name}</a></dt>
-        <dd class="part"><span>${values.withUnit(row, what)}${row && quality !== "fresh" ? html` <span class="tag warn">${parts.trouble(quality, row)}</span>` : nothing}</span>${parts.control(part.path, what, { isWide: true })}</dd>`;
+      const hasText = !what.writes || (!!row && !what.options.length); // otherwise the control says it all
+      const text = what.isSiren ? sirenWords(row) : values.withUnit(row, what);
+      return html`<dt><a href=${parts.href(part.path)}>${part.kind === "colour_temp" && isEveryday ? t("Warmth") : what.name}</a></dt>
+        <dd class="part"><span>${hasText ? text : nothing}${row && quality !== "fresh" ? html` <span class="tag warn">${parts.trouble(quality, row)}</span>` : nothing}</span>${parts.control(part.path, what, { isWide: true })}</dd>`;
     };
-    const listed = others.filter((part) => part.isEveryday === isEveryday);
+    const listed = others.filter((part) => isProminent(part) === isEveryday);
     if (!listed.length) return nothing;
-    return html`<section class="card"><h2>${isEveryday ? t("Same device") : t("Settings and diagnostics")}</h2><dl class="facts parts">${listed.map(line)}</dl></section>`;
+    const list = html`<dl class="facts parts">${listed.map(line)}</dl>`;
+    if (isEveryday) return html`<section class="card" aria-label=${t("Same device")}>${list}</section>`;
+    return html`<details><summary>${t("Settings and diagnostics")}</summary><div class="card">${list}</div></details>`;
+  }
+
+  /** A control, or a reading that has a value and a known meaning. The other parts are folded away. @param {import("../devices.js").Part} part */
+  function isProminent(part) {
+    if (!part.isEveryday) return false;
+    if (!part.source || part.source.set) return true;
+    const hasMeaning = !!(part.kind || part.source.unit) && !part.isEvent;
+    return hasMeaning && !!live.get(part.path);
+  }
+
+  /** The part with the large control, on the page of a device's main part. @param {Device | undefined} device */
+  const level = (device) => (device?.main.path === path ? levelOf(device) : undefined);
+
+  /** @param {Device} device */
+  function blindButtons(device) {
+    const buttons = movesOf(device).map(({ name, label, act }) => html`<button aria-label="${label}: ${device.name}" title=${label} @click=${act}>${parts.icon(name)}</button>`);
+    return buttons.length ? html`<div class="blind">${buttons}</div>` : nothing;
+  }
+
+  /** @param {import("../values.js").About} what */
+  function ownControl(what) {
+    if (what.writes !== null) return html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`;
+    if (what.source && !what.source.set) return nothing;
+    return html`<p class="quiet small">${what.isForAdults ? t("Adults only") : t("You may not change this value")}</p>`;
   }
 
   /** @param {Device | undefined} device */
@@ -249,11 +280,13 @@ export default function value(kv) {
     const last = lastCommand(what);
     const asked = parts.awaited(path);
     const look = parts.lookOf(what.kindName);
+    const large = level(device);
+    const next = timeLeft(path) || nextOf(path);
     return html`<section class="card hero" data-colour=${look.colour}>
-      <span class="symbol">${parts.icon(look.icon)}</span>
+      <span class="symbol">${device?.main.path === path ? deviceIcon(device.icon, isActive(device)) : parts.icon(look.icon)}</span>
       <div>
-        ${parts.big(row, what)}
-        ${nextOf(path) ? html`<p class="next">${parts.icon("logbook")}${nextOf(path)}</p>` : nothing}
+        ${what.isSiren ? html`<span class="big words">${sirenWords(row)}</span>` : parts.big(row, what)}
+        ${next ? html`<p class="next">${parts.icon("logbook")}${next}</p>` : nothing}
         <p class="quiet">
           <span class="dot ${state}"></span> ${t(QUALITIES[state])}${row?.time ? `, ${values.ago(row.time)}` : nothing}
           ${asked && what.source ? html`<span class="tag warn">${t("waiting for the device")}</span>` : nothing}
@@ -261,7 +294,7 @@ export default function value(kv) {
         ${what.source && reason ? html`<p class="quiet small reason">${reason}</p>` : nothing}
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
-      ${what.writes === null ? html`<p class="quiet small">${what.source && !what.source.set ? nothing : t("You may not change this value")}</p>` : html`<div class="control">${parts.control(path, what, { isWide: true })}</div>`}
+      ${large?.path === path ? nothing : ownControl(what)} ${device && large ? largeControl(device, large) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what)}
     </section>`;
   }
@@ -384,13 +417,13 @@ export default function value(kv) {
           <span class="quiet">${place}</span>
           <span class="fill"></span>
           ${device?.type === "remote" && device.main.source && mayMakeRules() ? html`<button class="main" @click=${() => tieRemote(device)}>${parts.icon("bulb")}${t("Control a lamp")}</button>` : nothing}
-          ${device && mayPlace(device) ? html`<button @click=${() => placeDevice(device)}>${parts.icon("rooms")}${t("Name and room")}</button>` : nothing}
+          ${device && mayPlace(device) ? html`<button class="brief" aria-label=${t("Name and room")} @click=${() => placeDevice(device)}>${parts.icon("setup")}<span>${t("Name and room")}</span></button>` : nothing}
           ${what.writes !== path || !watch?.isComplete ? nothing : html`<button @click=${edit}>${parts.icon("edit")}${row ? t("Edit") : t("Write")}</button>`}
           ${what.source ? nothing : remover}
         </div>
         ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
         ${row || what.source || what.kind ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
-        ${editor()} ${week.draw(path, device)} ${story.why(path, what)} ${otherParts(device, true)} ${past()} ${story.logbook(path, what, device)} ${usedBy(device)} ${otherParts(device, false)}
+        ${editor()} ${otherParts(device, true)} ${week.draw(path, device)} ${story.why(path, what)} ${past()} ${story.logbook(path, what, device)} ${usedBy(device)} ${otherParts(device, false)}
         ${device && adopterOf(device)
           ? html`<div class="actions"><button @click=${() => replaceDevice(device)}>${t("Replace")}</button><button class="danger" @click=${() => removeDevice(device)}>${t("Remove")}</button></div>`
           : nothing}

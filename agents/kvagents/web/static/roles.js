@@ -1,0 +1,75 @@
+// The role of a person: adult, child, or guest with rooms and a last day. Also the revoking of their logins.
+
+import { ask } from "./api.js";
+import { live } from "./live.js";
+import { attempt, confirm, say } from "./parts.js";
+import { html, nothing, render } from "./vendor/lit.js";
+import { localTime } from "./week.js";
+import { locale, t } from "./words.js";
+
+/** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], role?: string, rooms?: string[], until?: string}} Person */
+
+const ROLES = /** @type {Record<string, {title: string, hint: string}>} */ ({
+  adult: { title: "Adult", hint: "Uses all devices, but cannot change their settings." },
+  child: { title: "Child", hint: "Uses all devices except those for adults only." },
+  guest: { title: "Guest", hint: "Uses the devices of some rooms, but no locks or doors." },
+});
+const USUAL_VISIT_MS = 3 * 86_400_000;
+
+const dayOf = (/** @type {number} */ time) => localTime(time, undefined).slice(0, 10);
+const routeOf = (/** @type {Person} */ person) => `users/${encodeURIComponent(person.user)}`;
+
+/**
+ * The fields for a role. `chosen` returns it as the API takes it.
+ * @param {() => string[]} allRooms
+ * @param {Partial<Person>} [person]
+ */
+export function roleFields(allRooms, person = {}) {
+  const element = document.createElement("div");
+  const rooms = new Set(allRooms().filter((room) => person.rooms?.some((own) => own.toLowerCase() === room.toLowerCase())));
+  let role = person.role ?? "adult";
+  let lastDay = dayOf(person.until ? Date.parse(person.until) : live.now() + USUAL_VISIT_MS);
+
+  const tick = (/** @type {string} */ room) =>
+    html`<label><input type="checkbox" .checked=${rooms.has(room)} @change=${(/** @type {any} */ event) => (event.target.checked ? rooms.add(room) : rooms.delete(room))} />${room}</label>`;
+  const visit = () => html`<fieldset class="ticks pairs"><legend>${t("Rooms")}</legend>${allRooms().map(tick)}</fieldset>
+    <div class="field"><label for="last-day">${t("Last day")}</label>
+      <input id="last-day" type="date" min=${dayOf(live.now())} max="9998-12-31" .value=${lastDay} @input=${(/** @type {any} */ event) => (lastDay = event.target.value)} /></div>`;
+  function draw() {
+    const options = Object.entries(ROLES).map(([name, { title }]) => html`<option value=${name} ?selected=${name === role}>${t(title)}</option>`);
+    const choose = (/** @type {any} */ event) => {
+      role = event.target.value;
+      draw();
+    };
+    const field = html`<div class="field"><label for="role">${t("Role")}</label><select id="role" @change=${choose}>${options}</select><span class="hint">${t(ROLES[role].hint)}</span></div>`;
+    render([field, role === "guest" ? visit() : nothing], element);
+  }
+  draw();
+  return { element, chosen: () => (role === "guest" ? { role, rooms: [...rooms], until: new Date(`${lastDay}T23:59:59`).toJSON() } : { role }) };
+}
+
+/** @param {Person} person */
+export function roleInWords({ role, groups, rooms = [], until }) {
+  if (!role) return groups.join(", ");
+  if (!until) return t(ROLES[role].title);
+  if (Date.parse(until) < live.now()) return t("The visit has ended.");
+  return t("Guest in {rooms} until {day}", { rooms: rooms.join(", "), day: new Date(until).toLocaleDateString(locale, { day: "numeric", month: "long" }) });
+}
+
+/** @type {(person: Person, allRooms: () => string[]) => Promise<void>} */
+export async function changeRole(person, allRooms) {
+  const { element, chosen } = roleFields(allRooms, person);
+  if (await confirm(person.user, element, t("Save"))) await attempt(() => ask(routeOf(person), { method: "PUT", body: chosen() }));
+}
+
+/** Remove a person, or the login of one of their phones. @param {Person} person */
+export async function revoke(person) {
+  let login = "";
+  const choice = html`<div class="field"><label for="revoked">${t("Logins")}</label>
+    <select id="revoked" @change=${(/** @type {any} */ event) => (login = event.target.value)}>
+      <option value="">${t("All of these")}</option>${person.logins.map((one) => html`<option value=${one}>${one}</option>`)}
+    </select></div>`;
+  const body = html`${person.logins.length > 1 ? choice : nothing}<p>${t("The phone is logged out at once, and its invitation no longer works.")}</p>`;
+  if (!(await confirm(t("Revoke {name}", { name: person.user }), body, t("Revoke"), true))) return;
+  if (await attempt(() => ask(routeOf(person), { method: "DELETE", query: { login: login || undefined } }))) say(t("Revoked."));
+}

@@ -1,0 +1,142 @@
+// The state of a device in a few words.
+
+import { partOf } from "./devices.js";
+import { live } from "./live.js";
+import { split } from "./paths.js";
+import { about, ago, plain, spoken, verdict, withUnit } from "./values.js";
+import { weekSummary } from "./week.js";
+import { t } from "./words.js";
+
+/** @typedef {import("./devices.js").Device} Device */
+/** @typedef {import("./devices.js").Part} Part */
+
+/** The parts that the state of each type needs beside the main one. Other types show their second reading. */
+const BESIDES = /** @type {Record<string, string[]>} */ ({
+  light: ["brightness"],
+  fan: ["speed"],
+  cover: ["movement"],
+  door: ["movement", "contact"],
+  climate: ["setpoint", "temperature", "mode"],
+  meter: ["energy"],
+  charger: ["power"],
+  switch: ["power"],
+  plug: ["power"],
+  valve: [],
+  lock: [],
+  remote: [],
+  person: [],
+});
+export const ALARMS = ["leak", "smoke", "problem"];
+
+/** A scene that a gateway keeps, a button that rules wait for, or a choice of scenes. @param {Part} part */
+export const isScene = (part) =>
+  part.source ? part.source.device_class === "scene" : part.kind === "button" || (part.kind === "choice" && /s[cz]ene/i.test(split(part.path).at(-1) ?? ""));
+
+/** A blind or a door with a motor. @param {Device} device */
+export const isMovable = (device) => ["cover", "door"].includes(device.type) && ["cover", "move"].includes(device.main.kind);
+
+/** A part that does something once, and has no state. @param {Part} part */
+export const isAction = (part) => part.source?.accepts === "action" || part.isEvent;
+
+/**
+ * The parts that make up a device's state, the main one first.
+ * @param {Device} device
+ * @returns {Part[]}
+ */
+export function shownParts(device) {
+  const everyday = device.parts.filter((part) => part.isEveryday && !isScene(part));
+  if (!BESIDES[device.type]) {
+    const readings = everyday.slice(1).filter((part) => ["temperature", "humidity", "power"].includes(part.kind));
+    return [...everyday.slice(0, 1), ...readings.slice(0, 1)];
+  }
+  const typed = [device.main, ...BESIDES[device.type].flatMap((name) => partOf(device, name) ?? [])];
+  return [...new Set(typed.filter((part) => everyday.includes(part)))];
+}
+
+/** The part that says what a device does. The relay of a door does not say whether it is open. @param {Device} device */
+export function statePart(device) {
+  const contact = device.main.name === "trigger" ? partOf(device, "contact") : undefined;
+  return contact ?? shownParts(device)[0] ?? device.main;
+}
+
+/** The value of a part, if it can be trusted. @param {Part | undefined} part */
+export function freshValue(part) {
+  const row = part && live.get(part.path);
+  return row?.quality === "fresh" ? plain(row.value) : undefined;
+}
+
+/**
+ * The verdict to draw for a part. It is normal for an action or a helper to have no value.
+ * @param {Part} part
+ * @param {boolean} isLoaded false while its value is still on its way
+ */
+export function verdictOn(part, isLoaded) {
+  const given = verdict(part.path);
+  const mayBeEmpty = !isLoaded || live.preview.size > 0 || isAction(part) || !part.source || about(part.path).isSiren;
+  return given.quality === "missing" && mayBeEmpty ? { quality: "fresh", reason: "" } : given;
+}
+
+/** True for a device that is on, open, unlocked or counting down. @param {Device} device */
+export function isActive(device) {
+  const part = statePart(device);
+  const value = freshValue(part);
+  if (isAction(part) || about(part.path).isSiren) return false;
+  if (part.kind === "lock") return value === false;
+  return part.kind === "cover" ? value > 0 : value === true || value === "active";
+}
+
+/** The time until a waiting rule sets a value, such as "4:32 left". @param {string} path */
+export function timeLeft(path) {
+  const seconds = Math.ceil((Date.parse(live.judged(path)?.timer ?? "") - live.now()) / 1000);
+  if (!(seconds > 0)) return "";
+  const minutes = Math.floor(seconds / 60);
+  const time = minutes < 60 ? `${minutes}:${String(seconds % 60).padStart(2, "0")}` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+  return t("{time} left", { time });
+}
+
+/** @param {Device} device */
+export function movementOf(device) {
+  const movement = freshValue(partOf(device, "movement"));
+  return ["opening", "closing"].includes(movement) ? t(movement) : "";
+}
+
+/** @param {import("./live.js").Row | undefined} row */
+export const sirenWords = (row) => (row?.value === true ? t("set off {ago}", { ago: ago(row.time) }) : t("silent"));
+
+/** @type {(device: Device, part: Part) => string} */
+function mainWords(device, part) {
+  const row = live.get(part.path);
+  const what = about(part.path);
+  const value = plain(row?.value);
+  if (part.kind === "week") return weekSummary(row, what);
+  if (!row) return "";
+  if (isAction(part)) return t("pressed {ago}", { ago: ago(row.time) });
+  if (what.isSiren) return sirenWords(row);
+  if (device.type === "person") return value ? t("at home") : t("not at home");
+  if (["motion", "presence"].includes(part.kind) && part.source) return value ? t("motion") : t("no motion");
+  if (part.kind === "cover" && value === 0) return t("closed");
+  if (part.kind === "cover") return value === 100 ? t("open") : `${withUnit(row, what)} ${t("open")}`;
+  if (part.kind === "setpoint") return spoken(value, what);
+  return ["active", "idle"].includes(value) ? t(value) : withUnit(row, what);
+}
+
+/** @type {(device: Device, part: Part) => string} */
+function furtherWords(device, part) {
+  const value = freshValue(part);
+  if (part.name === "mode") return value === "off" ? t("off") : "";
+  const isOff = device.type !== "sensor" && freshValue(device.main) === false;
+  if (typeof value !== "number" || isOff) return "";
+  const text = withUnit(live.get(part.path), about(part.path));
+  return device.type === "climate" && part.name === "temperature" ? t("now {value}", { value: text }) : text;
+}
+
+/**
+ * The phrases that describe a device now. Further readings are left out unless they are fresh.
+ * @param {Device} device
+ */
+export function stateWords(device) {
+  const main = statePart(device);
+  const countdown = isActive(device) ? timeLeft(main.path) : "";
+  const further = shownParts(device).filter((part) => part !== main).map((part) => furtherWords(device, part));
+  return [movementOf(device) || mainWords(device, main), ...(countdown ? [countdown] : further)].filter(Boolean);
+}
