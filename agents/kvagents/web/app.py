@@ -89,7 +89,7 @@ def make_app(
     app = web.Application(middlewares=[guarding(guard)], client_max_size=MAX_BODY_BYTES)
     app.on_response_prepare.append(add_headers)
     app[uses.SURVEYS] = uses.Surveys()
-    app[owntracks.OWN_CLIENT] = visitors.own_client
+    app[owntracks.VISITORS] = visitors
     if admin_key is not None:
         app[people.ADMIN_KEY] = admin_key
     if phones is not None:

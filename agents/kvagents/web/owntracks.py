@@ -9,16 +9,14 @@ from aiohttp import web
 from kvagents.framework import Failed, ask, values_below
 from kvagents.web.arguments import object_in
 from kvagents.web.problem import Problem, answer
-from kvagents.web.visitors import Visitor
-from kvnode.client import Client
+from kvagents.web.visitors import Visitor, Visitors
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import STATUS, state_of
 
 FIELDS: Final = ("_type", "tst", "event", "desc", "inregions", "lat", "lon")
 MAX_BYTES: Final = 1 << 20
-OWN_CLIENT: Final = web.AppKey("own_client", Client)
-"""The server's own connection to the node."""
+VISITORS: Final = web.AppKey("visitors", Visitors)
 
 
 async def report(request: web.Request, visitor: Visitor) -> web.Response:
@@ -44,7 +42,7 @@ async def report(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def _inv_statuses(request: web.Request, visitor: Visitor) -> dict[Path, Any]:
     """Find the inv agents. The login of a phone may not read their statuses, so the server looks if it can."""
-    own = request.app[OWN_CLIENT]
+    own = request.app[VISITORS].own_client
     statuses = await values_below(own if own.is_connected else visitor.kv, STATUS / ("inv",))
     if not statuses and not own.is_connected:
         raise Problem("unavailable", "kv web cannot find the inv agent without a key of its own in --data")

@@ -44,8 +44,6 @@ def story(home: Family) -> None:
     home.check({"Bath radiator": 17.5})
     owner(look_around)
     owner(mark_the_freezer)
-    owner(make_a_rule)
-    until(lambda: re.search(r"Reminder\s+ready", home.kv("rules", "list")), "the rule from the form")
 
     link = json.loads(home.kv("--format", "json", "web", "invite", "mia", "--child"))["link"]
     home.zigbee["Cellar leak"].sense(True)
@@ -58,6 +56,9 @@ def story(home: Family) -> None:
     home.check({"Hall lamp": True})
     owner(revoke_the_guest)
     assert "visitor" not in home.kv("user", "list")
+
+    owner(make_a_rule)  # last, since a new rule has a warning until it has recorded its ten minutes
+    assert "change_over(home.bath_climate.temperature, 10 min) >= 2.5" in home.kv("get", "agent.rules.house.Reminder")
 
 
 def tile(tab: Tab, name: str) -> Locator:
