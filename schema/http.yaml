@@ -377,10 +377,10 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/Users"}}}
         default: {$ref: "#/components/responses/Problem"}
   /users/{path}:
-    parameters: [{name: path, in: path, required: true, description: The name of the user., schema: {type: string}}]
     put:
       operationId: changeRole
       summary: Make a user an adult, a child or a guest (operators only, with --admin-key)
+      parameters: [{name: path, in: path, required: true, description: The name of the user., schema: {type: string}}]
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: "#/components/schemas/Role", required: [role]}}}
@@ -392,7 +392,9 @@ paths:
     delete:
       operationId: removeUser
       summary: Remove a person, or one of their logins (operators only, with --admin-key)
-      parameters: [{name: login, in: query, description: Remove only this login., schema: {type: string}}]
+      parameters:
+        - {name: path, in: path, required: true, description: The name of the user., schema: {type: string}}
+        - {name: login, in: query, description: Remove only this login., schema: {type: string}}
       responses:
         "200":
           description: As kv user remove.
