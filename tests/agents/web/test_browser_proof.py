@@ -167,7 +167,7 @@ def test_an_invited_family_member_gets_only_what_she_can_use(chromium, node, web
         tab.open("#/value/home.lamp.light.switch").get_by_text("Details").click()
         expect(page.get_by_text("Conflict policy")).to_be_visible()
         expect(button(page, "Delete")).to_have_count(0)
-        settings = page.locator(".card", has_text="Settings and diagnostics")
+        settings = page.locator("details", has_text="Settings and diagnostics")
         expect(settings).to_contain_text("Led")
         expect(settings.get_by_role("switch")).to_have_count(0)
 
@@ -372,8 +372,8 @@ def test_an_announced_lamp_is_adopted_and_gets_one_card(tab, node, web, tmp_path
             study = tab.open().locator(".room", has_text="Study")
             expect(study.locator(".name")).to_have_text(["Reading lamp"])
             expect(study.get_by_role("switch")).to_be_checked()
-            expect(study.get_by_role("slider")).to_have_value("100")
             study.get_by_role("link").click()
+            expect(page.get_by_role("slider", name="Brightness")).to_have_value("100")
             expect(page.locator(".card", has_text="Settings and diagnostics")).to_contain_text("87")
             tab.check("adopted")
         finally:
