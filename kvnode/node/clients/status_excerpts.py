@@ -6,6 +6,7 @@ devices and people, as in "agent.inv.house.eva is down".
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 import msgspec
@@ -47,6 +48,10 @@ class ExcerptEncoder(RowEncoder):
         if key.startswith(_STATUS_KEY):
             siblings = self._visible(key, siblings)
         return self._whole.part(key, siblings)
+
+    def live_parts(self, entries: Iterable[tuple[bytes, Siblings]]) -> Iterator[tuple[Any, int]]:
+        """Yield the :meth:`part` of each entry that has a value. No shortcut may let a whole status through."""
+        return (self.part(key, siblings) for key, siblings in entries if self.reads(siblings))
 
     def _visible(self, key: bytes, siblings: Siblings) -> Siblings:
         if self._gate.rights.reads_whole(Path.from_key(key)):
