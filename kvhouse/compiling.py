@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import cache
+from importlib.util import find_spec
 from ipaddress import IPv4Address
 from numbers import Real
 from typing import Any, Final
@@ -41,10 +42,11 @@ DEFAULT_NAME: Final = "house"
 SERVERS: Final = ("node", "broker", "web")
 LABELS: Final[Mapping[str, type]] = {
     "name": str, "area": str, "options": list, "hass": bool, "id": str, "min": Real, "max": Real, "step": Real,
-    "type": str, "entrance": bool, "members": list, "role": str,
+    "type": str, "entrance": bool, "members": list, "role": str, "icon": str, "confirm": bool, "adults": bool,
 }  # fmt: skip
 """The keys of a value that go to ``@.about``, with their types."""
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
+_FLAGS: Final = ("set", *(key for key, sort in LABELS.items() if sort is bool))
 _EXPECTED: Final = {str: "text", list: "a list", bool: "true or false", Real: "a number"}
 _CHOICES: Final[Mapping[str, Collection[str]]] = {"type": device_types(), "role": tuple(PartRole)}
 _DERIVED: Final = ("dest", "src", "state")
@@ -175,9 +177,7 @@ class _Compiler:
 
     def _value(self, text: str, item: Item) -> None:
         path, given = _path(text), _attributes(item.value)
-        given = given | {
-            key: word for key in ("set", "hass", "entrance") if (word := word_of(given.get(key))) is not None
-        }
+        given = given | {key: word for key in _FLAGS if (word := word_of(given.get(key))) is not None}
         if "set" in path:
             raise Mistake("a value cannot have an element 'set', which is for commands")
         if path[0] in ("@", "agent"):
@@ -309,6 +309,15 @@ def _has_zone(kind: AgentKind[Any] | None) -> bool:
     return is_option or (kind.schema is not None and "zone" in read_schema(kind.schema)["properties"])
 
 
+def _check_icon(name: str | None) -> None:
+    if name is None or find_spec("lucide") is None:  # without the extra web, no page shows it
+        return
+    from kvagents.web.icons import icon_names
+
+    if name not in icon_names():
+        raise Mistake(f"expected the name of a Lucide icon{did_you_mean(name, sorted(icon_names()))}", "icon")
+
+
 def _check_own(given: Mapping[str, Any]) -> None:
     for key, value in given.items():
         if key in _OWN and (not isinstance(value, _OWN[key]) or (_OWN[key] is Real and isinstance(value, bool))):
@@ -316,6 +325,7 @@ def _check_own(given: Mapping[str, Any]) -> None:
         if key in _CHOICES and value not in _CHOICES[key]:
             raise Mistake(f"expected one of {', '.join(_CHOICES[key])}{did_you_mean(value, _CHOICES[key])}", key)
     _check_limits(given)
+    _check_icon(given.get("icon"))
     if not all(isinstance(member, str) for member in given.get("members", ())):
         raise Mistake("expected a list of paths", "members")
     if not isinstance(given.get("set", False), (bool, str)):

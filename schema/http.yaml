@@ -376,6 +376,30 @@ paths:
           description: As kv user list.
           content: {application/json: {schema: {$ref: "#/components/schemas/Users"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /users/{path}:
+    put:
+      operationId: changeRole
+      summary: Make a user an adult, a child or a guest (operators only, with --admin-key)
+      parameters: [{name: path, in: path, required: true, description: The name of the user., schema: {type: string}}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Role", required: [role]}}}
+      responses:
+        "200":
+          description: The user has the role.
+          content: {application/json: {schema: {$ref: "#/components/schemas/UserName"}}}
+        default: {$ref: "#/components/responses/Problem"}
+    delete:
+      operationId: removeUser
+      summary: Remove a person, or one of their logins (operators only, with --admin-key)
+      parameters:
+        - {name: path, in: path, required: true, description: The name of the user., schema: {type: string}}
+        - {name: login, in: query, description: Remove only this login., schema: {type: string}}
+      responses:
+        "200":
+          description: As kv user remove.
+          content: {application/json: {schema: {$ref: "#/components/schemas/UserName"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /invitations:
     post:
       operationId: inviteUser
@@ -384,7 +408,7 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object, required: [user, url], properties: {user: {type: string}, url: {type: string, maxLength: 250}}}
+            schema: {$ref: "#/components/schemas/Role", required: [user, url], properties: {user: {type: string}, url: {type: string, maxLength: 250}}}
       responses:
         "200":
           description: As kv web invite.
@@ -776,6 +800,17 @@ components:
         login: {type: string, description: "The token's label, for kv user remove."}
         link: {type: string}
         rows: {type: array, items: {type: string, pattern: "^[01]+$"}}
+    UserName:
+      type: object
+      required: [user]
+      properties:
+        user: {type: string}
+    Role:
+      type: object
+      properties:
+        role: {enum: [adult, child, guest]}
+        rooms: {type: array, items: {type: string}, maxItems: 50, description: The rooms of a guest.}
+        until: {$ref: "#/components/schemas/Time"}
     Users:
       type: object
       required: [rows]
@@ -793,6 +828,9 @@ components:
               groups: {type: array, items: {type: string}}
               logins: {type: array, items: {type: string}}
               service: {type: boolean, description: "The user of an agent, a server or an MQTT device, not a person."}
+              role: {enum: [adult, child, guest]}
+              rooms: {type: array, items: {type: string}}
+              until: {$ref: "#/components/schemas/Time"}
     QrCode:
       type: object
       required: [rows]
@@ -907,7 +945,7 @@ components:
         mode: {enum: [read, write]}
         pattern: {type: string}
         except: {type: array, items: {type: string}}
-        everyday: {type: boolean, description: It does not cover the settings of devices.}
+        everyday: {type: boolean, description: It does not cover the readings and settings of devices.}
     Session:
       type: object
       required: [login, user]
@@ -917,6 +955,7 @@ components:
         node: {type: [string, "null"]}
         may: {type: array, items: {enum: [read, write]}}
         rules: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: Absent if everything is allowed.}
+        role: {enum: [child, guest], description: Absent for an adult. The rooms of a guest are not among the rules.}
     Week:
       type: object
       required: [slots]
@@ -944,6 +983,7 @@ components:
         reason: {type: string}
         since: {$ref: "#/components/schemas/Time"}
         point: {type: object, description: "The meaning of the value, and its place in its device."}
+        timer: {$ref: "#/components/schemas/Time"}
         follows: {$ref: "#/components/schemas/Path"}
         week: {$ref: "#/components/schemas/Week"}
         type: {type: string, description: "This and the fields up to parts are those of a device."}
@@ -951,6 +991,7 @@ components:
         room: {type: [string, "null"]}
         main: {type: [string, "null"]}
         entrance: {type: boolean}
+        icon: {type: string, description: The name of a Lucide icon.}
         members: {type: array, items: {$ref: "#/components/schemas/Path"}}
         whole: {type: [string, "null"]}
         parts: {type: array, items: {type: object, required: [path, name, label, role, point]}}
