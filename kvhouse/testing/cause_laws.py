@@ -13,8 +13,6 @@ from .mechanism_laws import ARRIVED, TRAVEL_S
 from .wiring import Channel, Move
 
 OUTPUTS: Final = ("relay", "setpoint", "action", "blind", "tilt", "door", "pulse", "group")
-RECORD_S: Final = 2.0
-"""A program that dies this soon after a write may not have recorded it."""
 LOOK_S: Final = 15.0
 """The longest time between two looks at the errors."""
 
@@ -33,7 +31,7 @@ def writes_have_causes(journal: Journal) -> Iterator[str]:
                 used = prompt[0] if prompt else _likeliest(output, fitting, write)
                 unused.remove(used)
                 unused = [cause for cause in unused if not _is_superseded(output, cause, used)]
-            elif not is_harmless and not _may_be_unrecorded(output, write):
+            elif not is_harmless:
                 yield f"{channel.path} was set to {write.value} at {write.time:.1f} s without a cause"
 
 
@@ -106,17 +104,6 @@ def _is_harmless(output: Demands, write: Move) -> bool:
     if channel.role == "blind":
         earlier = [move for move in earlier if move.cause != "motor"]
     return bool(earlier[-1].value == write.value)
-
-
-def _may_be_unrecorded(output: Demands, write: Move) -> bool:
-    """Return True if a write repeats the one just before its agent died. Actions are recorded first."""
-    earlier = [move for move in output.channel.writes if move.time < write.time]
-    if not earlier or earlier[-1].value != write.value or output.channel.role == "action":
-        return False
-    return any(
-        earlier[-1].time <= death <= min(earlier[-1].time + RECORD_S, write.time)
-        for death in output.deaths(output.route)
-    )
 
 
 # -- missing writes --------------------------------------------------------------------------------------------------

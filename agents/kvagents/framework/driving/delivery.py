@@ -223,10 +223,13 @@ class Sender:
             values[written] = its.value
         if part.reports.travel is not None:
             self._redo_interrupted_tilt(part)
-        if part.traits.rules.is_action:
+        moves_door = delivery.command is not None and part.traits.habits.moves_once(delivery.value)
+        is_recorded_first = part.traits.rules.is_action or moves_door
+        if is_recorded_first:
             part.note_executed(delivery.command)
+        if part.traits.rules.is_action:
             part.delivery = None
-        return Write(values, is_fail_safe=delivery.cause is Cause.FAIL_SAFE)
+        return Write(values, delivery.cause is Cause.FAIL_SAFE, is_recorded_first)
 
     def _redo_interrupted_tilt(self, motor: Part) -> None:
         """Deliver a tilt again if a travel begins right after it, as when two wishes return after a hold."""

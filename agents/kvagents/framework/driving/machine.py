@@ -162,7 +162,7 @@ class DeviceMachine:
         self._sender.begin(part, Delivery(target, target.value, Cause.RESTORE, wish))
 
     def next(self, part: Part) -> Write | Ask | None:
-        """Do what is due, and return the next task of a free binding. The record of an action goes to disk first."""
+        """Do what is due, and return the next task of a free binding."""
         now, reports = self._now, part.reports
         if self._choices.current.hold is not None and self._choices.is_count_due(now, self._wall):
             self._count_hold()

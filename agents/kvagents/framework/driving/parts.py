@@ -298,6 +298,8 @@ class Write(NamedTuple):
 
     values: dict[Part, Any]
     is_fail_safe: bool
+    is_recorded_first: bool = False
+    """True if the record must be on disk before, so that no crash can repeat the write."""
 
 
 class Ask(NamedTuple):
