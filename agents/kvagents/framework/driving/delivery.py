@@ -445,7 +445,8 @@ def _may_be_taken_back(part: Part, delivery: Delivery) -> bool:
     """Return True for a wish whose rule has yet to see its sensors: a lapse, or one from before a power cut."""
     if delivery.command is None:
         return False
-    return LAPSE in delivery.command.mark.after or (delivery.cause is Cause.RESTORE and part.was_down)
+    is_old_wish = delivery.command is part.wish and part.earlier.has_executed(delivery.command)
+    return LAPSE in delivery.command.mark.after or (is_old_wish and part.was_down and part.traits.is_read)
 
 
 def _as_final(part: Part, delivery: Delivery, result: Result) -> Result:

@@ -492,8 +492,6 @@ class DeviceMachine:
     def _take_wish(self, part: Part, wish: Command) -> None:
         if part.wish is None or part.wish.dot != wish.dot:
             part.returns = 0
-            if part.is_caught_up:
-                part.was_down = False
             if self._wall - wish.written > LATE:
                 part.note_return(self._now)
         part.wish = wish

@@ -161,7 +161,7 @@ class Part:
     # The binding, and its node
     started_at: float | None = None
     was_down: bool = False
-    """True from a start after a power cut until the rules make their next wish."""
+    """True if the house may have lost its power since the `earlier` record."""
     is_restarted: bool = False
     knows_holds: bool = False
     has_command: bool = False
