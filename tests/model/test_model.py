@@ -133,7 +133,7 @@ def played(text, order):
     [
         ("setpoint:borrow,else", RULES, "kvagents.rules.outputs.Outputs._lend", None),
         ("setpoint:else+1,when", RULES, "kvagents.rules.arbiter._outranks", False),
-        ("setpoint:else,else", RULES, "kvagents.rules.arbiter.Arbiter.blocker", None),
+        ("setpoint:else+1,else", RULES, "kvagents.rules.arbiter.Arbiter.blocker", None),
         ("lamp:bare", OUTAGES, "kvagents.rules.upkeep.Upkeep._withdraw", None),
         ("lamp:else", PEOPLE, "kvagents.rules.upkeep.Upkeep._resend", None),
         ("door:bare", PEOPLE, "kvagents.framework.planning.habits.Habits.needs_cause", False),
