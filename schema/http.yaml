@@ -988,6 +988,7 @@ components:
         main: {type: [string, "null"]}
         entrance: {type: boolean}
         icon: {type: string, description: The name of a Lucide icon.}
+        sample: {type: boolean, description: It is one of the two values of kv init and has not been changed.}
         members: {type: array, items: {$ref: "#/components/schemas/Path"}}
         whole: {type: [string, "null"]}
         parts: {type: array, items: {type: object, required: [path, name, label, role, point]}}

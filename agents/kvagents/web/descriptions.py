@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 from kvagents.web.icons import icon_of
 from kvnode.core.path import Path
 from kvnode.data._devices import Device, Devices, Part
 from kvnode.data._devices.finding import devices_among
 from kvnode.data._devices.roles import is_reported
+from kvnode.data.about import About
 from kvnode.data.points import Points
 from kvnode.data.text.value_text import to_data
+
+_SAMPLES: Final = {
+    Path(("home", "hall", "motion")): About(kind="motion", name="Motion", area="Hall"),
+    Path(("home", "hall", "lamp")): About(kind="light", name="Ceiling", area="Hall"),
+}
+"""The values that ``kv init`` writes for a first try."""
 
 
 def device_row(device: Device) -> dict[str, Any]:
     """Return the row of a device, with the description of each part."""
     parts = [part.row() | {"point": _description(device, part)} for part in device.parts]
-    return device.row() | {"icon": icon_of(device), "parts": parts}
+    main = device.parts[0].point
+    is_sample = main.source is None and main.about == _SAMPLES.get(main.path)
+    return device.row() | {"icon": icon_of(device), "sample": is_sample, "parts": parts}
 
 
 def describe(points: Points, devices: Devices, path: Path) -> dict[str, Any] | None:

@@ -9,16 +9,10 @@ from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
 from kvnode.data._devices import Device, Devices
-from kvnode.data.about import About
 from kvnode.data.quality import AgentStatus
 from kvnode.data.sources import STATUS, state_of
 
 RULES_STATUS: Final = STATUS / "rules"
-_SAMPLES: Final = {
-    Path(("home", "hall", "motion")): About(kind="motion", name="Motion", area="Hall"),
-    Path(("home", "hall", "lamp")): About(kind="light", name="Ceiling", area="Hall"),
-}
-"""The values that ``kv init`` writes for a first try."""
 
 
 class Reader(NamedTuple):
@@ -67,27 +61,16 @@ class Outline:
         return min(self._timers.get(str(path), ()), default=None) if self._timers else None
 
     def without_scratch(self, devices: Devices) -> Devices:
-        """Take scratch values and samples out of everyday use, unless someone has named or placed them."""
-        hidden = _outgrown_samples(devices)
-        if self.scratch:
-            hidden |= {device.path for device in devices.values() if self._is_scratch(device)}
-        if not hidden:
+        """Take the scratch values out of everyday use, unless someone has named or placed them."""
+        if not self.scratch:
             return devices
-        return Devices(replace(device, main=None) if device.path in hidden else device for device in devices.values())
+        return Devices(replace(one, main=None) if self._is_scratch(one) else one for one in devices.values())
 
     def _is_scratch(self, device: Device) -> bool:
         if len(device.parts) > 1 or str(device.parts[0].path) not in self.scratch:
             return False
         point = device.parts[0].point
         return point.source is None and not (point.about.name or point.about.area or point.about.role)
-
-
-def _outgrown_samples(devices: Devices) -> set[Path]:
-    """Return the samples of ``kv init`` that are as it wrote them, once the house has a real device."""
-    points = (devices[path].parts[0].point for path in _SAMPLES if path in devices)
-    samples = {point.path for point in points if point.source is None and point.about == _SAMPLES.get(point.path)}
-    has_real_device = any(device.main and device.main.point.source for device in devices.values())
-    return samples if has_real_device else set()
 
 
 def _items(entry: Mapping[str, Any], key: str, sort: type) -> Iterator[Any]:

@@ -25,6 +25,7 @@ HOUSE = (
     | device("home.0x02", {"switch": ("switch", False, "set")}, name="0x02")
     | {f"@.about.home.study.{name}": {"kind": kind} for name, kind in HELPERS.items()}
     | {"@.about.home.study": {"area": "Study"}, "@.about.home.automation.flag": {"kind": "switch"}}
+    | {"@.about.home.hall.lamp": {"kind": "light", "name": "Ceiling", "area": "Hall"}}  # a sample, which gets no room
     | {"@.about.home.film": {"kind": "button", "name": "Film", "area": "Den"}}
 )
 

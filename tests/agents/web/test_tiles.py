@@ -9,6 +9,7 @@ import yaml
 
 from kvagents.rules.outline import timers_of
 from kvagents.rules.state import PendingSteps
+from kvagents.web.descriptions import device_row
 from kvagents.web.icons import OFFERED, icon_of, picture
 from kvagents.web.outline import Outline
 from kvnode.core.path import Path
@@ -52,17 +53,15 @@ def test_the_set_has_each_icon_that_the_page_uses():
     assert [name for name in (*OFFERED, "lock-open", "door-open") if picture(name) is None] == []
 
 
-def test_the_samples_of_a_new_house_give_way_to_its_first_device():
-    def shown(entries):
-        devices = Outline({}).without_scratch(find_devices(points_of(entries)))
-        return [device.name for device in devices.values() if device.is_everyday]
+def test_the_values_of_a_new_house_are_samples_until_they_get_a_device():
+    def samples_in(entries):
+        return [device.name for device in find_devices(points_of(entries)).values() if device_row(device)["sample"]]
 
     values = yaml.safe_load((files("kvhouse") / "starter.yaml").read_text())["values"]
     samples = {f"@.about.{path}": about for path, about in values.items()}
     source = {"agent": "knx/house", "config": Path.parse("agent.knx.house"), "kind": "light"}
-    assert shown(samples) == ["Ceiling", "Motion"]
-    assert shown(samples | {"@.sources.home.porch": source}) == ["Porch"]
-    assert shown(samples | {"@.sources.home.hall.lamp": source}) == ["Ceiling"]
+    assert samples_in(samples) == ["Ceiling", "Motion"]
+    assert samples_in(samples | {"@.sources.home.hall.lamp": source}) == ["Motion"]
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 // Is all well? Who is at home, what is open, which lights are on, and what needs attention: for the house, and for a room.
 
+import { onHomeScreen } from "./devices.js";
 import { changed, live } from "./live.js";
 import { command, icon } from "./parts.js";
 import { pattern, split } from "./paths.js";
@@ -195,7 +196,7 @@ export class Overview {
   follow({ devices, isComplete }) {
     if (devices !== this.#source) {
       this.#source = devices;
-      this.#devices = devices.filter((device) => device.isEveryday);
+      this.#devices = onHomeScreen(devices);
       this.#counted = summarised(this.#devices);
       this.#version = "";
       if (isComplete) this.#watchValues();

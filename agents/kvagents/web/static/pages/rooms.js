@@ -1,6 +1,6 @@
 // The house by room, with one tile for each device. Only the tiles near the screen are drawn and watched.
 
-import { House, ROOM_ORDER, roomsOf } from "../devices.js";
+import { House, ROOM_ORDER, onHomeScreen, roomsOf } from "../devices.js";
 import { Overview, summarised, summary } from "../overview.js";
 import { mayMakeRules } from "../session.js";
 import { isScene, shownParts } from "../states.js";
@@ -83,7 +83,7 @@ export default function rooms(kv) {
     const order = live.get(ROOM_ORDER);
     if (devices === layout.devices && filter === layout.filter && order === layout.order) return;
     const fits = (/** @type {Device} */ device) => filter.split(/\s+/).every((word) => `${device.name} ${device.room} ${device.path}`.toLowerCase().includes(word));
-    const shown = devices.filter((device) => device.isEveryday && (!filter || fits(device)));
+    const shown = onHomeScreen(devices).filter((device) => !filter || fits(device));
     // The overview has the people.
     const found = roomsOf(shown.filter((device) => device.type !== "person" || device.room || filter));
     layout = { devices, filter, order, blocks: found.flatMap((room) => blocksOf(room, found.length)), count: shown.length };
@@ -196,7 +196,7 @@ export default function rooms(kv) {
     drawn() {
       // The preview is observed too, so that the cards on the screen stay when the house turns out to be large.
       if (!house || (house.isComplete && layout.count <= FEW)) return;
-      observer ??= new IntersectionObserver(moved, { root: document.querySelector("main"), rootMargin: "600px 0px" });
+      observer ??= new IntersectionObserver(moved, { root: document.querySelector("main"), rootMargin: "300px 0px" });
       const present = new Set(document.querySelectorAll(".rooms > .room"));
       for (const element of present) if (!observed.has(element)) observer.observe(element);
       for (const element of observed) if (!present.has(element)) observer.unobserve(element);
