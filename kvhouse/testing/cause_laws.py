@@ -85,7 +85,11 @@ def _is_superseded(output: Demands, cause: Cause, used: Cause) -> bool:
         return True
     faults = output.journal.troubles(cause.time, used.time)
     if output.moves_door(cause.value):
-        return all(fault.kind in ("clock", "radio") or fault.end + REACTION_S < used.time for fault in faults)
+        is_read_elsewhere = any(
+            wired.route.compares_clocks and wired.sensor.path == cause.sensor for wired in output.rules
+        )
+        harmless = ("radio",) if is_read_elsewhere else ("radio", "clock")
+        return all(fault.kind in harmless or fault.end + REACTION_S < used.time for fault in faults)
     at_hosts = [fault for fault in faults if fault.places.isdisjoint(output.journal.kinds) and fault.kind != "clock"]
     return not at_hosts and cause.until <= used.until + REACTION_S
 

@@ -19,7 +19,9 @@ _OF_OUTPUTS: Final = ("refuses", "radio")
 class Route:
     """A set of `faults`, in the order of their beginning."""
 
-    def __init__(self, faults: Iterable[Fault]) -> None:
+    def __init__(self, faults: Iterable[Fault], *, compares_clocks: bool = False) -> None:
+        self.compares_clocks: Final = compares_clocks
+        """True if one host judges another's readings, which look lost while a clock is wrong."""
         self.faults: Final = sorted(faults, key=lambda fault: fault.begin)
 
     @classmethod
@@ -42,11 +44,13 @@ class Route:
                 )
             if is_hit:
                 faults.append(fault)
-        return cls(faults)
+        return cls(faults, compares_clocks=set(journal.rule_hosts) != set(journal.hosts_of.get(sensor, ())))
 
     def without_retries(self) -> Self:
         """Return the way of something that is sent only once. A device that does not take it gives it no more time."""
-        return type(self)(fault for fault in self.faults if fault.kind not in _OF_OUTPUTS)
+        return type(self)(
+            [fault for fault in self.faults if fault.kind not in _OF_OUTPUTS], compares_clocks=self.compares_clocks
+        )
 
     def between(self, begin: float, end: float) -> list[Fault]:
         """Return the faults that can have had an effect between two times."""
@@ -57,10 +61,11 @@ class Route:
         return not self.between(time, time + REACTION_S)
 
     def deadline(self, time: float) -> float:
-        """Return the time by which something must have got through. A wrong clock delays nothing."""
+        """Return the time by which something must have got through."""
         deadline = time + REACTION_S
         for fault in self.faults:
-            if fault.kind != "clock" and fault.begin <= deadline and time <= fault.recovered:
+            delays = fault.kind != "clock" or self.compares_clocks
+            if delays and fault.begin <= deadline and time <= fault.recovered:
                 deadline = max(deadline, fault.recovered + REACTION_S)
         return deadline
 

@@ -486,6 +486,8 @@ class DeviceMachine:
         if not was_taken:
             self._sender.expire(part, command, "a command whose lease has ended is not carried out")
         self._sender.give_up(part)
+        if (result := part.result(command)) is not None:  # it must not stand for its holder's next lease
+            part.record = replace(part.record, last=Last(command.dot, result))
 
     # -- wishes, choices and hand holds ----------------------------------------------------------------------------
 
