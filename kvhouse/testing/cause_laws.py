@@ -25,7 +25,9 @@ def writes_have_causes(journal: Journal) -> Iterator[str]:
         ignored = [write for write in channel.ignored if output.moves_door(write.value)]
         for write in sorted([*channel.writes, *ignored], key=lambda write: write.time):
             fitting = [cause for cause in unused if _fits(output, cause, write)]
-            prompt = [cause for cause in fitting if cause.value is not WANTED and write.time <= cause.time + POLL_S]
+            may_lag = any(fault.kind in ("radio", "slow") for fault in output.route.between(write.time, write.time))
+            since = write.time - (REACTION_S if may_lag else POLL_S)
+            prompt = [cause for cause in fitting if cause.value is not WANTED and cause.time >= since]
             is_harmless = _is_harmless(output, write)
             if prompt or (fitting and not is_harmless):
                 used = prompt[0] if prompt else _likeliest(output, fitting, write)
