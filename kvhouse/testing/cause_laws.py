@@ -156,7 +156,7 @@ def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
 
 
 def _wrong_states(output: Demands) -> Iterator[str]:
-    """Judge a level whenever all its causes have had their time, and at the end."""
+    """Judge a level whenever all its causes have had their time, and at the end. It is pursued, so an error is no excuse."""
     channel = output.channel
     if channel.role in ("action", "door", "pulse"):
         return
@@ -166,8 +166,8 @@ def _wrong_states(output: Demands) -> Iterator[str]:
         if time > output.journal.end or any(begin <= time < until for begin, until in periods):
             continue
         required = output.required(time) or _after_a_lease(output, time)
-        if required and not any(_has(channel, value, time) for value in required) and not _is_reported(output, time):
-            yield f"{channel.path} is {channel.at(time)} at {time:.1f} s instead of {required[0]}, without an error"
+        if required and not any(_has(channel, value, time) for value in required):
+            yield f"{channel.path} is {channel.at(time)} at {time:.1f} s instead of {required[0]}"
 
 
 def _after_a_lease(output: Demands, time: float) -> list[Any]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from itertools import permutations
 from typing import Any, Final, NamedTuple
@@ -69,12 +70,22 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
         until = _expiring(route, command.time, age_s)
         if is_confirmed(output, command):
             until = min(until, command.time + ANSWER_S)
-        yield Cause(command.form, command.time, until, command.value)
+        yield Cause(command.form, command.time, min(until, _overtaken_at(output, command)), command.value)
     if command.form == "hold":
         begin = command.time if route.has_wrong_clock(end) else end - 1
         yield Cause("end of a hold", begin, output.hold_is_over_by(command), WANTED)
     elif command.form == "lease":
         yield Cause("end of a lease", end - 1, route.deadline(end), output.channel.attributes.get("fail_safe"))
+
+
+def _overtaken_at(output: Demands, command: Command) -> float:
+    """Return when the agent has seen a wall switch that ends a command's retries."""
+    for move in _edges(output.main):
+        if move.cause == "hand" and move.time > command.time + REACTION_S:
+            faults = output.route_of(command).between(command.time, move.time + POLL_S)
+            if all(fault.kind == "refuses" for fault in faults) and not _is_unnoticed(output, move.time):
+                return move.time + POLL_S
+    return math.inf
 
 
 def is_confirmed(output: Demands, command: Command) -> bool:

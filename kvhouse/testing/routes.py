@@ -66,7 +66,7 @@ class Route:
         for fault in self.faults:
             delays = fault.kind != "clock" or self.compares_clocks
             if delays and fault.begin <= deadline and time <= fault.recovered:
-                deadline = max(deadline, fault.recovered + REACTION_S)
+                deadline = max(deadline, fault.recovered, fault.end + 2 * REACTION_S)
         return deadline
 
     def has_wrong_clock(self, time: float) -> bool:

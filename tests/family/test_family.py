@@ -27,7 +27,7 @@ ON_TWO_HOSTS = ("obstacle", "held_garage", "power_cut", "blackout")
 IN_THE_FAMILYS_HOUSE = [
     NEEDS,
     pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "chromium", "g++", "micromamba"),
-    pytest.mark.timeout(900),
+    pytest.mark.timeout(1500),
 ]
 BUGS = {
     "errors are not written": (

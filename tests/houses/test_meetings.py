@@ -56,7 +56,7 @@ BUGS = {
     ),
     "a hold belongs to one instance": (
         story("hold-and-a-standby-that-starts-first", "power on attic", "recover\npress home.motion"),
-        Bug(0, "holds_last", {f"{MACHINE}.merge": returns(None)}),
+        Bug(0, "holds_last", {f"{MACHINE}.merge": returns(None), f"{MACHINE}._is_waiting_hold": returns(False)}),
     ),
     "data is not a sign of life": (
         story("standby-on-a-narrow-link", "run 120 s"),

@@ -79,6 +79,7 @@ def test_the_product_agrees_with_the_model(setup, depth, verbs):
         ("setpoint:else+1,when", "a b a", 9),
         ("setpoint:else+1,at", "a wait a", 17),
         ("setpoint:else+1,run", "b a a", 17),
+        ("setpoint:borrow,else+1,run", "a c a b b", 12),
         ("setpoint:at", "hold=25 wait wait", 8),
         ("setpoint:week", "pause=a set=25 pause=a", 9),
         ("setpoint:run", "a crash", 8),

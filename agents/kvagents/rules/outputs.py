@@ -332,7 +332,7 @@ class Outputs:
                     _replace(other, now)
             elif bid.is_claim and arbiter.blocker(other) and (other.want.held or other.is_mid_run):
                 other.update(held=True)
-            else:
+            elif not (bid.want.is_restored and other.is_mid_run and other.agrees_with(bid)):
                 other.drop()
         if not bid.want.is_hold and not bid.want.is_restored:
             self._lend(bid)

@@ -21,7 +21,8 @@ __all__ = ["FAULTS", "findings"]
 def findings(text: str, faults: Collection[str] = tuple(FAULTS), gaps: Collection[int] | None = None) -> Iterator[str]:
     """Yield the differences that faults make to a scenario. Gap 0 is the one before the first input.
 
-    Raises ScenarioError if a step fails, and ValueError unless the scenario has one host.
+    Raises ScenarioError if a step fails or the twin ends with an error, since rules that cannot act would always agree.
+    Raises ValueError unless the scenario has one host.
     """
     story = Story.parse(text)
     play_twin = cache(play)

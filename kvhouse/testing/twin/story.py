@@ -80,7 +80,7 @@ class Story(NamedTuple):
         faulty = self._inputs(times, gap, self._named(fault.desk))
         faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
         return Trial(
-            _scenario(self.building, sound, times[-1]),
+            _scenario(self.building, sound, times[-1]) + "\nexpect no errors",
             _scenario(self._with_standby() if fault.has_standby else self.building, faulty, times[-1]),
             Period(times[gap] + fault.steps[0][0], times[gap] + heals_s, times[-1]),
         )
