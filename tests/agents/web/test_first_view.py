@@ -39,3 +39,13 @@ def test_the_cards_on_the_screen_stay_while_the_rest_of_the_house_loads(chromium
         tab.settle()
         tab.page.get_by_role("switch", name=f"Lamp {LAMPS_IN_A_ROOM}").wait_for()
         assert f"home.lamp{LAMPS_IN_A_ROOM}" not in tab.page.evaluate("removed")
+
+
+@pytest.mark.needs("chromium")
+def test_rooms_are_watched_before_they_scroll_in(chromium, web):
+    with new_tab(chromium, web.url, viewport=PHONE) as tab:
+        page = tab.open()
+        page.get_by_role("heading", name=f"Room {ROOMS - 1}").scroll_into_view_if_needed()
+        page.get_by_role("switch", name=f"Lamp {ROOMS * LAMPS_IN_A_ROOM - 1}").wait_for()
+        newest_watch = page.evaluate("[...kvnode.live.watches.values()].at(-1).scope.patterns")
+        assert page.locator(".device").count() < len(newest_watch) < ROOMS * LAMPS_IN_A_ROOM

@@ -201,7 +201,7 @@ export class Overview {
       this.#version = "";
       if (isComplete) this.#watchValues();
     }
-    const version = `${this.#watch?.version} ${this.#watch?.isComplete} ${messages().length}`;
+    const version = `${this.#watch?.isComplete ? this.#watch.version : "loading"} ${messages().length}`;
     if (version === this.#version) return;
     this.#version = version;
     const people = this.#devices.filter((device) => device.type === "person");

@@ -38,12 +38,22 @@ export const isMovable = (device) => ["cover", "door"].includes(device.type) && 
 /** A part that does something once, and has no state. @param {Part} part */
 export const isAction = (part) => part.source?.accepts === "action" || part.isEvent;
 
+/** @type {WeakMap<Device, Part[]>} */
+const shownByDevice = new WeakMap();
+
 /**
  * The parts that make up a device's state, the main one first.
  * @param {Device} device
  * @returns {Part[]}
  */
 export function shownParts(device) {
+  const parts = shownByDevice.get(device) ?? findShownParts(device);
+  shownByDevice.set(device, parts);
+  return parts;
+}
+
+/** @param {Device} device */
+function findShownParts(device) {
   const everyday = device.parts.filter((part) => part.isEveryday && !isScene(part));
   if (!BESIDES[device.type]) {
     const readings = everyday.slice(1).filter((part) => ["temperature", "humidity", "power"].includes(part.kind));

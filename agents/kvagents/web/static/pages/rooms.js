@@ -1,10 +1,11 @@
-// The house by room, with one tile for each device. Only the tiles near the screen are drawn and watched.
+// The house by room, with one tile for each device. Only the tiles near the screen are drawn, and a few more are watched.
 
 import { House, ROOM_ORDER, onHomeScreen, roomsOf } from "../devices.js";
 import { Overview, summarised, summary } from "../overview.js";
 import { mayMakeRules } from "../session.js";
 import { isScene, shownParts } from "../states.js";
 import { sceneButtons, tile } from "../tiles.js";
+import { guard } from "../vendor/lit.js";
 
 /** @typedef {import("../devices.js").Device} Device */
 /** @typedef {{key: string, title: string | null, room: import("../devices.js").Room, devices: Device[], scenes: Device[], summed: ReturnType<typeof summarised>}} Block
@@ -14,6 +15,8 @@ import { sceneButtons, tile } from "../tiles.js";
 const BLOCK = 60;
 /** Up to this many cards, all are drawn. */
 const FEW = 120;
+/** A new watch also covers this many blocks on either side, so that most scroll in with their values and are drawn once. */
+const AHEAD = 6;
 const MOST_PATHS = 1000;
 const MOST_PLAIN = 48;
 const LOOK_MS = 10_000;
@@ -114,9 +117,21 @@ export default function rooms(kv) {
     } else if (watches.length) return;
     const partsOf = (/** @type {Block} */ block) => [...block.devices.flatMap(shownParts), ...block.summed.map(({ part }) => part), ...block.scenes.map((device) => device.main)];
     const wanted = overview.listed?.flatMap(shownParts) ?? layout.blocks.filter(isDrawn).flatMap(partsOf);
+    const needed = patternsOf(wanted).slice(0, MOST_PATHS);
+    if (needed.every((one) => covered.has(one))) return;
+    const ahead = house?.isComplete ? patternsOf(blocksAround().flatMap(partsOf)) : [];
+    watches.push(live.watch({ patterns: [...new Set([...needed, ...ahead])].slice(0, MOST_PATHS) }));
+  }
+
+  function blocksAround() {
+    const drawn = layout.blocks.map(isDrawn);
+    return layout.blocks.slice(Math.max(0, drawn.indexOf(true) - AHEAD), drawn.lastIndexOf(true) + 1 + AHEAD);
+  }
+
+  /** The patterns of some parts, and of the weeks that they follow. @param {import("../devices.js").Part[]} wanted */
+  function patternsOf(wanted) {
     const weeks = wanted.flatMap((part) => live.judged(part.path)?.follows ?? []);
-    const patterns = [...new Set([...wanted.map((part) => part.path), ...weeks].map(paths.pattern))].slice(0, MOST_PATHS);
-    if (patterns.some((one) => !covered.has(one))) watches.push(live.watch({ patterns }));
+    return [...new Set([...wanted.map((part) => part.path), ...weeks].map(paths.pattern))];
   }
 
   /** @param {IntersectionObserverEntry[]} entries */
@@ -126,7 +141,8 @@ export default function rooms(kv) {
       if (isIntersecting) near.add(key);
       else if (near.delete(key)) heights.set(key, boundingClientRect.height);
     }
-    changed();
+    // A block that has left can wait for the next redraw.
+    if (entries.some((entry) => entry.isIntersecting)) changed();
   }
 
   const isLoaded = (/** @type {string} */ path) => covered.has(paths.pattern(path)) || live.previewPoints.has(path);
@@ -167,7 +183,13 @@ export default function rooms(kv) {
     return html`<p><button class="plain" @click=${async () => (await placing()).orderRooms(names)}>${t("Order of rooms")}</button></p>`;
   }
 
-  const allRooms = () => html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, drawBlock)}</div>${orderer()}`;
+  function allRooms() {
+    const width = innerWidth;
+    const thisFrame = Symbol();
+    /** A block without tiles stays as it is. @type {(block: Block, at: number) => unknown} */
+    const draw = (block, at) => guard([block, width, isDrawn(block, at) && thisFrame], () => drawBlock(block, at));
+    return html`<div class="rooms">${repeat(layout.blocks, (/** @type {Block} */ block) => block.key, draw)}</div>${orderer()}`;
+  }
 
   function cards() {
     house ??= new House({ hasPreview: true });
