@@ -21,8 +21,8 @@ BUGS = {
 
 
 @pytest.mark.slow
-def test_a_boot_in_1970_changes_nothing() -> None:
-    assert list(twin.findings(STORY.replace("BUS", "mqtt"), ["cut-1970"], [WINDOW_OPEN])) == []
+def test_a_split_changes_nothing() -> None:
+    assert list(twin.findings(STORY.replace("BUS", "mqtt"), ["split-across-an-input"], [WINDOW_OPEN])) == []
 
 
 @pytest.mark.proof

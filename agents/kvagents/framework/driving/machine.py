@@ -308,7 +308,8 @@ class DeviceMachine:
         other = record.decision
         if other is None or (other.via is not None and other.safety is None):
             return
-        if part.reports.is_unread and not has_executed_later:
+        is_moved_by_safety = other.safety is not None and not part.has(other.found)
+        if (part.reports.is_unread or is_moved_by_safety) and not has_executed_later:
             part.reports.elsewhere = other
         if self._choices.gives_way(other, part, self._wall):
             self._adopt_choice(part, other)

@@ -132,7 +132,7 @@ class Reports:
     may_be_outdated: bool = False
     """True if another host may have driven the device since its record, and then lost its store."""
     elsewhere: Decision | None = None
-    """Another instance's record, if it has come before the first reading. It may explain that reading."""
+    """Another instance's record, if it may explain the next reading: the first one, or that of a safety hold."""
     reads_until: float = math.inf
     """If finite, wishes and retries wait until then for the first reading, because it may reveal a choice."""
     away: str | None = None
