@@ -156,7 +156,7 @@ def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
 
 
 def _wrong_states(output: Demands) -> Iterator[str]:
-    """Judge a level whenever all its causes have had their time, and at the end. It is pursued, so an error is no excuse."""
+    """Judge a level whenever all its causes have had their time, and at the end. An error is no excuse."""
     channel = output.channel
     if channel.role in ("action", "door", "pulse"):
         return

@@ -194,6 +194,8 @@ class Sender:
                 return math.inf
         if delivery.cause in PROTECTIVE or name == STOP:
             return at
+        if part.awaits_hosts and part.reports.value and _predates_power_cut(part, delivery):
+            return math.inf  # a device that is on may be held on
         if _may_be_taken_back(part, delivery) and part.returns <= MAX_RETURNS:
             at = max(at, part.returned_at + INPUTS_S)
         for other in part.others:
@@ -219,6 +221,7 @@ class Sender:
             its.attempts += 1
             its.has_reported = False
             written.writing = its
+            written.awaits_hosts = False
             expect(written, its.value, self.now)
             values[written] = its.value
         if part.reports.travel is not None:
@@ -445,8 +448,13 @@ def _may_be_taken_back(part: Part, delivery: Delivery) -> bool:
     """Return True for a wish whose rule has yet to see its sensors: a lapse, or one from before a power cut."""
     if delivery.command is None:
         return False
-    is_old_wish = delivery.command is part.wish and part.earlier.has_executed(delivery.command)
-    return LAPSE in delivery.command.mark.after or (is_old_wish and part.was_down and part.traits.is_read)
+    return LAPSE in delivery.command.mark.after or (part.was_down and _predates_power_cut(part, delivery))
+
+
+def _predates_power_cut(part: Part, delivery: Delivery) -> bool:
+    """Return True for a wish that an earlier run has carried out, at a device that reports its state."""
+    wish = part.wish
+    return wish is not None and delivery.command is wish and part.earlier.has_executed(wish) and part.traits.is_read
 
 
 def _as_final(part: Part, delivery: Delivery, result: Result) -> Result:

@@ -299,6 +299,12 @@ class DeviceMachine:
             return None
         return self._sender.write(part, delivery)
 
+    def await_hosts(self, part: Part, awaits: bool) -> None:
+        """Note that another host has yet to return from a power cut, or that it has."""
+        if part.awaits_hosts and not awaits:
+            part.note_return(self._now)
+        part.awaits_hosts = awaits
+
     def merge(self, part: Part, record: Record) -> None:
         """Take the record of another instance. What it has executed is not repeated, and a newer choice counts."""
         has_executed_later = part.record.time is not None and (record.time is None or part.record.time > record.time)

@@ -126,6 +126,7 @@ class Outputs:
         for entry, (src, _, _) in self._driven.items():
             if entry in self.drivers:
                 self.pass_on_records(entry, src)
+                self.drivers[entry].tell(DeviceMachine.await_hosts, False)
         for src, row in zip(sources, found, strict=True):
             if src in driven and (row.conflict or row.value != self.entry(src)[1]):
                 self._writer.tell(*self.entry(src))

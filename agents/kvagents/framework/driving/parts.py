@@ -162,6 +162,8 @@ class Part:
     started_at: float | None = None
     was_down: bool = False
     """True if the house may have lost its power since the `earlier` record."""
+    awaits_hosts: bool = False
+    """True if a host that is still off since that cut may have a newer record. Any write ends that."""
     is_restarted: bool = False
     knows_holds: bool = False
     has_command: bool = False
