@@ -68,7 +68,8 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
         waits = command.form == "hold" and not output.moves_door(command.value)
         age_s = COMMAND_AGE_S + (command.seconds if waits else 0)
         until = _expiring(route, command.time, age_s)
-        if is_confirmed(output, command):
+        has_failed = output.moves_door(command.value) and (command, "failed") in output.journal.answers
+        if is_confirmed(output, command) or has_failed:
             until = min(until, command.time + ANSWER_S)
         yield Cause(command.form, command.time, min(until, _overtaken_at(output, command)), command.value)
     if command.form == "hold":
@@ -135,9 +136,23 @@ def _of_state_rule(output: Demands, wired: Wired, edge: Move) -> Iterator[Cause]
         read_at = Route.to_device(output.journal, wired.sensor.device).without_retries().deadline(edge.time)
         route = wired.route.without_retries()
         until = min(route.deadline(edge.time) + POLL_S, _expiring(route, read_at, COMMAND_AGE_S))
-        yield Cause("rule", edge.time, until, value)
+        has_turn = any(value in output.wished(time) and not _is_held(output, time) for time in (edge.time, until))
+        if has_turn or route.between(edge.time, until):
+            yield Cause("rule", edge.time, until, value)
     else:
         yield Cause("rule", edge.time, deadline, WANTED if wired.rule.form == "sets" else value)
+
+
+def _is_held(output: Demands, time: float) -> bool:
+    """Return True if the last command is a hold that no fault or wall switch can have hindered or ended."""
+    commands = [command for command in output.commands if command.time <= time]
+    if not commands or commands[-1].form != "hold":
+        return False
+    hold = commands[-1]
+    is_undisturbed = (
+        not output.route_of(hold).between(hold.time, time) and output.touched_until(time, but=hold) < hold.time
+    )
+    return is_undisturbed and hold.time + 1 < time < hold.time + hold.seconds
 
 
 def _of_safety_rule(output: Demands, lock: Wired, edge: Move) -> Iterator[Cause]:

@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from .journal import Journal
-from .laws import _channels, broken_laws
+from .laws import COMMAND_AGE_S, REACTION_S, _channels, broken_laws
 from .scenario import MORE_LAWS
 from .wiring import Channel, Move
 
@@ -52,10 +52,11 @@ def wrong_records(journal: Journal, rng: random.Random) -> Iterator[tuple[str, J
         yield from _wrong_switchings(journal, relay, rng)
     for door in _channels(journal, "door"):
         for time in _times(journal, rng):
-            yield OPENED, _with_writes(journal, door, (time, 100))
+            if not _is_asked_for(journal, door, time, 100):
+                yield OPENED, _with_writes(journal, door, (time, 100))
     for output in _channels(journal, "door", "pulse", "action"):
         for write in output.writes:
-            if write.value is not False:
+            if write.value is not False and not _is_asked_for(journal, output, write.time + 4, write.value):
                 kind = TWICE if output.role == "action" else REPEATED
                 yield kind, _with_writes(journal, output, (write.time + 4, write.value))
     for output in _channels(journal, "relay", "setpoint", "action"):
@@ -74,6 +75,17 @@ def _wrong_switchings(journal: Journal, relay: Channel, rng: random.Random) -> I
     for before, move in pairwise(relay.moves):
         if move.cause == "hand" and before.value not in relay.between(move.time, move.time + 10):
             yield UNDONE, _with_writes(journal, relay, (move.time + 10, before.value))
+
+
+def _is_asked_for(journal: Journal, door: Channel, time: float, value: Any) -> bool:
+    """Return True if a person's command of the last minute has yet to reach a door. A write would then not be wrong."""
+    for command in journal.commands:
+        is_recent = (command.path, command.value) == (door.path, value) and 0 <= time - command.time <= COMMAND_AGE_S
+        if is_recent and (command, "failed") not in journal.answers:
+            writes = (*door.writes, *door.ignored)
+            if not any(0 <= write.time - command.time <= REACTION_S for write in writes):
+                return True
+    return False
 
 
 def _times(journal: Journal, rng: random.Random) -> list[float]:

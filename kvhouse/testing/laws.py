@@ -25,6 +25,8 @@ ABSENCE_S: Final = 240.0
 """The time in which readers notice that an agent or its device is gone, whatever the kind of value."""
 REPORT_S: Final = {"modbus": 20.0, "knx": 100.0}
 """The time in which an agent reports a device with a sensor that no longer answers."""
+ROUNDING_S: Final = 0.01
+"""Times are rounded when they are stored."""
 TURN_S: Final = 30.0
 STILL_S: Final = 15.0
 """The last seconds of a run, in which no output may be written."""
@@ -53,7 +55,7 @@ def holds_hold(journal: Journal) -> Iterator[str]:
             continue
         later = [one.time for one in journal.commands if one.path == hold.path and one is not hold]
         later += [move.time for move in output.moves if move.cause != "agent"]
-        end = min([hold.time + hold.seconds, *(time for time in later if time >= hold.time - REACTION_S)])
+        end = min([hold.time + hold.seconds - ROUNDING_S, *(time for time in later if time >= hold.time - REACTION_S)])
         if _is_locked(journal, output, hold.time - REACTION_S, end) or "fail_safe" in output.attributes:
             continue
         for move in output.writes:

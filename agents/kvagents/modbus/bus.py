@@ -285,6 +285,11 @@ class Master:
                     raise
                 self._unsupported.add(known)
 
+    @property
+    def is_lost(self) -> bool:
+        """True if the connection has broken."""
+        return self._is_lost
+
     async def _ask(self, request: ModbusPDU) -> ModbusPDU:
         """Send a request, and repeat it if the unit is busy. A busy unit has not acted, so a write is repeated too."""
         for pause_s in BUSY_PAUSES_S:

@@ -137,7 +137,7 @@ class Poller:
         finally:
             del self._readers[point.path]
             self._schedule.drop(point.path)
-            if link.is_needed:
+            if link.is_needed or self.master.is_lost:
                 link.outputs.away(point.path, f"the connection to {point.line} is lost")
 
     async def run(self) -> None:

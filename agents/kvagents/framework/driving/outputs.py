@@ -286,6 +286,10 @@ class Outputs:
             self.absent[entry] = reason
         if reason != before and entry in self.drivers:
             self.drivers[entry].tell(DeviceMachine.away, reason)
+        elif reason is not None and entry in self._driven:  # the device may be back before the binding has started
+            _, _, machine = self._driven[entry]
+            if entry in machine.parts:
+                machine.parts[entry].reports.away = reason
 
 
 def _record(value: dict[str, Any]) -> Record:
