@@ -132,7 +132,7 @@ class Answers:
         return button.title
 
     async def _press_in_ntfy(self, token: str, is_live: bool = False) -> Notification | None:
-        """See :data:`ntfy.Press`. The server repeats old presses to each listener, and those get no reply."""
+        """Store a press, and return its confirmation. Old ones, which the server repeats, get none."""
         pressed = self._questions.pressed(token)
         if pressed is None or token in self._confirmed:
             return None

@@ -9,8 +9,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Final
 
-from kvagents.framework.errors import shown
-from kvagents.framework.planning.deadband import is_number
+from kvagents.framework import is_number, shown
 from kvagents.framework.planning.habits import TRAVEL_S
 from kvagents.rules.arbiter import Arbiter, Bid
 from kvagents.rules.facts import Facts
