@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import Sequence
-from contextlib import suppress
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Final
 
 import anyio
+import anyio.to_thread
 import asyncclick as click
 
 from kvnode.cli.command import AFTER_DASHES, command
@@ -21,7 +24,7 @@ from kvnode.cli.rows import path_argument
 from kvnode.core.path import Path
 
 _SIGNALLED: Final = 128
-_GUARD: Final = ("/bin/sh", "-c", 'read group || exit; read _; kill -s KILL -- "-$group"')
+_GUARD: Final = ("/bin/sh", "-c", 'read group || exit; read _; kill -s KILL -- "-$group" 2>/dev/null')
 """Reads the number of a process group, and kills the group when its input closes, as it does if kv is killed."""
 
 
@@ -71,19 +74,26 @@ async def lock(console: Console, path: Path, program: tuple[str, ...], ttl: floa
 
 async def _run(program: Sequence[str], variables: dict[str, str], grace_s: float) -> int:
     """Run a program in a process group of its own, and leave no process of that group behind."""
-    async with await anyio.open_process(_GUARD, start_new_session=True) as guard:
+    with _guarded(program, variables) as process:
+        ended = partial(anyio.to_thread.run_sync, process.wait, abandon_on_cancel=True)
+        try:
+            return await ended()
+        finally:
+            with suppress(ProcessLookupError, PermissionError):
+                os.killpg(process.pid, signal.SIGTERM)
+                with anyio.move_on_after(grace_s, shield=True):
+                    await ended()
+
+
+@contextmanager
+def _guarded(program: Sequence[str], variables: dict[str, str]) -> Iterator[subprocess.Popen[bytes]]:
+    """Start a program whose group is killed at the end of the block, or when kv is."""
+    with subprocess.Popen(_GUARD, stdin=subprocess.PIPE, start_new_session=True) as guard:
         assert guard.stdin is not None
-        with anyio.CancelScope(shield=True):
-            process = await anyio.open_process(
-                program, stdin=None, stdout=None, stderr=None, env=os.environ | variables, start_new_session=True
-            )
-            await guard.stdin.send(f"{process.pid}\n".encode())
-        async with process:
-            try:
-                return await process.wait()
-            finally:
-                with suppress(ProcessLookupError, PermissionError):
-                    os.killpg(process.pid, signal.SIGTERM)
-                    with anyio.move_on_after(grace_s, shield=True):
-                        await process.wait()
-                    os.killpg(process.pid, signal.SIGKILL)
+        pipe = guard.stdin.fileno()
+
+        def tell_guard() -> None:
+            """Run in the child before the program starts, since kv may be killed at any moment."""
+            os.write(pipe, b"%d\n" % os.getpid())
+
+        yield subprocess.Popen(program, env=os.environ | variables, start_new_session=True, preexec_fn=tell_guard)
