@@ -102,8 +102,11 @@ async def find(chip: Chip, wanted: int | str) -> LineInfo:
 
 
 @contextmanager
-def translating_errors(what: str, user: str = "") -> Iterator[None]:
-    """Translate an OS error about a chip or line into an agent error."""
+def translating_errors(what: str, user: str = "", *, is_write: bool = False) -> Iterator[None]:
+    """Translate an OS error about a chip or line into an agent error.
+
+    A write to an expander can fail on its bus. That does not take the chip's other lines away, such as a door bell.
+    """
     try:
         yield
     except (OSError, ExceptionGroup) as raised:
@@ -112,7 +115,8 @@ def translating_errors(what: str, user: str = "") -> Iterator[None]:
             raise
         if error.errno == errno.EBUSY:
             raise Failed("busy", f"{what} is used by {user or 'another program'}") from None
-        if error.errno in GONE:
+        is_glitch = is_write and error.errno == errno.EIO
+        if error.errno in GONE and not is_glitch:
             raise Lost("unplugged", f"{what} is gone: {error.strerror or error}") from None
         if error.errno in (errno.EACCES, errno.EPERM):
             raise Failed("denied", f"{what} cannot be opened: add the user to the group gpio") from None

@@ -23,7 +23,7 @@ async def write(line: GpioLine, pin: Pin, link: Link) -> None:
     assert pin.output is not None
 
     async def apply(value: Any) -> Any:
-        with translating_errors(f"line {pin.line} of {pin.chip}"):
+        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
             await line.set(as_level(value))
             return await line.get()
 
