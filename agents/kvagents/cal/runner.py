@@ -14,6 +14,7 @@ from kvagents.cal.events import DAY, MAX_OCCURRENCES, Event, Expansion, effectiv
 from kvagents.cal.sync import Sync
 from kvagents.framework import Failed, Link
 from kvagents.framework.toolbox.alarms import KEEP, Alarms
+from kvagents.framework.toolbox.followed_clock import FollowedClock
 from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -43,7 +44,8 @@ class Runner:
         self._current: dict[str, Expansion] = {}
         """The expansions that have events or alarms."""
         self._clock_part = link.path / ("clock",)
-        self._stepped = 0.0
+        self._clock = FollowedClock(link)
+        self._has_run_before = False
         self._before_step: dict[str, tuple[Any, Expansion]] = {}
         """Sources with their expansion from before a step of the clock. Their alarms stay while it is in doubt."""
         self._held: dict[str, dict[str, Any]] = {}
@@ -63,6 +65,7 @@ class Runner:
             for top in (calendar.dest, *{one.dest for one in calendar.matches if not one.dest.is_below(calendar.dest)}):
                 tree.follow(top)
             await tree.loaded()
+            self._has_run_before = tree.value(calendar.at("now")) is not ABSENT
             link.up()
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._alarms.run)
@@ -87,19 +90,19 @@ class Runner:
             reason = "the clock is behind the calendar's last change" if SYSTEM.is_set() else SYSTEM.doubt()
             self._link.failed(self._clock_part, CLOCK, f"{reason}, so the calendar waits", Severity.WARNING)
             await SYSTEM.wait(anyio.Event(), BEHIND.total_seconds() / 4)
-        self._stepped = SYSTEM.stepped()
+        self._clock.take_step()
 
     def _has_jumped(self) -> bool:
         """Return whether the clock has been stepped since the last call, to a time that may be wrong."""
-        before, self._stepped = self._stepped, SYSTEM.stepped()
+        step = self._clock.take_step()
         if SYSTEM.doubt() is None:
             self._before_step, self._held = {}, {}
             return False
-        if before != self._stepped:
-            self._before_step = {
-                uid: (self._sources[uid], one) for uid, one in self._current.items()
-            } | self._before_step
-        return before != self._stepped
+        if step is None:
+            return False
+        self._before_step = {uid: (self._sources[uid], one) for uid, one in self._current.items()} | self._before_step
+        was_without_power = step.is_first_setting and self._has_run_before
+        return not was_without_power
 
     def _reason(self, path: Path) -> str | None:
         matches = [match for match in self._calendar.matches if match.dest == path]

@@ -14,6 +14,7 @@ import msgspec
 
 from kvagents.framework import Failed, Feed, Inputs, Known, Link, Question, WatchItem, value_at
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
+from kvagents.framework.toolbox.memory import Entry, Memory
 from kvagents.framework.toolbox.topics import message_path
 from kvagents.inv import lan, owntracks
 from kvagents.inv.model import Inventory
@@ -50,6 +51,15 @@ class Stored:
     phones: dict[str, Found] = field(default_factory=dict)
 
 
+def _newer_report(name: str, own: Entry, other: Entry) -> Any:
+    own_report = _stored(own).owntracks
+    is_own_newer = owntracks.newer(own_report, _stored(other).owntracks) is own_report
+    return own[name] if is_own_newer else other[name]
+
+
+MEMORY: Final = Memory(facts={"owntracks": _newer_report}, decisions=("phones",))
+
+
 class Household:
     """The running persons of one agent. They share the search for phones."""
 
@@ -60,7 +70,7 @@ class Household:
     async def run(self, person: Person, link: Link) -> None:
         """Keep one person's value current, until cancelled."""
         paths = {str(path): path for path in person.values}
-        async with binding_state(link, STATES / link.path[2:]) as state, link.inputs(paths) as inputs:
+        async with binding_state(link, STATES / link.path[2:], MEMORY) as state, link.inputs(paths) as inputs:
             member = _Member(person, link, state, inputs)
             self._members.append(member)
             self._joined.set()
@@ -156,7 +166,7 @@ class _Member:
         self._state: Final = state
         self._inputs: Final = inputs
         stored = _stored(state.value)
-        state.on_deposed = self._merge
+        state.on_facts = self._take_facts
         self.phones: Final = [Phone(given, stored.phones.get(given), anyio.current_time()) for given in person.phones]
         self._whereabouts = stored.owntracks
         self._tracked = Sign()
@@ -203,7 +213,7 @@ class _Member:
             await self._inputs.changed()
         return last
 
-    def _merge(self, value: Any) -> None:
+    def _take_facts(self, value: Any) -> None:
         """Take what the app has told another host. Whether the person is at home is then decided again."""
         self._whereabouts = owntracks.newer(self._whereabouts, _stored(value).owntracks)
         self.wake()

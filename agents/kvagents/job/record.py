@@ -8,6 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
+from kvagents.framework.planning.stored_times import ClockStep, StoredTimes
+from kvagents.framework.toolbox.memory import Memory, dated_by, greatest
 from kvagents.job.config import Spec
 from kvnode.core.path import Path
 from kvnode.data.system.backoff import backoff_s
@@ -19,6 +21,13 @@ STEADY_S: Final = 60.0
 """A service that has run this long counts as working, and its back-off starts over."""
 ON_TIME_S: Final = 60.0
 INTERRUPTED: Final = "was interrupted"
+MEMORY: Final = Memory(
+    facts={
+        **dict.fromkeys(("runs", "failures", "restarts", "started", "checked"), greatest),
+        **dict.fromkeys(("cause", "attempts", "ended", "retry", "last"), dated_by("started")),
+    },
+    decisions=("host", "running", "next", "schedule"),
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,10 +86,20 @@ class Record:
             return latest
         return None
 
-    def shift(self, step: timedelta) -> None:
+    def recall(self, times: StoredTimes, now: datetime) -> None:
+        """Take over the times of an earlier run of the agent."""
+        self.started = self.started and times.recall(self.started, now)
+        self.retry = self.retry and times.recall(self.retry, now + timedelta(seconds=LONGEST_RETRY_S))
+
+    def shift(self, step: ClockStep) -> None:
         """Follow a step of the clock, so that the interval and the wait for a retry keep their length."""
-        self.started = self.started and self.started + step
-        self.retry = self.retry and self.retry + step
+        self.started = self.started and step.deadline(self.started)
+        self.retry = self.retry and step.deadline(self.retry)
+
+    def take_facts(self, merged: Record) -> None:
+        """Take over the runs on another host."""
+        for name in MEMORY.facts:
+            setattr(self, name, getattr(merged, name))
 
     def adopt_schedule(self, spec: Spec, now: datetime) -> None:
         """Skip the past of the times that an edit has added to ``at``: they were not missed."""

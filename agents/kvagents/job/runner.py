@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, suppress
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
@@ -16,11 +16,11 @@ import anyio
 
 from kvagents.framework import Failed, Inputs, Link, Machine, WatchItem
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
+from kvagents.framework.toolbox.followed_clock import FollowedClock
 from kvagents.framework.toolbox.text import printable
-from kvagents.framework.tree.reverts import without_reverts
 from kvagents.job.config import EACH, Spec
 from kvagents.job.process import find_program, run_program
-from kvagents.job.record import INTERRUPTED, RECORDS, STEADY_S, Record, RunEnd
+from kvagents.job.record import INTERRUPTED, MEMORY, RECORDS, STEADY_S, Record, RunEnd
 from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM
@@ -36,7 +36,7 @@ MAX_PENDING: Final = 10
 
 async def serve(spec: Spec, link: Link, host: str) -> None:
     """Run the job whenever it is due, until cancelled."""
-    async with binding_state(link, _on_host(RECORDS / link.path[2:], spec, host)) as state:
+    async with binding_state(link, _on_host(RECORDS / link.path[2:], spec, host), MEMORY) as state:
         await _Runner(spec, link, host, state).run()
 
 
@@ -61,8 +61,9 @@ class _Runner:
         self._watched: Change | None = None
         self._is_listening = spec.when is None
         self._is_overwritten = False
-        self._stepped = SYSTEM.stepped()
-        self._inherited_start: Final = self._record.started
+        self._clock: Final = FollowedClock(link)
+        self._record.recall(self._clock.times, link.wall())
+        state.on_facts = self._take_facts
         self._trusted_check = self._record.checked
         """The value of `checked` before the clock jumped."""
         self._wake = anyio.Event()
@@ -81,7 +82,7 @@ class _Runner:
             stack.callback(link.subscribe(self._state.path, self._hear_record))
             if self._spec.when is not None:
                 inputs = await stack.enter_async_context(link.inputs({"when": self._spec.when}))
-                hear = without_reverts(partial(self._hear_trigger, inputs))
+                hear = partial(self._hear_trigger, inputs)
                 stack.callback(link.subscribe(self._spec.when, hear))
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._check_periodically)
@@ -104,6 +105,13 @@ class _Runner:
 
     def _trigger(self, value: Any) -> None:
         self._pending.append(("when", f"{json.dumps(to_data(value), ensure_ascii=False)}\n".encode()))
+
+    def _take_facts(self, merged: Any) -> None:
+        runs = self._record.runs
+        self._record.take_facts(Record.from_value(merged))
+        if self._record.runs > runs:  # a run that seemed missed has happened
+            self._report()
+        self._wake.set()
 
     def _hear_record(self, item: WatchItem) -> None:
         if isinstance(item, Change):
@@ -141,10 +149,8 @@ class _Runner:
     def _now(self) -> datetime:
         """Return the wall time, after moving the record along with any step of the clock."""
         record = self._record
-        stepped = SYSTEM.stepped()
-        step = timedelta(seconds=stepped - self._stepped)
-        self._stepped = stepped
-        if record.started != self._inherited_start:  # an earlier run's clock may have been right
+        step = self._clock.take_step()
+        if step is not None:
             record.shift(step)
         now = self._link.wall()
         trusted = self._trusted_check

@@ -7,8 +7,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from kvagents.framework import Link, WatchItem
-from kvagents.framework.tree.reverts import Reverts
-from kvnode.client import Change, EventItem, Gap, Uptodate
+from kvnode.client import EventItem
 from kvnode.core.path import Path
 
 Hear = Callable[[WatchItem], None]
@@ -32,7 +31,7 @@ class OwnEvents:
 
     def subscribe(self, link: Link, path: Path, hear: Hear, *, below: bool = False) -> Callable[[], None]:
         """Subscribe, and return a function to unsubscribe."""
-        unsubscribe = link.subscribe(path, hear if below else _without_reverts(hear), below=below)
+        unsubscribe = link.subscribe(path, hear, below=below)
         subscribers = self._subscribers.setdefault(path, [])
         subscribers.append((link, hear, below))
 
@@ -54,26 +53,3 @@ class OwnEvents:
             for other, hear, below in subscribers.get(path[:size], ()):
                 if other is not link and other.kv is link.kv and (below or size == len(path)):
                     hear(EventItem(path, value, author or "", "", 0))
-
-
-def _without_reverts(hear: Hear) -> Hear:
-    """Leave out a retained message that is back because the node has lost a newer one in a crash.
-
-    Only an operator's watch reports that as a gap, so a write that was replaced before also counts.
-    """
-    last: Change | None = None
-    reverts = Reverts()
-    is_after_gap = False
-
-    def filtered(item: WatchItem) -> None:
-        nonlocal last, is_after_gap
-        if isinstance(item, Change):
-            before, last = last, item
-            is_older = is_after_gap and before is not None and item.stamp < before.stamp
-            if not item.deleted and (reverts.is_revert(item) or is_older):
-                return
-        elif isinstance(item, (Gap, Uptodate)):
-            is_after_gap = isinstance(item, Gap)
-        hear(item)
-
-    return filtered

@@ -41,7 +41,7 @@ from kvagents.notify.answers import Answers
 from kvagents.notify.config import Channel, Ntfy, PushService, read_channel
 from kvagents.notify.delivery import check_allowed, deliver
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
-from kvagents.notify.outbox import Outbox, Parcel
+from kvagents.notify.outbox import Outbox, Parcel, memory
 from kvagents.notify.questions import Questions, entry_for
 from kvagents.notify.telegram import Bot
 from kvagents.notify.troubles import WATCHED, Troubles
@@ -98,7 +98,8 @@ class Notify(AgentKind[Channel]):
 
     async def run(self, path: Path, spec: Channel, link: Link) -> None:
         """Serve one channel."""
-        async with binding_state(link, STATES / path[2:]) as state, HttpClient(link.machine) as http:
+        items = memory(link.taken_over or link.wall())
+        async with binding_state(link, STATES / path[2:], items) as state, HttpClient(link.machine) as http:
             await _Sender(spec, link, state, http).run()
 
 
@@ -147,7 +148,7 @@ class _Sender:
             link.works(link.path)
         except Failed as error:  # say so now, not when the first message is due
             link.failed(link.path, error.code, error.message)
-        self._state.on_deposed = self._adopt
+        self._state.on_facts = self._take_facts
         with ExitStack() as stack:
             stack.callback(self._save)
             stack.callback(link.on_hosts(self._follow_hosts))
@@ -220,9 +221,10 @@ class _Sender:
                 self._link.failed(self._link.path / ("actions",), error.code, f"a question is not stored: {error}")
             del self._unopened[entry]
 
-    def _adopt(self, ledger: Any) -> None:
-        self._outbox.adopt(ledger)
+    def _take_facts(self, ledger: Any) -> None:
+        self._outbox.take_facts(ledger)
         self._save()
+        self._wake.set()
 
     def _follow_hosts(self) -> None:
         """Give up a delivery on a host without a cable. It would arrive with the cable, after the new lead's own."""
@@ -271,6 +273,7 @@ class _Sender:
             if parcel is not None and may_send:
                 with anyio.CancelScope() as self._delivery:
                     await self._send(parcel)
+                self._save()
                 return
             if self._outbox.ledger.deferred and may_send:
                 wait_s = self._resend_at - anyio.current_time()

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
+from kvagents.framework.toolbox.memory import Entry, Memory, greatest, least
 from kvagents.notify.config import Channel
 from kvagents.notify.message import PRIORITIES, Notification, shortened
 from kvagents.notify.troubles import Trouble
@@ -51,6 +52,33 @@ class Ledger:
     """When the channel began to listen."""
     alive: str | None = None
     """The date of the last sign of life."""
+
+
+def memory(started: datetime) -> Memory:
+    """Declare the ledger of an instance that has `started` at that time."""
+
+    def unsent(name: str, own: Entry, other: Entry) -> Any:
+        """Add the messages that waited on a host which this one has replaced without hearing of them."""
+        if _last_events("heard", own, other) == own["heard"]:
+            return own[name]
+        known = [*own[name], *filter(None, [own["last"]])]
+        texts = {message["text"] for message in known}
+        missed = [message for message in other[name] if message["time"] < started and message["text"] not in texts]
+        return [*missed, *own[name]]
+
+    return Memory(
+        facts={
+            "queue": unsent,
+            "heard": _last_events,
+            "since": least,
+            **dict.fromkeys(("sent", "dropped", "alive"), greatest),
+        },
+        decisions=("reported", "last", "deferred"),
+    )
+
+
+def _last_events(name: str, own: Entry, other: Entry) -> Any:
+    return {sender: greatest(sender, own[name], other[name]) for sender in other[name] | own[name]}
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,10 +134,20 @@ class Outbox:
         if len(heard) > MAX_SENDERS:
             del heard[next(iter(heard))]
 
-    def adopt(self, stored: Any) -> None:
-        """Note the events in the ledger of a deposed instance, which may have delivered them."""
-        for sender, number in Outbox(self._channel, stored).ledger.heard.items():
+    def take_facts(self, stored: Any) -> None:
+        """Take over a merged ledger. The messages of this run stay the same objects, since one may be on its way."""
+        ledger = self.ledger
+        merged = Outbox(self._channel, stored).ledger
+        for sender, number in merged.heard.items():
             self.hear(sender, number)
+        for message in merged.queue:
+            if message not in ledger.queue and message not in self._inherited:
+                self._inherited.add(message)
+                self.add(message)
+        ledger.since = merged.since
+        ledger.sent = merged.sent
+        ledger.dropped = merged.dropped
+        ledger.alive = merged.alive
 
     def greet(self, troubles: Mapping[str, Trouble], now: datetime) -> None:
         """Queue today's sign of life, if it is due."""

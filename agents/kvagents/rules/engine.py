@@ -70,13 +70,15 @@ class Engine:
 
     # -- rules -------------------------------------------------------------------------------------------------
 
-    def add(self, rule: Rule, state: State | None, now: datetime) -> None:
+    def add(self, rule: Rule, state: State | None, now: datetime, *, may_be_outdated: bool = False) -> None:
         """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
         self._times = self._times or StoredTimes(now)
         if rule.path not in self._started_at:
             self._started_at[rule.path] = now
             running.recall(self._times, now)
+            if may_be_outdated and state is not None:
+                running.distrust(now)
         running.read_times(self.facts, now)
         for source in _followed_inputs(self._rules[rule.path].rule) if rule.path in self._rules else ():
             self._dependents[source].pop(rule.path, None)
@@ -228,7 +230,9 @@ class Engine:
             if not is_quiet and (is_event or self._last_values.get(path, fact.value) != fact.value):
                 age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
                 elsewhere = fact.time if fact.is_remote else None
-                trigger = Trigger(fact.value, self._last_values.get(path), age_s, written_elsewhere=elsewhere)
+                trigger = Trigger(
+                    fact.value, self._last_values.get(path), age_s, written_elsewhere=elsewhere, is_event=is_event
+                )
                 self._trigger(path, trigger, now, fact.author)
             self._last_values[path] = fact.value
         elif fact.value is not None:
@@ -262,7 +266,7 @@ class Engine:
 
     def hear_event(self, path: Path, value: Any, now: datetime, author: str = "") -> None:
         """Trigger the rules that wait for events at `path`."""
-        self._trigger(path, Trigger(value, None), now, author)
+        self._trigger(path, Trigger(value, None, is_event=True), now, author)
 
     def hear_missed(self, rule: Path, seen: Mapping[Path, Any], now: datetime) -> None:
         """Trigger one rule for each value of its ``when`` that differs from the last one that another host has seen."""

@@ -122,6 +122,8 @@ class Evaluator:
         rule = running.rule
         if not rule.moves_doors or (running.is_new and running.state.since is None):
             return timedelta()
+        if unknown_age := running.unknown_age(now - delay):
+            return unknown_age
         follows_clock = running.clock_at is not None or bool(rule.recent)
         if follows_clock and not running.is_first_evaluation:
             return timedelta()
@@ -318,7 +320,8 @@ class Evaluator:
             running.caused_at = now - timedelta(seconds=trigger.age_s)
             self._prepare(running, now, given)
             done = self._outputs.done_elsewhere(running.rule, trigger.written_elsewhere)
-            self._steps.start(running, "do", running.cause, now, given, done, late_by=trigger.late_by)
+            late_by = trigger.late_by if trigger.is_event else trigger.late_by + running.unknown_age(now)
+            self._steps.start(running, "do", running.cause, now, given, done, late_by=late_by)
 
     def _evaluate_edge(self, running: Running, edge: Edge, now: datetime) -> None:
         given = running.rule.naming(edge.name)
@@ -326,7 +329,7 @@ class Evaluator:
         if self._holds(running, given, now) and self._may_run(running, now):
             running.caused_at = now
             self._prepare(running, now, given)
-            self._steps.start(running, "do", running.cause, now, given)
+            self._steps.start(running, "do", running.cause, now, given, late_by=running.unknown_age(now))
 
     def _is_late(self, running: Running, trigger: Trigger, given: Mapping[str, Any], now: datetime) -> bool:
         """A cut makes one change late. If the next is late too, a clock is probably wrong."""
@@ -386,7 +389,7 @@ class Evaluator:
             running.trouble = None
             running.caused_at = now
             self._prepare(running, now, given)
-            self._steps.start(running, "do", running.cause, now, given, late_by=now - time)
+            self._steps.start(running, "do", running.cause, now, given, late_by=now - time + running.unknown_age(time))
         state.done = now
 
     def _holds(self, running: Running, given: Mapping[str, Any], now: datetime) -> bool | None:

@@ -12,7 +12,6 @@ from typing import Any, Final, NamedTuple
 import anyio
 
 from kvagents.framework import Failed, Inputs, Known, Link, WatchItem, as_path
-from kvagents.framework.tree.reverts import without_reverts
 from kvagents.rules.engine import Engine
 from kvagents.rules.facts import MISSING, Fact
 from kvagents.rules.rule import MAX_MEMBERS, Aggregate
@@ -112,7 +111,7 @@ class Intake:
                 self._hear_event(item, inputs.point(str(path)), link)
             self._wake.set()
 
-        return link.subscribe(path, without_reverts(hear))
+        return link.subscribe(path, hear)
 
     def _hear_event(self, event: EventItem, point: Point, link: Link) -> None:
         key = event.session, event.seq

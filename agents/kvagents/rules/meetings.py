@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from kvagents.framework.planning.stored_times import FIRST_DATE
+from kvagents.framework.toolbox.inbox import entry_of
 from kvagents.rules.asking import QUESTION, TWIN
-from kvagents.rules.rule import Rule
+from kvagents.rules.rule import ANSWER, Rule
 from kvagents.rules.running import Running
 from kvagents.rules.state import State
 from kvnode.core.path import Path
@@ -35,7 +37,7 @@ def take_facts(running: Running, other: State) -> None:
     """Correct a rule's own state by what the other host knows."""
     own = running.state
     own.earlier |= _borrowed_notes(own, other)
-    question = question_of(other)
+    question = question_of(other) or _answered_question(own, other)
     if question is not None and running.given.get(QUESTION) not in (None, question):
         running.given = {**running.given, TWIN: question}
 
@@ -43,6 +45,19 @@ def take_facts(running: Running, other: State) -> None:
 def question_of(state: State) -> Path | None:
     """Return the question that a stored run waits for."""
     return None if state.progress is None else state.progress.given.get(QUESTION)
+
+
+def _answered_question(own: State, other: State) -> Path | None:
+    """Return the question of the other host's last run, if it was answered after this host had asked its own."""
+    if not own.runs or not other.runs:
+        return None
+    answer = other.runs[0].inputs.get(ANSWER)
+    if answer is None or answer.get("time", FIRST_DATE) < own.runs[0].time:
+        return None
+    for path, message in other.runs[0].sent.items():
+        if isinstance(message, dict) and QUESTION in message:
+            return entry_of(path, message[QUESTION])
+    return None
 
 
 def _borrowed_notes(own: State, other: State) -> dict[Path, object]:

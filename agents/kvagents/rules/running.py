@@ -22,6 +22,9 @@ SUSPENSION: Final = timedelta(minutes=10)
 """How long a rule is suspended after a loop."""
 REPEATS_AFTER: Final = timedelta(hours=2)
 """If the clock is set back by more than this, the times of ``at`` that come again are run again."""
+UNSURE_FOR: Final = timedelta(minutes=1)
+UNKNOWN_AGE: Final = timedelta(days=1)
+"""This is too old for any door."""
 
 
 class Trouble(NamedTuple):
@@ -44,6 +47,7 @@ class Trigger(NamedTuple):
     path: Path | None = None
     late_by: timedelta = timedelta()
     """The time since the slot of a week has begun."""
+    is_event: bool = False
 
 
 @dataclass(slots=True, eq=False)
@@ -84,6 +88,8 @@ class Running:
     """The actions of this run that the other side of a split has carried out."""
     late_by: timedelta = timedelta()
     """The time by which the run began too late, as after an outage."""
+    unsure_until: datetime | None = None
+    """Until then, a change may be one that a host which is still off has handled long ago."""
     is_paused: bool = False
     before: dict[Path, Any] = field(default_factory=dict)
     """The values that the run in progress has replaced; None where they were unknown."""
@@ -220,12 +226,22 @@ class Running:
             if want.postponed is not None:
                 state.wants[path] = replace(want, postponed=ending(want.postponed, rule.hands_s))
 
+    def distrust(self, now: datetime) -> None:
+        """Move no door by the stored state, which may be outdated. Devices get a minute to say how they are."""
+        self.unsure_until = now + UNSURE_FOR
+        self.late_by = UNKNOWN_AGE
+
+    def unknown_age(self, time: datetime) -> timedelta:
+        """Return the time by which a change may be older than it seems."""
+        return UNKNOWN_AGE if self.unsure_until is not None and time < self.unsure_until else timedelta()
+
     def shift(self, step: ClockStep) -> None:
         """Move the rule's times by a step of the clock."""
         state, now = self.state, step.now
         self.step_at, state.waits, state.stopped, state.lost = (
             time and step.deadline(time) for time in (self.step_at, state.waits, state.stopped, state.lost)
         )
+        self.unsure_until = self.unsure_until and self.unsure_until + step.size
         state.repeat = state.repeat and replace(state.repeat, due=step.deadline(state.repeat.due))
         state.progress = state.progress and replace(state.progress, due=step.deadline(state.progress.due))
         state.wants = {path: want.shifted(step) for path, want in state.wants.items()}

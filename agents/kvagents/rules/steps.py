@@ -228,7 +228,7 @@ class Steps:
         self._outputs.want(running, write, want)
 
     def abandon(self, running: Running, now: datetime) -> None:
-        """Undo what a run has begun, because its rule or its agent stops. That is no reason to move a door."""
+        """Undo what a run has begun, because its rule or its agent stops. Doors stay as they are."""
         finish = running.state.finish
         doors = [
             write.command

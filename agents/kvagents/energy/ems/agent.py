@@ -5,19 +5,23 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from typing import ClassVar, Final
 
 import anyio
 
 from kvagents.energy.ems.controller import Decision, SiteController
 from kvagents.energy.ems.ledger import Ledger
+from kvagents.energy.ems.loads import Need
+from kvagents.energy.ems.memory import NEED
 from kvagents.energy.ems.quarters import ENERGIES, PRICES, THROTTLED
 from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, Leases
-from kvagents.energy.site import SCHEMA, Site, read_site
+from kvagents.energy.site import SCHEMA, Car, Load, Site, read_site
 from kvagents.energy.times import QUARTER_S
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
+from kvagents.framework.toolbox.binding_state import BindingState
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
@@ -67,12 +71,21 @@ class Ems(EnergyKind[Site]):
             tasks.start_soon(ledger.run)
             with link.explaining(outputs.reasons.get), ExitStack() as stack:
                 stack.callback(outputs.release)
+                for part in (*spec.all(Car), *spec.all(Load)):
+                    stored = inputs.image().last(part.key("need")) or ABSENT
+                    state = BindingState(link, spec.dest / ("need", part.name), stored, NEED)
+                    state.on_facts = partial(_take_need, controller, part.name, link)
+                    outputs.needs[part.name] = stack.enter_context(state.merging())
                 while True:
                     next_cycle = anyio.current_time() + spec.cycle_s
                     image = inputs.image(max_ages, units)
                     await outputs.write(controller.step(image, SYSTEM.steady(), link.wall().timestamp()), image)
                     ledger.write_transitions()
                     await anyio.sleep_until(next_cycle)
+
+
+def _take_need(controller: SiteController, name: str, link: Link, merged: object) -> None:
+    controller.take_need(name, Need.from_value(merged, link.wall().timestamp()))
 
 
 def _slow_inputs(site: Site, config: Config) -> Iterator[Problem]:
@@ -100,6 +113,7 @@ class _Outputs:
         self._why: Final = Leases(link)
         self.reasons: Final[dict[Path, str]] = {}
         """The reason for each setpoint."""
+        self.needs: Final[dict[str, BindingState]] = {}
         self._conditions: Final = Conditions(link)
         units = {**dict.fromkeys(ENERGIES, "kWh"), **dict.fromkeys(PRICES), THROTTLED: "%"}
         for name, unit in units.items():
@@ -108,6 +122,9 @@ class _Outputs:
     async def write(self, decision: Decision, image: Image) -> None:
         site = self._site
         orders = {order.part.name: order for order in decision.orders}
+        for name, state in self.needs.items():
+            need = decision.needs.get(name)
+            state.save(need.value() if need else ABSENT)
         for part in site.parts:
             order = orders.get(part.name)
             turn = Turn.from_value(image.last(part.key("turn")))
@@ -115,9 +132,6 @@ class _Outputs:
             reason = f"{part.name} {order.state}: {order.reason}" if order else ""
             self.reasons.update((part.paths[signal], reason) for signal in part.writes)
             self._conditions.report("safe_state", reason if order and order.problem else "", part.name)
-            need = decision.needs.get(part.name)
-            if (need and need.value()) != image.last(part.key("need")):
-                self._link.tell(site.dest / ("need", part.name), need.value() if need else ABSENT)
         self._conditions.report(CLOCK, "" if SYSTEM.is_set() else "the clock has not been set, so the accounts wait")
         for name, total in decision.quarter.items():
             self._link.tell(site.dest / ("quarter", name), ABSENT if total is None else total)

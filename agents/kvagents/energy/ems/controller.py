@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import timedelta
 from typing import Any, Final, NamedTuple
 
 from kvagents.energy.ems.accounts import Accounts
@@ -21,6 +22,7 @@ from kvagents.energy.times import moment
 from kvagents.energy.words import MODES, mode_of
 from kvagents.framework import shown
 from kvagents.framework.control import Image, clamp, finite
+from kvagents.framework.planning.stored_times import StoredTimes
 
 CLOCK_JUMP_S: Final = 60.0
 BALANCED_W: Final = 50.0
@@ -58,6 +60,10 @@ class SiteController:
         self._batteries: Final = [StorageControl(part, site.grid) for part in site.all(Storage)]
         self._cars: Final = [CarControl(part, site.zone, need(part)) for part in site.all(Car)]
         self._loads: Final = [LoadControl(part, site.zone, need(part)) for part in site.all(Load)]
+        self._times: Final = StoredTimes(moment(wall))
+        for load in self._loads:
+            if load.need is not None and load.need.started is not None:
+                self._times.recall(moment(load.need.started))
         self._circuits: Final = [CircuitControl(part, f"circuit {part.name}") for part in site.all(Circuit)]
         self._root: Final = CircuitControl(site.grid, IMPORT_LIMIT)
         consumers = (part for part in site.parts if isinstance(part, (Car, Load)))
@@ -81,12 +87,20 @@ class SiteController:
         self._meter_should_move = False
         self._operator_limits: Final[dict[str, float]] = {}
 
+    def take_need(self, name: str, need: Need | None) -> None:
+        """Go on from a need in which another host has made progress."""
+        consumers: list[CarControl | LoadControl] = [*self._cars, *self._loads]
+        for consumer in consumers:
+            if consumer.part.name == name:
+                consumer.need = need
+
     def step(self, image: Image, now: float, wall: float) -> Decision:
         """Run one cycle. `now` is monotonic time and `wall` Unix time, both in seconds."""
         situation = self._situation(image, now, wall)
         if situation.jump_s:
+            step = self._times.step(timedelta(seconds=situation.jump_s), moment(wall))
             for load in self._loads:
-                load.follow_jump(situation)
+                load.follow_jump(situation, step)
         for car in self._cars:
             car.observe(situation)
         orders = list(self._drive_batteries(situation))

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from typing import Any, Final
 
 import anyio
 
 from kvagents.energy.ems.accounts import Accounts, Key, added, as_map
+from kvagents.energy.ems.memory import PERIOD, RUN
 from kvagents.energy.site import Site
 from kvagents.framework import Link
+from kvagents.framework.toolbox.binding_state import BindingState
 
 FIRST_WRITE_S: Final = 10.0
 WRITE_EVERY_S: Final = 60.0
@@ -22,7 +25,9 @@ class Ledger:
         self._site: Final = site
         self._accounts: Final = accounts
         self._link: Final = link
-        self._totals: dict[Key, dict[str, Any]] = {}
+        self._periods: Final[dict[Key, BindingState]] = {}
+        self._merging: Final[dict[Key, ExitStack]] = {}
+        self._started: Final = link.wall()
         self._written: dict[Key, Any] = {}
         self._open_records = accounts.open_records
 
@@ -37,13 +42,25 @@ class Ledger:
         try:
             await anyio.sleep(FIRST_WRITE_S)
             while True:
-                for key in self._accounts.amounts.keys() - self._totals.keys():
-                    async with self._link.inputs({"period": self._site.dest / key}) as inputs:
-                        self._totals[key] = as_map(as_map(inputs.image().last("period")).get("accounts"))
+                for key in self._accounts.amounts.keys() - self._periods.keys():
+                    await self._open(key)
                 self._write()
                 await anyio.sleep(WRITE_EVERY_S)
         finally:
             self._write()
+            for key in list(self._periods):
+                self._close(key)
+
+    async def _open(self, key: Key) -> None:
+        path = self._site.dest / key
+        async with self._link.inputs({"period": path}) as inputs:
+            self._periods[key] = BindingState(self._link, path, inputs.image().last("period"), PERIOD)
+            self._merging[key] = ExitStack()
+            self._merging[key].enter_context(self._periods[key].merging())
+
+    def _close(self, key: Key) -> None:
+        del self._periods[key]
+        self._merging.pop(key).close()
 
     def _write(self) -> None:
         self._write_changed(self._take_records() | self._take_periods())
@@ -54,16 +71,28 @@ class Ledger:
         return entries
 
     def _take_periods(self) -> dict[Key, Any]:
-        """Move the new amounts into the totals, and return their entries. A period whose total is unread waits."""
+        """Book the new amounts, and return the entries of the running periods. One whose total is unread waits."""
         amounts = self._accounts.amounts
         entries: dict[Key, Any] = {}
-        self._totals = {key: self._totals[key] for key in amounts if key in self._totals}
-        for key, totals in self._totals.items():
+        for key in self._periods.keys() - amounts.keys():
+            self._close(key)
+        for key, state in self._periods.items():
             _, length, period = key
-            totals |= {name: added(totals.get(name), new) for name, new in amounts.pop(key).items()}
-            entries[key] = {"currency": self._site.currency, "accounts": dict(totals)}
-            entries["accounts", RUNNING[length]] = entries[key] | {"period": period}
+            totals = self._book(state, amounts.pop(key))
+            entries["accounts", RUNNING[length]] = totals | {"period": period}
         return entries
+
+    def _book(self, state: BindingState, amounts: dict[str, dict[str, Any]]) -> dict[str, Any]:
+        stored = as_map(state.value)
+        before = as_map(stored.get("accounts"))
+        accounts = before | {name: added(before.get(name), new) for name, new in amounts.items()}
+        totals = {"currency": self._site.currency, "accounts": accounts}
+        run = as_map(stored.get(RUN))
+        if run.get("since") != self._started:
+            run = {"since": self._started, "base": before}
+        if any(stored.get(name) != value for name, value in totals.items()):
+            state.save(totals | {RUN: run | {"until": self._link.wall()}})
+        return totals
 
     def _write_changed(self, entries: dict[Key, Any]) -> None:
         for key, value in entries.items():

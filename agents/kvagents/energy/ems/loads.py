@@ -15,6 +15,7 @@ from kvagents.energy.ems.situation import Order, Situation, Timer
 from kvagents.energy.site import VOLTAGE, Load
 from kvagents.energy.times import DAY_S, QUARTER_S, moment, next_time, timestamp
 from kvagents.framework.control import finite
+from kvagents.framework.planning.stored_times import ClockStep
 
 START_AFTER_S: Final = 60.0
 UNSEEN_S: Final = 30.0
@@ -52,12 +53,12 @@ class LoadControl:
         self._zone: Final = zone
         self._surplus_timer: Final = Timer()
 
-    def follow_jump(self, now: Situation) -> None:
+    def follow_jump(self, now: Situation, step: ClockStep) -> None:
         """After a jump of the clock, a run keeps its length, and a deadline is not taken to have passed."""
         if self.need is not None:
             started = self.need.started
             if started is not None and started <= now.wall - now.jump_s:  # a later one is from before a wrong boot
-                started += now.jump_s
+                started = step.deadline(moment(started)).timestamp()
             self.need = Need(next_time(self.part.by, now.wall, self._zone), started=started)
 
     def running_s(self, now: Situation) -> float | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import UTC
+from functools import partial
 from typing import Any, ClassVar, Final
 
 import anyio
@@ -12,12 +13,14 @@ import anyio
 from kvagents.energy.heat.config import SCHEMA, Plant, is_still_wanted, read_plant
 from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.inputs import Wiring
-from kvagents.energy.heat.saved import restore, save
+from kvagents.energy.heat.saved import MEMORY, count_outage, manuals, restore, save, take_facts
 from kvagents.energy.heat.why import explain, level
 from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, Leases
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
+from kvagents.framework.toolbox.binding_state import BindingState
+from kvagents.framework.toolbox.followed_clock import FollowedClock
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
 
@@ -80,8 +83,9 @@ class Heat(EnergyKind[Plant]):
         async with link.inputs(wiring.paths) as inputs:
             link.up()
             link.outputs.declare_manual(spec.dest / "mode")
-            cycle = _Cycle(spec, wiring, link, inputs.image().last("saved"))
-            with ExitStack() as stack:
+            state = BindingState(link, spec.dest / "saved", inputs.image().last("saved"), MEMORY)
+            with state.merging(), ExitStack() as stack:
+                cycle = _Cycle(spec, wiring, link, state)
                 stack.callback(cycle.release)
                 stack.enter_context(link.explaining(cycle.reason))
                 stack.callback(link.on_connection(note))
@@ -106,7 +110,11 @@ def _stored_plant(config: Config) -> Plant | None:
 
 
 class _Cycle:
-    def __init__(self, plant: Plant, wiring: Wiring, link: Link, saved: Any) -> None:
+    def __init__(self, plant: Plant, wiring: Wiring, link: Link, state: BindingState) -> None:
+        saved = state.value
+        self._state: Final = state
+        self._restored: Final = saved
+        self._clock: Final = FollowedClock(link)
         self._plant: Final = plant
         self._wiring: Final = wiring
         self._link: Final = link
@@ -117,7 +125,9 @@ class _Cycle:
         self._turns: Final[dict[str, Turn]] = {}
         self._saved_for: object = None
         self._rows: dict[str, Any] = {}
+        self._started: Final = self._controller.now
         restore(self._controller, saved)
+        state.on_facts = partial(take_facts, self._controller)
         if isinstance(saved, dict) and isinstance(saved.get("fitted"), list):
             wiring.expect(saved["fitted"])
 
@@ -135,6 +145,9 @@ class _Cycle:
         self._conditions.report(CLOCK, "the clock has not been set, so the rooms are kept warm" if lacks_time else "")
         self._follow_turns(image, now)
         local = self._local()
+        step = self._clock.take_step()
+        if step is not None and step.is_first_setting:
+            count_outage(controller, self._restored, self._started, step.size.total_seconds())
         controller.notice_clock_step(now, local)
         setpoints = controller.step(inputs, now, local)
         self._save(now)
@@ -167,10 +180,12 @@ class _Cycle:
 
     def _save(self, now: float) -> None:
         fitted = sorted(self._wiring.fitted)
-        triggers = now // SAVE_EVERY_S, fitted, [(one.state, one.errors) for one in self._controller.sources]
+        sources = [(one.state, one.errors) for one in self._controller.sources]
+        by_hand = [manual.is_active for manual in manuals(self._controller)]
+        triggers = now // SAVE_EVERY_S, fitted, sources, by_hand
         if triggers != self._saved_for:
             self._saved_for = triggers
-            self._link.tell(self._plant.dest / "saved", save(self._controller) | {"fitted": fitted})
+            self._state.save(save(self._controller) | {"fitted": fitted})
 
     def release(self) -> None:
         for leases in (*self._devices.values(), self._reports):

@@ -2,14 +2,30 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from kvagents.energy.heat.circuit import INTEGRAL_RANGE, SLOPE_RANGE
 from kvagents.energy.heat.controller import CLOCK_STEP_S, HeatController
+from kvagents.energy.heat.manual import LEAVE_S, Manual
 from kvagents.energy.heat.source import IDLE
 from kvagents.energy.times import DAY_S
 from kvagents.framework.control import clamp, finite
+from kvagents.framework.toolbox.memory import Memory, dated_by, each, greatest
+
+_CIRCUIT: Final = Memory(facts={"manual": greatest}, decisions=("integral", "slope"))
+_SOURCE: Final = Memory(
+    facts={
+        **dict.fromkeys(("stopped", "failed", "manual"), greatest),
+        **dict.fromkeys(("errors", "error"), dated_by("failed")),
+    },
+    decisions=("busy", "starts"),
+)
+MEMORY: Final = Memory(
+    facts={"disinfected": greatest, "circuits": each(_CIRCUIT), "sources": each(_SOURCE)},
+    decisions=("local", "mean", "boiler_season", "fitted"),
+)
 
 
 def save(controller: HeatController) -> dict[str, Any]:
@@ -20,7 +36,14 @@ def save(controller: HeatController) -> dict[str, Any]:
         "mean": controller.mean,
         "boiler_season": controller.is_boiler_season,
         "disinfected": controller.water.disinfected if controller.water else None,
-        "circuits": {one.circuit.name: {"integral": one.integral, "slope": one.slope} for one in controller.circuits},
+        "circuits": {
+            one.circuit.name: {
+                "integral": one.integral,
+                "slope": one.slope,
+                "manual": finite(one.manual.until + offset),
+            }
+            for one in controller.circuits
+        },
         "sources": {
             one.source.name: {
                 "busy": one.state not in IDLE,
@@ -29,6 +52,7 @@ def save(controller: HeatController) -> dict[str, Any]:
                 "error": one.error,
                 "stopped": finite(one.stopped + offset),
                 "failed": finite(one.failed + offset),
+                "manual": finite(one.manual.until + offset),
             }
             for one in controller.sources
         },
@@ -41,8 +65,7 @@ def restore(controller: HeatController, saved: object) -> None:
     local = controller.local
     saved = _map(saved)
     then = _number(saved, "local", 0)
-    # A clock that is behind, as before it is set, cannot measure the pause, which then counts as zero.
-    behind_s = then - local if then - local > CLOCK_STEP_S else 0
+    behind_s = _behind_s(saved, local)
     local += behind_s
     if abs(local - then) < DAY_S and finite(saved.get("mean")) is not None:
         controller.mean = clamp(saved["mean"], -60, 60)
@@ -53,6 +76,7 @@ def restore(controller: HeatController, saved: object) -> None:
         kept = _map(_map(saved.get("circuits")).get(circuit.circuit.name))
         circuit.integral = clamp(_number(kept, "integral", circuit.integral), *INTEGRAL_RANGE)
         circuit.slope = clamp(_number(kept, "slope", circuit.slope), *SLOPE_RANGE)
+        _leave_alone(circuit.manual, kept, now, local)
     for one in controller.sources:
         kept = _map(_map(saved.get("sources")).get(one.source.name))
         one.errors = max(0, int(_number(kept, "errors", 0)))
@@ -60,9 +84,63 @@ def restore(controller: HeatController, saved: object) -> None:
         one.starts = int(_number(kept, "starts", 0)) if then // DAY_S == local // DAY_S else 0
         one.stopped = now + min(0, _number(kept, "stopped", one.stopped) - local)
         one.failed = now + min(0, _number(kept, "failed", one.failed) - local)
+        _leave_alone(one.manual, kept, now, local)
         if kept.get("busy"):
             one.state = "down"
             one.stopped = now
+
+
+def count_outage(controller: HeatController, saved: object, started: float, step_s: float) -> None:
+    """Age the restored times by the time without power, which the first setting of the clock has revealed.
+
+    Call this before the controller hears of the step. It was made at the steady time `started`.
+    """
+    local_at_start = controller.local - (controller.now - started)
+    outage_s = max(step_s - _behind_s(_map(saved), local_at_start), 0)
+    if controller.water and controller.water.disinfected < local_at_start:
+        controller.water.disinfected -= outage_s
+    for one in controller.sources:
+        if one.stopped < started:
+            one.stopped -= outage_s
+        if one.failed < started:
+            one.failed -= outage_s
+    for manual in manuals(controller):
+        if manual.until <= started + LEAVE_S:
+            manual.until -= outage_s
+
+
+def take_facts(controller: HeatController, merged: object) -> None:
+    """Take over what has happened while another host ran the plant."""
+    now = controller.now
+    local = controller.local
+    merged = _map(merged)
+    if water := controller.water:
+        water.disinfected = clamp(_number(merged, "disinfected", water.disinfected), water.disinfected, local)
+    for circuit in controller.circuits:
+        _leave_alone(circuit.manual, _map(_map(merged.get("circuits")).get(circuit.circuit.name)), now, local)
+    for one in controller.sources:
+        kept = _map(_map(merged.get("sources")).get(one.source.name))
+        one.errors = max(0, int(_number(kept, "errors", one.errors)))
+        one.error = str(kept.get("error")) if one.errors else ""
+        one.stopped = clamp(now + _number(kept, "stopped", -math.inf) - local, one.stopped, now)
+        one.failed = clamp(now + _number(kept, "failed", -math.inf) - local, one.failed, now)
+        _leave_alone(one.manual, kept, now, local)
+
+
+def manuals(controller: HeatController) -> list[Manual]:
+    """Return the switches that a person can take over."""
+    return [one.manual for one in controller.sources] + [one.manual for one in controller.circuits]
+
+
+def _leave_alone(manual: Manual, kept: Mapping[str, Any], now: float, local: float) -> None:
+    left_s = _number(kept, "manual", -math.inf) - local
+    manual.until = max(manual.until, now + min(left_s, LEAVE_S))
+
+
+def _behind_s(saved: Mapping[str, Any], local: float) -> float:
+    """A clock that is behind, as before it is set, cannot measure the pause, which then counts as zero."""
+    behind_s = _number(saved, "local", 0) - local
+    return behind_s if behind_s > CLOCK_STEP_S else 0
 
 
 def _map(value: object) -> Mapping[str, Any]:

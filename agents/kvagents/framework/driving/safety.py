@@ -64,6 +64,8 @@ class Safety:
             if part.has(target.value):
                 if habits.opens_a_way:
                     self._sender.close_error(part)
+            elif part.awaits_hosts and habits.needs_cause(target.value):  # the other host may have seen the hold end
+                self._sender.report_defiance(part, target.value)
             elif not habits.moves_once(target.value):
                 self._sender.correct(part, target)
             elif part is moved and part.delivery is None and habits.is_close(target.value, before):
@@ -87,7 +89,8 @@ def _fill_safety_slot(part: Part, hold: SafetyHold) -> None:
     """Put a safety hold in force. A door that an earlier run has moved for it is not moved again."""
     earlier, habits = part.record.decision, part.traits.habits
     was_moved = earlier is not None and earlier.safety == hold.holder and not part.is_restarted
-    is_due = not (was_moved and habits.is_door)
+    may_be_over = part.awaits_hosts and habits.needs_cause(hold.value)
+    is_due = not (was_moved and (habits.is_door or may_be_over))
     part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=is_due, hold=hold)
     switch = part.main if habits.power(hold.value) is not None else None
     for changed in (part, switch):

@@ -11,7 +11,6 @@ from typing import Any, Final, NamedTuple, Self
 from kvagents.framework.control import Image, Sample
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
-from kvagents.framework.tree.reverts import without_reverts
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
@@ -209,7 +208,7 @@ class Inputs:
         self._followed.add(path)
         if path[:1] != ("@",):
             self._followed.add_entry(ABOUT / path)
-        self._followed.subscribe(path, without_reverts(self._take))
+        self._followed.subscribe(path, self._take)
 
     def _take(self, item: Change) -> None:
         if item.deleted:

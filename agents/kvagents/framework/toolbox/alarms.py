@@ -115,9 +115,10 @@ class Alarms:
         records, taken, timed = {}, [], {}
         for key, alarm in alarms.items():
             old = self._stored(key, now, stepped)
-            if new := advance(
-                alarm, old, self._ack(key, alarm, now), self._steps, now, self._has_followed, doubt=doubt
-            ):
+            was_left_ringing = old is not None and old.state == "ringing" and key not in self._timed
+            own_doubt = timedelta() if was_left_ringing else doubt  # time without power counts for a siren
+            ack = self._ack(key, alarm, now)
+            if new := advance(alarm, old, ack, self._steps, now, self._has_followed, doubt=own_doubt):
                 records[key] = new
                 if new.step > (old.step if old and old.due == new.due else 0):
                     taken.append((self._steps[new.step - 1], new))

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final, TypeVar
 
 from kvagents.framework.tree.kv import WatchItem
-from kvnode.client import Change
+from kvnode.client import Change, Gap, Uptodate
 
 Item = TypeVar("Item", bound=WatchItem)
 
@@ -29,20 +29,36 @@ class Reverts:
         return False
 
 
-def without_reverts(hear: Callable[[Item], None]) -> Callable[[Item], None]:
+def without_reverts(
+    hear: Callable[[Item], None], on_revert: Callable[[Change], None] | None = None
+) -> Callable[[Item], None]:
     """Keep a subscriber to one path at the lost value, which its agent or another host restores.
 
-    Otherwise a bell's last press would act again. A value that is back because a lease has ended is passed on.
+    Otherwise a bell's last press would act again. A value that is back because a lease has ended is passed on, unless
+    `on_revert` is there to take all that come back.
     """
     reverts = Reverts()
-    was_lease = False
+    last: Change | None = None
+    is_after_gap = False
 
     def filtered(item: Item) -> None:
-        nonlocal was_lease
-        if isinstance(item, Change) and not item.deleted:
-            if reverts.is_revert(item) and not was_lease:
-                return
-            was_lease = item.lease is not None
+        nonlocal last, is_after_gap
+        if isinstance(item, Change):
+            if not item.deleted:
+                is_revert = reverts.is_revert(item) or (is_after_gap and _is_older(item, last))
+                if is_revert and on_revert is not None:
+                    on_revert(item)
+                    return
+                if is_revert and last is not None and last.lease is None:
+                    return
+                last = item
+        elif isinstance(item, (Gap, Uptodate)):
+            is_after_gap = isinstance(item, Gap)
         hear(item)
 
     return filtered
+
+
+def _is_older(change: Change, last: Change | None) -> bool:
+    """Recognize a write from before the subscription. Entries below ``@`` are written anew, by whatever clock."""
+    return last is not None and change.stamp < last.stamp and change.path[0] != "@"
