@@ -113,9 +113,9 @@ def _play(file: FilePath, seed: int) -> int:
 def _compare_twins(file: FilePath) -> int:
     differences = 0
     try:
-        text = file.read_text(encoding="utf-8-sig")
+        story = twin.Story.parse(file.read_text(encoding="utf-8-sig"))
         for fault in twin.FAULTS:
-            findings = list(twin.findings(text, [fault]))
+            findings = list(twin.findings(story, [fault]))
             differences += len(findings)
             for line in findings or [f"{fault}: ok"]:
                 say(f"{file}: {line}")

@@ -55,6 +55,8 @@ LAWS: Final = (writes_have_causes, causes_have_writes)
 def _fits(output: Demands, cause: Cause, write: Move) -> bool:
     if not cause.time <= write.time <= cause.until + _wait_s(output.channel):
         return False
+    if cause.sensor and output.is_cut_from_rules(cause.time, write.time):
+        return False
     if write.value in cause.alternatives:
         return True
     if cause.value is WANTED:
@@ -90,7 +92,7 @@ def _is_superseded(output: Demands, cause: Cause, used: Cause) -> bool:
         is_read_elsewhere = any(
             wired.route.compares_clocks and wired.sensor.path == cause.sensor for wired in output.rules
         )
-        harmless = ("radio",) if is_read_elsewhere else ("radio", "clock")
+        harmless = ("radio", "slow") if is_read_elsewhere else ("radio", "slow", "clock")
         return all(fault.kind in harmless or fault.end + REACTION_S < used.time for fault in faults)
     at_hosts = [fault for fault in faults if fault.places.isdisjoint(output.journal.kinds) and fault.kind != "clock"]
     return not at_hosts and cause.until <= used.until + REACTION_S
@@ -156,7 +158,7 @@ def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
 
 
 def _wrong_states(output: Demands) -> Iterator[str]:
-    """Judge a level whenever all its causes have had their time, and at the end. An error is no excuse."""
+    """Judge a level whenever all its causes have had their time, and at the end. An error does not excuse it."""
     channel = output.channel
     if channel.role in ("action", "door", "pulse"):
         return

@@ -69,6 +69,10 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
         age_s = COMMAND_AGE_S + (command.seconds if waits else 0)
         until = _expiring(route, command.time, age_s)
         has_failed = output.moves_door(command.value) and (command, "failed") in output.journal.answers
+        if has_failed and all(
+            fault.kind not in ("radio", "slow") for fault in output.route.between(command.time, until)
+        ):
+            until = min(until, output.journal.answered_at.get(command, math.inf))
         if is_confirmed(output, command) or has_failed:
             until = min(until, command.time + ANSWER_S)
         yield Cause(command.form, command.time, min(until, _overtaken_at(output, command)), command.value)
@@ -219,4 +223,6 @@ def _of_outdated_hosts(output: Demands) -> Iterator[Cause]:
         known = output.channel.at(early.begin)
         if early.begin < late.begin <= early.end < late.recovered and not output.moves_door(known):
             yield Cause("outdated host", early.end - 1, late.recovered, known)
-            yield Cause("return of the newer host", late.end - 1, output.deadline(late.end), WANTED)
+            newer = output.channel.at(late.begin - 0.001)
+            alternatives = () if output.moves_door(newer) else (newer,)
+            yield Cause("return of the newer host", late.end - 1, output.deadline(late.end), WANTED, alternatives)

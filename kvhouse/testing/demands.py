@@ -85,6 +85,14 @@ class Demands:
         """Return the time by which the output's agent and its rules have acted on something at the device."""
         return max(route.deadline(time) for route in (self.route, *(wired.route for wired in self.rules)))
 
+    def is_cut_from_rules(self, begin: float, end: float) -> bool:
+        """Return True if the only link between the rules and the output's agent is cut for this whole time."""
+        if len(self.journal.last_looks) != 2 or not self.hosts.isdisjoint(self.journal.rule_hosts):
+            return False
+        both = {*self.hosts, *self.journal.rule_hosts}
+        cuts = (fault for fault in self.journal.faults if fault.kind.endswith("cut") and fault.places == both)
+        return any(cut.begin < begin and end < cut.end for cut in cuts)
+
     def moves_door(self, value: Any) -> bool:
         """Return True for a write that must not come late, or twice."""
         return self.channel.role in ("action", "door") or (self.channel.role == "pulse" and bool(value))

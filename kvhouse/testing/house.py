@@ -6,9 +6,10 @@ import asyncio
 import random
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
 from functools import cache
+from ipaddress import IPv4Address
 from pathlib import Path as FilePath
 from types import SimpleNamespace
 from typing import Any, Final, TypeVar
@@ -31,6 +32,7 @@ from .files import checked_house, derived_rights, installed
 from .loop import VirtualLoop
 from .mqtt import Mqtt
 from .network import ROUTER, running_place
+from .people import SUBNET, WIFI, Lan
 from .phone import Phone
 from .programs import AgentProgram, NodeProgram, Place, Program
 from .trust import OWNER, Authority
@@ -55,9 +57,10 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
         loop = asyncio.get_running_loop()
         assert isinstance(loop, VirtualLoop)
         result: T | Exception
-        with closing(loop.network):
+        with closing(loop.network), ExitStack() as patches:
             async with anyio.create_task_group() as tasks:
                 house = House(loop, tasks, folder, seed, start)
+                patches.enter_context(patch("kvagents.inv.household.lan", house.lan))
                 try:
                     result = await story(house)
                 except Exception as error:  # kept, or the task group would wrap it
@@ -98,6 +101,7 @@ class House:
 
     def __init__(self, loop: VirtualLoop, tasks: TaskGroup, folder: FilePath, seed: int, start: datetime) -> None:
         self.network: Final = loop.network
+        self.lan: Final = Lan(loop.network)
         self.places: Final[dict[str, Place]] = {}
         self.programs: Final[dict[str, Program]] = {}
         self.nodes: Final[dict[str, NodeProgram]] = {}
@@ -271,10 +275,25 @@ class House:
         with installed(self._kinds):
             self._authority.grant(derived_rights(self._agents, self._entries))
 
+    def start_soon(self, errand: Callable[[], Awaitable[None]]) -> None:
+        """Do something beside the story. It must end by itself."""
+        self._tasks.start_soon(errand)
+
     async def turn(self, path: str, value: Any) -> None:
         """Change an input, or operate the wall switch of an output."""
         channel = self.channel(path)
         await self.devices[channel.device].turn(channel, value)
+
+    def move_phone(self, address: str, *, is_home: bool) -> None:
+        """Let a phone join the place ``wifi``, or leave it. Raises ValueError."""
+        if IPv4Address(address) not in SUBNET:
+            raise ValueError(f"the house's network is {SUBNET}")
+        if WIFI not in self.places:
+            self._add_place(WIFI)
+        if is_home:
+            self.lan.phones.add(address)
+        else:
+            self.lan.phones.discard(address)
 
     def channel(self, path: str) -> Channel:
         """Return what is wired to a point."""

@@ -11,6 +11,7 @@ from contextlib import suppress
 from copy import deepcopy
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any, Final, TypeVar, cast
 
 import anyio
@@ -23,7 +24,7 @@ from kvnode.data.outcomes import Outcome
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.yaml_text import native_documents
 
-from . import cause_laws, device_laws, failover_laws, fitness_laws, mechanism_laws, merge_laws, silence_laws
+from . import cause_laws, device_laws, failover_laws, fitness_laws, mechanism_laws, merge_laws, people, silence_laws
 from .controller import Controller
 from .devices import Device
 from .house import NOON, House, run_house
@@ -81,6 +82,10 @@ class LawsBroken(ScenarioError):
 
 class _Unmet(Exception):
     """An expectation is not met. The message says what was found."""
+
+
+class _Unasked(_Unmet):
+    """No question waits for an answer."""
 
 
 def play(text: str, *, seed: int = 0, kinds: Kinds | None = None, devices: Sequence[type[Device]] = ()) -> Journal:
@@ -347,16 +352,22 @@ class _Player:
 
     @_step("try TEXT")
     async def _try(self, line: str) -> None:
-        with suppress(KvError):
+        with suppress(KvError, _Unasked):
             await self._dispatch(line)
+
+    @_step("meanwhile TEXT")
+    async def _meanwhile(self, line: str) -> None:
+        self._house.start_soon(partial(self._try, line))
 
     @_step("set NAME TEXT[ for TIME][ on NAME]")
     async def _set(self, path: str, text: str, lease: str | None, host: str | None) -> None:
         value, ttl = _value(text), parse_duration(lease) if lease else None
         async with self._house.client(host) as kv:
             self._note_command(kv, "lease" if ttl else "set", path, value, ttl or 0)
+            command = self.journal.commands[-1]
             result = await kv.command(path, value, ttl=ttl)
-            self.journal.answers.append((self.journal.commands[-1], str(result.outcome)))
+            self.journal.answers.append((command, str(result.outcome)))
+            self.journal.answered_at[command] = self._house.age_s
 
     @_step("hold NAME TEXT for TIME[ on NAME]")
     async def _hold(self, path: str, text: str, length: str, host: str | None) -> None:
@@ -379,6 +390,16 @@ class _Player:
             self.journal.events.append(Command(self._house.age_s, "send", path, _value(value), host=kv.node))
             await kv.send(path, _value(value))
 
+    @_step("phone NAME (joins|leaves)")
+    async def _move_phone(self, address: str, verb: str) -> None:
+        self._house.move_phone(address, is_home=verb == "joins")
+
+    @_step("answer TEXT[ on NAME]")
+    async def _answer(self, action: str, host: str | None) -> None:
+        async with self._house.client(host) as kv:
+            if not await people.answer(kv, action):
+                raise _Unasked("no open question has this button")
+
     # -- faults ------------------------------------------------------------------------------------------------
 
     @_step("cut NAME[ from NAME][ (loudly)]")
@@ -389,11 +410,11 @@ class _Player:
     async def _unplug(self, host: str) -> None:
         self._house.network.unplugged.add(self._house.place(host).name)
 
-    @_step("split off TEXT")
-    async def _split(self, names: str) -> None:
+    @_step("split off TEXT[, sharing NAME]")
+    async def _split(self, names: str, shared: str | None) -> None:
         house, side = self._house, names.split()
         for one in side:
-            for other in sorted(house.places.keys() - house.network.chips - set(side)):
+            for other in sorted(house.places.keys() - house.network.chips - {*side, shared or ""}):
                 house.cut(one, other)
 
     @_step("new card in NAME")
@@ -446,12 +467,13 @@ class _Player:
         if verb in ("start", "restart"):
             await self._house.start(name)
 
-    @_step("power (off|on) NAME")
-    async def _power(self, state: str, name: str) -> None:
-        if state == "off":
-            self._house.power_off(name)
-        else:
-            await self._house.power_on(name)
+    @_step("power (off|on) TEXT")
+    async def _power(self, state: str, names: str) -> None:
+        for name in names.split():
+            if state == "off":
+                self._house.power_off(name)
+            else:
+                await self._house.power_on(name)
 
     @_step("(suspend|wake) NAME")
     async def _sleep(self, verb: str, host: str) -> None:
@@ -511,9 +533,10 @@ class _Player:
             raise LookupError(f"this needs an earlier line: listen to {path}")
         _same(self._listeners[path].events, _value(values), "they are")
 
-    @_step("expect no errors[ on NAME]")
-    async def _expect_no_errors(self, host: str | None) -> None:
-        _same((await look_at(self._house, host or next(iter(self._house.nodes)))).errors, {}, "open are")
+    @_step("expect no errors[ but NAME][ on NAME]")
+    async def _expect_no_errors(self, code: str | None, host: str | None) -> None:
+        errors = (await look_at(self._house, host or next(iter(self._house.nodes)))).errors
+        _same({path: text for path, text in errors.items() if text.partition(":")[0] != code}, {}, "open are")
 
     @_step("expect error NAME at NAME[ on NAME]")
     async def _expect_error(self, code: str, top: str, host: str | None) -> None:
@@ -576,7 +599,7 @@ class _Player:
         journal.last_looks = [await look_at(self._house, host) for host in self._house.nodes]
         journal.active_rules = await active_rules(self._house)
         journal.dials, journal.end = dict(self._house.network.dials), anyio.current_time()
-        # The end of the run cuts the power of all devices, which is no part of their history.
+        # The end of the run cuts the power of all devices, which is not part of their history.
         journal = replace(journal, channels=deepcopy(journal.channels))
         self.judged = journal
         if broken := broken_laws(journal, MORE_LAWS):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -10,33 +11,49 @@ from kvhouse.testing import twin
 from kvhouse.testing.journal import Journal
 from kvhouse.testing.twin.law import Period, differences
 from kvhouse.testing.wiring import Channel, Move
+from tests.houses.recipe_stories import twin_houses
 from tests.houses.test_planted_bugs import Bug, plant, returns
 
-STORY = (Path(__file__).parent / "stories/evening.txt").read_text()
-WINDOW_OPEN = 3
-BUGS = {
-    "cut-long-old-clock": {"kvagents.rules.running.Running.recall": returns(None)},
-    "standby-first": {"kvagents.rules.meetings._borrowed_notes": returns({})},
-}
+STORIES = Path(__file__).parent / "stories"
+BUGS = [
+    ("evening", "cut-long-old-clock", "kvagents.rules.running.Running.recall", None),
+    ("evening", "standby-first", "kvagents.rules.meetings._borrowed_notes", {}),
+    ("people", "two-leads", "kvagents.framework.tree.follower.is_inferred", False),
+    ("people", "two-leads-across-an-input", "kvagents.rules.meetings.question_of", None),
+]
+
+
+@cache
+def houses(bus: str) -> dict[str, twin.Story]:
+    own = {file.stem: twin.Story.parse(file.read_text().replace("BUS", bus)) for file in sorted(STORIES.iterdir())}
+    return twin_houses(bus) | own
+
+
+def house_with(recipe: str, bus: str) -> twin.Story:
+    return next(story for names, story in houses(bus).items() if recipe in names.split("+"))
 
 
 @pytest.mark.slow
-def test_a_split_changes_nothing() -> None:
-    assert list(twin.findings(STORY.replace("BUS", "mqtt"), ["split-across-an-input"], [WINDOW_OPEN])) == []
+@pytest.mark.parametrize(
+    ("recipe", "bus", "fault"), [("people", "mqtt", "two-leads-across-an-input"), ("airing", "modbus", "cut-1970")]
+)
+def test_a_fault_changes_nothing(recipe: str, bus: str, fault: str) -> None:
+    assert list(twin.findings(house_with(recipe, bus), [fault])) == []
 
 
 @pytest.mark.proof
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(3600)
 @pytest.mark.parametrize("bus", ["mqtt", "modbus"])
-def test_no_fault_changes_anything(bus: str) -> None:
-    assert list(twin.findings(STORY.replace("BUS", bus), gaps=[WINDOW_OPEN])) == []
+@pytest.mark.parametrize("names", houses("mqtt"))
+def test_no_fault_changes_anything(names: str, bus: str) -> None:
+    assert list(twin.findings(houses(bus)[names])) == []
 
 
 @pytest.mark.proof
-@pytest.mark.parametrize("fault", BUGS)
-def test_the_law_catches_the_bug(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    plant(Bug(0, "", BUGS[fault]), monkeypatch)
-    assert list(twin.findings(STORY.replace("BUS", "modbus"), [fault], [WINDOW_OPEN]))
+@pytest.mark.parametrize(("story", "fault", "function", "result"), BUGS)
+def test_the_law_catches_the_bug(story, fault, function, result, monkeypatch: pytest.MonkeyPatch) -> None:
+    plant(Bug(0, "", {function: returns(result)}), monkeypatch)
+    assert list(twin.findings(house_with(story, "modbus"), [fault]))
 
 
 @pytest.mark.parametrize(
@@ -48,6 +65,9 @@ def test_the_law_catches_the_bug(fault: str, monkeypatch: pytest.MonkeyPatch) ->
         ("action", {110: True}, {}, None),
         ("action", {110: True}, {200: True}, "got True at 200 s"),
         ("action", {200: True}, {}, "did not get"),
+        ("inbox", {101: "open", 120: "open"}, {175: "open (12:01)"}, None),
+        ("inbox", {110: "open"}, {}, "did not get"),
+        ("inbox", {110: "open"}, {110: "open", 130: "open"}, "got open at 130 s"),
     ],
 )
 def test_what_counts_as_a_difference(role, sound, faulty, finding) -> None:
@@ -55,5 +75,5 @@ def test_what_counts_as_a_difference(role, sound, faulty, finding) -> None:
         moves = [Move(0, False, "power"), *(Move(time, value, "agent") for time, value in writes.items())]
         return Journal({"x": Channel("x", role, "bus", 0, {}, moves)})
 
-    found = list(differences(house(sound), house(faulty), Period(100, 130, 400)))
+    found = list(differences(house(sound), house(faulty), [Period(100, 130, 400)]))
     assert [text.startswith(f"x {finding}") for text in found] == ([True] if finding else [])

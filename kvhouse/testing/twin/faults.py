@@ -45,8 +45,12 @@ FAULTS: Final = {
     "cut-1970": _power_cut(25, "1970-01-01"),
     "cut-long": _power_cut(LONG_S),
     "cut-long-old-clock": _power_cut(LONG_S, f"{LONG_S} s behind"),
+    "blackout": Fault(((15, "power off {lead} {standby}"), (40, "power on {lead} {standby}")), has_standby=True),
     "lead-dies": Fault(((15, "power off {lead}"), (40, "power on {lead}")), has_standby=True),
-    "split": Fault(((15, "split off {standby} router"), (40, "heal")), has_standby=True),
+    "two-leads": Fault(((15, "split off {standby}, sharing router"), (60, "heal")), has_standby=True),
+    "two-leads-across-an-input": Fault(
+        ((-18, "split off {standby}, sharing router"), (7, "heal")), has_standby=True, desk="{standby}"
+    ),
     "split-across-an-input": Fault(
         ((-18, "split off {standby} router"), (7, "heal")), has_standby=True, desk="{standby}"
     ),

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from itertools import groupby
+from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
 from kvhouse.testing.journal import Journal
@@ -18,35 +18,45 @@ _ONE_WAY: Final = ("action", "door", "pulse")
 
 
 class Period(NamedTuple):
-    """The times at which a fault began and healed, and at which the story ended."""
+    """The times at which a fault began and healed, and at which the next one began or the story ended."""
 
     begin: float
     healed: float
     end: float
 
 
-def differences(twin: Journal, faulty: Journal, period: Period, may_rest: Collection[str] = ()) -> Iterator[str]:
-    """Yield what a fault has changed. The outputs in `may_rest` may be off while the twin's are on."""
+def differences(
+    twin: Journal, faulty: Journal, periods: Sequence[Period], may_rest: Collection[str] = ()
+) -> Iterator[str]:
+    """Yield what faults have changed. The outputs in `may_rest` may be off while the twin's are on."""
+    end = periods[-1].end
     for path, sound in twin.channels.items():
         hurt = faulty.channels[path]
         if sound.role in _ONE_WAY:
-            yield from _other_writes(sound, hurt, period)
+            yield from _other_writes(sound, hurt, periods)
+        elif sound.role == "inbox":
+            yield from _other_messages(sound, hurt, periods)
         elif sound.role in _LEVELS:
-            yield from _other_levels(_targets(sound, period), _targets(hurt, period), period, path in may_rest)
+            sound_levels = _targets(sound, end)
+            hurt_levels = _targets(hurt, end)
+            for period in periods:
+                yield from _other_levels(sound_levels, hurt_levels, period, path in may_rest)
+            judge = _unasked_starts if path in may_rest else _detours
+            yield from judge(sound_levels, hurt_levels)
 
 
-def _targets(output: Channel, period: Period) -> Channel:
+def _targets(output: Channel, end: float) -> Channel:
     """Return an output with only its changes. A motor counts as being where it was sent."""
-    moves = (move for move in output.moves if move.cause != "motor" and move.time < period.end)
+    moves = (move for move in output.moves if move.cause != "motor" and move.time < end)
     changes = [next(same) for _, same in groupby(moves, key=lambda move: move.value)]
     return Channel(output.path, output.role, output.device, output.number, output.attributes, changes)
 
 
 def _other_levels(sound: Channel, hurt: Channel, period: Period, may_rest: bool) -> Iterator[str]:
     start = period.healed + SETTLE_S
-    changes = sorted(move.time for move in (*sound.moves, *hurt.moves) if move.time > start)
+    changes = sorted(move.time for move in (*sound.moves, *hurt.moves) if start < move.time < period.end)
     since = None
-    for time, until in zip([start, *changes], [*changes, period.end], strict=True):
+    for time, until in pairwise([start, *changes, period.end]):
         if hurt.at(time) == sound.at(time) or (may_rest and hurt.at(time) is False):
             since = None
             continue
@@ -54,6 +64,9 @@ def _other_levels(sound: Channel, hurt: Channel, period: Period, may_rest: bool)
         if until - since > SLACK_S:
             yield f"{hurt.path} is {hurt.at(time)} instead of {sound.at(time)} from {since:.0f} s"
             return
+
+
+def _detours(sound: Channel, hurt: Channel) -> Iterator[str]:
     ahead = [move.value for move in sound.moves]
     for move in hurt.moves:
         if move.value not in ahead:
@@ -62,8 +75,18 @@ def _other_levels(sound: Channel, hurt: Channel, period: Period, may_rest: bool)
         ahead = ahead[ahead.index(move.value) + 1 :]
 
 
-def _other_writes(sound: Channel, hurt: Channel, period: Period) -> Iterator[str]:
-    """Nothing that cannot be undone is additional or late. What was due during the fault may be missing."""
+def _unasked_starts(sound: Channel, hurt: Channel) -> Iterator[str]:
+    for move in hurt.moves:
+        if move.value is not False and move.value not in sound.between(move.time - SLACK_S, move.time + SLACK_S):
+            yield f"{hurt.path} makes a detour: {_described([move])}"
+
+
+def _fault_at(time: float, periods: Sequence[Period]) -> Period | None:
+    return next((period for period in periods if period.begin <= time <= period.healed), None)
+
+
+def _other_writes(sound: Channel, hurt: Channel, periods: Sequence[Period]) -> Iterator[str]:
+    """Nothing that cannot be undone is additional or late. What was due during a fault may be missing."""
     unmatched = sound.writes
     for write in hurt.writes:
         same = [due for due in unmatched if due.value == write.value and abs(write.time - due.time) <= SLACK_S]
@@ -72,7 +95,28 @@ def _other_writes(sound: Channel, hurt: Channel, period: Period) -> Iterator[str
         else:
             yield f"{hurt.path} got {_described([write])}, and its twin did not"
     for due in unmatched:
-        if not period.begin <= due.time <= period.healed:
+        if _fault_at(due.time, periods) is None:
+            yield f"{hurt.path} did not get {_described([due])}"
+
+
+def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period]) -> Iterator[str]:
+    """No message is additional or missing. Those that were due during a fault may come at its end, each text once."""
+
+    def stands_for(message: Move, due: Move) -> bool:
+        fault = _fault_at(due.time, periods)
+        latest = due.time if fault is None else fault.healed
+        is_in_time = due.time - SLACK_S <= message.time <= latest + SLACK_S
+        return is_in_time and str(message.value).startswith(due.value)  # a late one ends with its time
+
+    unmatched = sound.writes
+    for message in hurt.writes:
+        if same := [due for due in unmatched if stands_for(message, due)]:
+            unmatched.remove(same[0])
+        else:
+            yield f"{hurt.path} got {_described([message])}, and its twin did not"
+    for due in unmatched:
+        was_due_in_fault = _fault_at(due.time, periods) is not None
+        if not (was_due_in_fault and any(stands_for(message, due) for message in hurt.writes)):
             yield f"{hurt.path} did not get {_described([due])}"
 
 

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
+from datetime import datetime, timedelta
+from itertools import accumulate, zip_longest
 from typing import Final, NamedTuple, Self
 
 from kvnode.data.text.times import parse_duration
@@ -13,12 +16,15 @@ from .law import SETTLE_S, SLACK_S, Period
 STANDBY: Final = "standby"
 FIRST_BEAT_S: Final = 60.0
 """The house has been built by then."""
-LEAD_IN_S: Final = 30.0
-"""The time before the gap, in which a fault across an input begins."""
+LEAD_IN_S: Final = 20.0
+"""The time before a gap, in which a fault across an input begins."""
 SHORT_FAULT_S: Final = 60.0
 """All faults up to this length share one twin."""
-_PEOPLE: Final = ("set ", "hold ", "release ", "send ")
-_INPUT: Final = re.compile(r"(set|hold|release|send|turn|press) .*|pulse .* times")
+WATCH_S: Final = SETTLE_S + SLACK_S + 5
+CHECK_S: Final = 6.0
+"""A check separates two inputs by this long, so that a polled device is read in between."""
+_PEOPLE: Final = ("set ", "hold ", "release ", "send ", "answer ")
+_INPUT: Final = re.compile(r"(set|hold|release|send|answer|phone|turn|press) .*|pulse .* times")
 _WAIT: Final = re.compile(r"(?:run|within) (\d[\d.]* ?[a-z]+)")
 _DEVICE: Final = re.compile(r"device (\S+) (\S+) on \S+")
 _MAY_REST: Final = "# may rest:"
@@ -36,7 +42,7 @@ class Trial(NamedTuple):
 
     twin: str
     faulty: str
-    period: Period
+    periods: list[Period]
 
 
 class Story(NamedTuple):
@@ -61,36 +67,55 @@ class Story(NamedTuple):
             step = line.removeprefix("try ").removesuffix(f" on {hosts[0]}")
             if wait := _WAIT.match(step):
                 beats[-1] = beats[-1]._replace(gap_s=beats[-1].gap_s + parse_duration(wait[1]))
+            elif step.startswith("expect "):
+                beats[-1] = beats[-1]._replace(gap_s=max(beats[-1].gap_s, CHECK_S))
             elif _INPUT.fullmatch(step) and beats[-1].gap_s:
                 beats.append(Beat((step,), 0.0))
             elif _INPUT.fullmatch(step):
                 beats[-1] = Beat((*beats[-1].lines, step), 0.0)
         resting = (line.removeprefix(_MAY_REST).split() for line in lines if line.startswith(_MAY_REST))
-        return cls(hosts[0], lines[: agents[-1]], beats, frozenset().union(*resting))
+        return cls(hosts[0], [_prepared(line) for line in lines[: agents[-1]]], beats, frozenset().union(*resting))
 
-    def trial(self, fault: Fault, gap: int) -> Trial:
-        """Place a fault in the gap after a beat. That gap is stretched to hold it, in the twin too."""
-        heals_s = fault.steps[-1][0]
-        watch_s = SETTLE_S + SLACK_S + 10
-        least_s = {len(self.beats) - 1: watch_s, gap - 1: LEAD_IN_S, gap: max(heals_s, SHORT_FAULT_S) + watch_s}
-        times = [FIRST_BEAT_S]
-        for number, beat in enumerate(self.beats):
-            times.append(times[-1] + max(beat.gap_s, least_s.get(number, 0.0)))
-        sound = self._inputs(times, gap, self.lead)
-        faulty = self._inputs(times, gap, self._named(fault.desk))
-        faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
+    def beside(self, other: Story) -> Story:
+        """Return a story in which both happen in one house, beat by beat. Their dates must not differ."""
+        lines = dict.fromkeys([*self.building, *other.building])
+        building = sorted(lines, key=lambda line: (not line.startswith("date "), line.startswith("agent ")))
+        pairs = zip_longest(self.beats, other.beats, fillvalue=Beat((), 0.0))
+        beats = [Beat((*own.lines, *its.lines), max(own.gap_s, its.gap_s)) for own, its in pairs]
+        return Story(self.lead, building, beats, self.may_rest | other.may_rest)
+
+    def trial(self, fault: Fault, gaps: Collection[int] | None = None) -> Trial:
+        """Place a fault in the gaps after these beats, or after all. They are stretched to hold it, in the twin too."""
+        gaps = self._gaps() if gaps is None else sorted(gaps)
+        begins_s, _ = fault.steps[0]
+        heals_s, _ = fault.steps[-1]
+        least_s = {gap - 1: LEAD_IN_S for gap in gaps} | {len(self.beats) - 1: WATCH_S}
+        least_s |= dict.fromkeys(gaps, max(heals_s, SHORT_FAULT_S) + WATCH_S)
+        lengths = (max(beat.gap_s, least_s.get(number, 0.0)) for number, beat in enumerate(self.beats))
+        times = list(accumulate(lengths, initial=FIRST_BEAT_S))
+        faulty = self._inputs(times, gaps, self._named(fault.desk))
+        periods = []
+        for gap, next_gap in zip_longest(gaps, gaps[1:]):
+            faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
+            end = times[-1] if next_gap is None else times[next_gap] + max(begins_s, 0)
+            periods.append(Period(times[gap] + begins_s, times[gap] + heals_s, end))
         return Trial(
-            _scenario(self.building, sound, times[-1]) + "\nexpect no errors",
+            _scenario(self.building, self._inputs(times, (), self.lead), times[-1]) + "\nexpect no errors but unused",
             _scenario(self._with_standby() if fault.has_standby else self.building, faulty, times[-1]),
-            Period(times[gap] + fault.steps[0][0], times[gap] + heals_s, times[-1]),
+            periods,
         )
 
-    def _inputs(self, times: list[float], gap: int, desk: str) -> list[tuple[float, str]]:
+    def _gaps(self) -> list[int]:
+        """The time before the first input counts as a gap if the scenario waits there."""
+        begins_with_input = len(self.beats) > 1 and self.beats[0].gap_s <= CHECK_S
+        return list(range(1 if begins_with_input else 0, len(self.beats)))
+
+    def _inputs(self, times: list[float], gaps: Collection[int], desk: str) -> list[tuple[float, str]]:
         inputs = []
         for number, beat in enumerate(self.beats):
-            host = desk if number == gap else self.lead
+            host = desk if number in gaps else self.lead
             for line in beat.lines:
-                inputs.append((times[number], f"try {line} on {host}" if line.startswith(_PEOPLE) else line))
+                inputs.append((times[number], f"meanwhile {line} on {host}" if line.startswith(_PEOPLE) else line))
         return inputs
 
     def _named(self, line: str) -> str:
@@ -111,6 +136,16 @@ class Story(NamedTuple):
             elif device is not None and device[2] != "gpio":
                 standbys.append(f"agent {device[2]} {device[1]} on {STANDBY}")
         return [*lines, *standbys]
+
+
+def _prepared(line: str) -> str:
+    """Let the first beat come at the scenario's date, and keep the house's own errors off its phones."""
+    if re.fullmatch(r"inbox \S+ on \S+", line):
+        return f"{line} {{errors: false}}"
+    if not line.startswith("date "):
+        return line
+    start = datetime.fromisoformat(line.removeprefix("date ")) - timedelta(seconds=FIRST_BEAT_S)
+    return f"date {start.isoformat()}"
 
 
 def _scenario(building: list[str], steps: list[tuple[float, str]], end: float) -> str:

@@ -9,7 +9,7 @@ from tests.agents.notify.telegram import Telegram, buttons_of
 from tests.failover.lan import DEVICES, until
 from tests.family.family import TELEGRAM, Family
 from tests.family.views import kv
-from tests.houses.test_recipes import RULES
+from tests.houses.recipe_stories import RULES
 
 
 class OnTheSwitch(LocalServer):

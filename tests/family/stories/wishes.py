@@ -16,7 +16,7 @@ from tests.failover.lan import until
 from tests.family import clock, models
 from tests.family.devices import BLIND, CONTACT, LIGHT, MOTION, RADIATOR, SWITCH, THERMOMETER
 from tests.family.family import Family
-from tests.houses.test_recipes import COOKBOOK, RULES
+from tests.houses.recipe_stories import COOKBOOK, RULES
 
 START = datetime(2027, 6, 21, 4, 30, tzinfo=ZoneInfo("Europe/Berlin"))
 """A Monday."""
