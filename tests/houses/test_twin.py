@@ -9,7 +9,7 @@ import pytest
 
 from kvhouse.testing import twin
 from kvhouse.testing.journal import Journal
-from kvhouse.testing.twin.law import Period, differences
+from kvhouse.testing.twin.law import Exceptions, Period, differences
 from kvhouse.testing.wiring import Channel, Move
 from tests.houses.recipe_stories import twin_houses
 from tests.houses.test_planted_bugs import Bug, plant, returns
@@ -75,5 +75,5 @@ def test_what_counts_as_a_difference(role, sound, faulty, finding) -> None:
         moves = [Move(0, False, "power"), *(Move(time, value, "agent") for time, value in writes.items())]
         return Journal({"x": Channel("x", role, "bus", 0, {}, moves)})
 
-    found = list(differences(house(sound), house(faulty), [Period(100, 130, 400)]))
+    found = list(differences(house(sound), house(faulty), [Period(100, 130, 400)], Exceptions()))
     assert [text.startswith(f"x {finding}") for text in found] == ([True] if finding else [])

@@ -260,12 +260,28 @@ class Steps:
             return
         self.abandon(running, now)
         self.interrupt(running, now)
+        if is_late:
+            self._switch_off_overdue(running, steps, progress.due, now)
         if all(_is_wanted(act, state.wants.get(act.path)) for step in steps for act in step.acts):
             return  # undoing has had the same effect
         if is_late:
             running.trouble = Trouble("missed", "the rest of a run was missed while the agent was down")
             return
         self._take_up(running, steps, progress, now)
+
+    def _switch_off_overdue(self, running: Running, steps: Sequence[Step], due: datetime, now: datetime) -> None:
+        """Switch off what the missed `steps` would have left off by now. The first of them was `due` at that time."""
+        last_writes: dict[Path, Write] = {}
+        due -= timedelta(seconds=steps[0].wait_s)
+        for step in steps:
+            due += timedelta(seconds=step.wait_s)
+            if due > now or step.cases:
+                break
+            last_writes |= {act.path: act for act in step.acts if isinstance(act, Write)}
+        for write in last_writes.values():
+            is_on = self._facts[write.path].value is True
+            if is_on and write.value is False and not write.is_action and not write.habits.needs_cause(False):
+                self._undo_write(running, write, False, now)
 
     def end_if_late(self, running: Running, now: datetime) -> None:
         """Give up a run whose next step is too late, now that the time is known."""

@@ -29,5 +29,5 @@ def findings(
     """
     for name in faults:
         trial = story.trial(FAULTS[name], gaps)
-        for difference in differences(_play_twin(trial.twin), play(trial.faulty), trial.periods, story.may_rest):
+        for difference in differences(_play_twin(trial.twin), play(trial.faulty), trial.periods, story.exceptions):
             yield f"{name}: {difference}"

@@ -9,6 +9,8 @@ from typing import Final, NamedTuple
 from kvhouse.testing.journal import Journal
 from kvhouse.testing.wiring import Channel, Move
 
+from .faults import LONG_S
+
 SETTLE_S: Final = 20.0
 """The time that a house gets after its fault has healed."""
 SLACK_S: Final = 50.0
@@ -25,10 +27,17 @@ class Period(NamedTuple):
     end: float
 
 
-def differences(
-    twin: Journal, faulty: Journal, periods: Sequence[Period], may_rest: Collection[str] = ()
-) -> Iterator[str]:
-    """Yield what faults have changed. The outputs in `may_rest` may be off while the twin's are on."""
+class Exceptions(NamedTuple):
+    """The outputs for which a scenario accepts a difference."""
+
+    may_rest: frozenset[str] = frozenset()
+    """These may be off while the twin's are on, since a rule that is stopped undoes what its run has begun."""
+    may_miss: frozenset[str] = frozenset()
+    """These may stay as they were before a long fault, since a rule does not make up for what is too late."""
+
+
+def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], exceptions: Exceptions) -> Iterator[str]:
+    """Yield what faults have changed."""
     end = periods[-1].end
     for path, sound in twin.channels.items():
         hurt = faulty.channels[path]
@@ -40,8 +49,9 @@ def differences(
             sound_levels = _targets(sound, end)
             hurt_levels = _targets(hurt, end)
             for period in periods:
-                yield from _other_levels(sound_levels, hurt_levels, period, path in may_rest)
-            judge = _unasked_starts if path in may_rest else _detours
+                accepted = _accepted(hurt_levels, period, exceptions)
+                yield from _other_levels(sound_levels, hurt_levels, period, accepted)
+            judge = _unasked_starts if path in exceptions.may_rest else _detours
             yield from judge(sound_levels, hurt_levels)
 
 
@@ -52,12 +62,20 @@ def _targets(output: Channel, end: float) -> Channel:
     return Channel(output.path, output.role, output.device, output.number, output.attributes, changes)
 
 
-def _other_levels(sound: Channel, hurt: Channel, period: Period, may_rest: bool) -> Iterator[str]:
+def _accepted(hurt: Channel, period: Period, exceptions: Exceptions) -> list[object]:
+    """Return the values that an output may have after a fault, beside its twin's."""
+    values: list[object] = [False] if hurt.path in exceptions.may_rest else []
+    if hurt.path in exceptions.may_miss and period.healed - period.begin >= LONG_S:
+        values.append(hurt.at(period.begin))
+    return values
+
+
+def _other_levels(sound: Channel, hurt: Channel, period: Period, accepted: Collection[object]) -> Iterator[str]:
     start = period.healed + SETTLE_S
     changes = sorted(move.time for move in (*sound.moves, *hurt.moves) if start < move.time < period.end)
     since = None
     for time, until in pairwise([start, *changes, period.end]):
-        if hurt.at(time) == sound.at(time) or (may_rest and hurt.at(time) is False):
+        if hurt.at(time) == sound.at(time) or hurt.at(time) in accepted:
             since = None
             continue
         since = since or time

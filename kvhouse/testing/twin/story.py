@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, Self
 from kvnode.data.text.times import parse_duration
 
 from .faults import Fault
-from .law import SETTLE_S, SLACK_S, Period
+from .law import SETTLE_S, SLACK_S, Exceptions, Period
 
 STANDBY: Final = "standby"
 FIRST_BEAT_S: Final = 60.0
@@ -27,7 +27,6 @@ _PEOPLE: Final = ("set ", "hold ", "release ", "send ", "answer ")
 _INPUT: Final = re.compile(r"(set|hold|release|send|answer|phone|turn|press) .*|pulse .* times")
 _WAIT: Final = re.compile(r"(?:run|within) (\d[\d.]* ?[a-z]+)")
 _DEVICE: Final = re.compile(r"device (\S+) (\S+) on \S+")
-_MAY_REST: Final = "# may rest:"
 
 
 class Beat(NamedTuple):
@@ -51,8 +50,7 @@ class Story(NamedTuple):
     lead: str
     building: list[str]
     beats: list[Beat]
-    may_rest: frozenset[str]
-    """The outputs that a fault may leave off, since a rule that is stopped undoes what its run has begun."""
+    exceptions: Exceptions
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -73,8 +71,8 @@ class Story(NamedTuple):
                 beats.append(Beat((step,), 0.0))
             elif _INPUT.fullmatch(step):
                 beats[-1] = Beat((*beats[-1].lines, step), 0.0)
-        resting = (line.removeprefix(_MAY_REST).split() for line in lines if line.startswith(_MAY_REST))
-        return cls(hosts[0], [_prepared(line) for line in lines[: agents[-1]]], beats, frozenset().union(*resting))
+        exceptions = Exceptions(_named_after("# may rest:", lines), _named_after("# may miss:", lines))
+        return cls(hosts[0], [_prepared(line) for line in lines[: agents[-1]]], beats, exceptions)
 
     def beside(self, other: Story) -> Story:
         """Return a story in which both happen in one house, beat by beat. Their dates must not differ."""
@@ -82,7 +80,8 @@ class Story(NamedTuple):
         building = sorted(lines, key=lambda line: (not line.startswith("date "), line.startswith("agent ")))
         pairs = zip_longest(self.beats, other.beats, fillvalue=Beat((), 0.0))
         beats = [Beat((*own.lines, *its.lines), max(own.gap_s, its.gap_s)) for own, its in pairs]
-        return Story(self.lead, building, beats, self.may_rest | other.may_rest)
+        exceptions = Exceptions(*map(frozenset.union, self.exceptions, other.exceptions))
+        return Story(self.lead, building, beats, exceptions)
 
     def trial(self, fault: Fault, gaps: Collection[int] | None = None) -> Trial:
         """Place a fault in the gaps after these beats, or after all. They are stretched to hold it, in the twin too."""
@@ -136,6 +135,10 @@ class Story(NamedTuple):
             elif device is not None and device[2] != "gpio":
                 standbys.append(f"agent {device[2]} {device[1]} on {STANDBY}")
         return [*lines, *standbys]
+
+
+def _named_after(label: str, lines: list[str]) -> frozenset[str]:
+    return frozenset(path for line in lines if line.startswith(label) for path in line.removeprefix(label).split())
 
 
 def _prepared(line: str) -> str:
