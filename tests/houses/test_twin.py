@@ -35,7 +35,12 @@ def house_with(recipe: str, bus: str) -> twin.Story:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("recipe", "bus", "fault"), [("people", "mqtt", "two-leads-across-an-input"), ("airing", "modbus", "cut-1970")]
+    ("recipe", "bus", "fault"),
+    [
+        ("people", "mqtt", "two-leads-across-an-input"),
+        ("people", "modbus", "cut-1970"),
+        ("airing", "mqtt", "rules-stopped"),
+    ],
 )
 def test_a_fault_changes_nothing(recipe: str, bus: str, fault: str) -> None:
     assert list(twin.findings(house_with(recipe, bus), [fault])) == []

@@ -282,9 +282,9 @@ class Engine:
         """Return the value with which the next one at a path is compared, or None."""
         return self._last_values.get(path)
 
-    def hear_record(self, path: Path, value: Any) -> bool:
+    def hear_record(self, path: Path, value: Any, *, is_void: bool = False) -> bool:
         """Note an entry below ``@.commands``. Returns True if a rule sets its output."""
-        return self._review(self._outputs.listeners.take(path, value))
+        return self._review(self._outputs.listeners.take(path, value, is_void=is_void))
 
     def _review(self, command: Path) -> bool:
         device = self._outputs.device_at.get(command)

@@ -88,6 +88,7 @@ class Evaluator:
             self._outputs.reconsider(running)
         running.chain = ()
         running.is_first_evaluation = False
+        running.has_new_clock = False
 
     # -- states ------------------------------------------------------------------------------------------------
 
@@ -125,7 +126,7 @@ class Evaluator:
         if unknown_age := running.unknown_age(now - delay):
             return unknown_age
         follows_clock = running.clock_at is not None or bool(rule.recent)
-        if follows_clock and not running.is_first_evaluation:
+        if follows_clock and not running.was_away:
             return timedelta()
         horizon = now - delay - LOOK_BACK
         changes = [fact.time for fact in self._facts.of_names(rule, running.names(), now).values()]
@@ -455,7 +456,7 @@ class Evaluator:
         if state.lost is not None:
             is_over |= now - state.lost > UNKNOWN_FOR
             state.lost = running.trouble = None
-        was_down = running.is_first_evaluation and (now - repeat.due).total_seconds() > rule.late_s
+        was_down = running.was_away and (now - repeat.due).total_seconds() > rule.late_s
         return not is_over and not was_down
 
     def _loops_with_newer_rule(self, running: Running) -> bool:

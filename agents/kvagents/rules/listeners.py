@@ -32,15 +32,22 @@ class Listeners:
         self._carried_out: Final[dict[Path, str]] = {}
         """The ID of the last command that has reached each device. This covers actions too, which take no wishes."""
 
-    def take(self, path: Path, value: Any) -> Path:
-        """Note a record, or that it is gone. Returns its command path."""
+    def take(self, path: Path, value: Any, *, is_void: bool = False) -> Path:
+        """Note a record, or that it is gone. Returns its command path.
+
+        A deposed lead's record `is_void`. A choice that only its rules have ended is still in force.
+        """
         agent, command = Path(path[len(COMMANDS) :][:2]), Path(path[len(COMMANDS) + 2 :])
         last = Last.from_record(value)
         if last is not None and last.result.is_carried_out:
             self._carried_out[command] = last.dot
         if (decision := Decision.from_record(value)) is not None:
             records = self._records.setdefault(command, {})
-            records[agent] = _Record(decision, last, _time_of_choice(decision, records.get(agent)))
+            known = records.get(agent)
+            has_same_choice = known is not None and known.decision.choice and known.decision.since == decision.since
+            if is_void and has_same_choice and not decision.choice:
+                return command
+            records[agent] = _Record(decision, last, _time_of_choice(decision, known))
         elif command in self._records:
             self._records[command].pop(agent, None)
         return command

@@ -126,15 +126,20 @@ class Outputs:
         return [SafetyHold(commands[path], rule.author, want.value, rule.rank) for path, want in wants.items()]
 
     def done_elsewhere(self, rule: Rule, since: datetime | None) -> frozenset[Path]:
-        """Return the rule's actions, such as presses, that the other side of a split has carried out `since`."""
+        """Return the rule's actions that the other side of a split has carried out `since`.
+
+        Those are presses, and writes to helpers: a toggle would otherwise undo itself.
+        """
         if since is None:
             return frozenset()
         done = set()
         for write in rule.writes:
             command = self._facts[write.command]
-            is_by_twin = write.is_action and command.is_remote and command.author == rule.author
+            is_by_twin = command.is_remote and command.author == rule.author
             is_reaction = command.time is not None and since <= command.time <= since + REACTION_TIME
-            if is_by_twin and is_reaction and self.listeners.have_carried_out(write.command):
+            is_helper = write.command == write.path and write.command not in self.listeners
+            has_had_effect = is_helper or (write.is_action and self.listeners.have_carried_out(write.command))
+            if is_by_twin and is_reaction and has_had_effect:
                 done.add(write.path)
         return frozenset(done)
 

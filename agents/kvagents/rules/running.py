@@ -60,6 +60,8 @@ class Running:
     is_dirty: bool = True
     """True if the rule must be evaluated in the next step."""
     is_first_evaluation: bool = True
+    has_new_clock: bool = False
+    """True if the clock has first been set since the last evaluation."""
     trouble: Trouble | None = None
     saved: dict[str, Any] | None = None
     """Its state, as it was last written."""
@@ -226,6 +228,11 @@ class Running:
             if want.postponed is not None:
                 state.wants[path] = replace(want, postponed=ending(want.postponed, rule.hands_s))
 
+    @property
+    def was_away(self) -> bool:
+        """True if time has passed unseen since the last evaluation."""
+        return self.is_first_evaluation or self.has_new_clock
+
     def distrust(self, now: datetime) -> None:
         """Move no door by the stored state, which may be outdated. Devices get a minute to say how they are."""
         self.unsure_until = now + UNSURE_FOR
@@ -248,7 +255,7 @@ class Running:
         for key, mark in state.edges.items():
             if isinstance(mark, datetime):
                 state.edges[key] = step.deadline(mark)
-        self.is_first_evaluation |= step.is_first_setting
+        self.has_new_clock |= step.is_first_setting
         self.recent.clear()
         if state.done is not None and self.done_ahead is not None and self.done_ahead <= now:
             state.done, self.done_ahead = max(state.done, self.done_ahead), None

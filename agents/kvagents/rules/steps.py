@@ -317,7 +317,7 @@ class Steps:
             run.sent[act.path] = value
             self._acts[running].events.append((act.path, value))
             self._outputs.chains.note(act.path, running.chain, now)
-        elif act.path not in running.done_elsewhere:
+        elif act.path not in running.done_elsewhere or (running.is_delayed and not act.is_action):
             run.wrote[act.path] = value
             if running.steps and act.path not in running.before:
                 running.before[act.path] = self._outputs.unborrowed(running, act, now)

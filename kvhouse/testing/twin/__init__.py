@@ -29,5 +29,7 @@ def findings(
     """
     for name in faults:
         trial = story.trial(FAULTS[name], gaps)
+        if not trial.periods:
+            continue
         for difference in differences(_play_twin(trial.twin), play(trial.faulty), trial.periods, story.exceptions):
             yield f"{name}: {difference}"

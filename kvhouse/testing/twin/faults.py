@@ -18,6 +18,8 @@ class Fault(NamedTuple):
     has_standby: bool = False
     desk: str = "{lead}"
     """The host at which people give that input."""
+    is_deaf: bool = False
+    """True if no host that hears the devices may be the lead during that input."""
 
 
 def _restart(verb: str, program: str) -> Fault:
@@ -52,7 +54,7 @@ FAULTS: Final = {
         ((-18, "split off {standby}, sharing router"), (7, "heal")), has_standby=True, desk="{standby}"
     ),
     "split-across-an-input": Fault(
-        ((-18, "split off {standby} router"), (7, "heal")), has_standby=True, desk="{standby}"
+        ((-18, "split off {standby} router"), (7, "heal")), has_standby=True, desk="{standby}", is_deaf=True
     ),
     "standby-first": Fault(
         ((-10, "power off {standby}"), (15, "power off {lead}"), (20, "power on {standby}"), (60, "power on {lead}")),

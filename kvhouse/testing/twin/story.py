@@ -92,6 +92,8 @@ class Story(NamedTuple):
         least_s |= dict.fromkeys(gaps, max(heals_s, SHORT_FAULT_S) + WATCH_S)
         lengths = (max(beat.gap_s, least_s.get(number, 0.0)) for number, beat in enumerate(self.beats))
         times = list(accumulate(lengths, initial=FIRST_BEAT_S))
+        if fault.is_deaf:
+            gaps = [gap for gap in gaps if not any(map(self._is_press, self.beats[gap].lines))]
         faulty = self._inputs(times, gaps, self._named(fault.desk))
         periods = []
         for gap, next_gap in zip_longest(gaps, gaps[1:]):
@@ -112,10 +114,24 @@ class Story(NamedTuple):
     def _inputs(self, times: list[float], gaps: Collection[int], desk: str) -> list[tuple[float, str]]:
         inputs = []
         for number, beat in enumerate(self.beats):
-            host = desk if number in gaps else self.lead
             for line in beat.lines:
+                host = desk if number in gaps and self._outlasts_split(line, beat) else self.lead
                 inputs.append((times[number], f"meanwhile {line} on {host}" if line.startswith(_PEOPLE) else line))
         return inputs
+
+    def _is_press(self, line: str) -> bool:
+        """Return True for a button or a wall switch. The story would be another if nobody heard it."""
+        verb, path, *_ = line.split()
+        is_wall_switch = verb == "turn" and any(step.startswith(f"relay {path} ") for step in self.building)
+        is_button = any(f"{path} " in step and "kind: button" in step for step in self.building)
+        return verb == "press" or is_wall_switch or is_button
+
+    def _outlasts_split(self, line: str, beat: Beat) -> bool:
+        """A split may drop a door's command, or a value that is replaced at once. The story would then be another."""
+        path = line.split()[1]
+        is_replaced = sum(other.split()[1] == path for other in beat.lines) > 1
+        door = re.compile(rf"(action|door|pulse) {re.escape(path)} |{re.escape(path)} .*type: door")
+        return not is_replaced and not any(map(door.search, self.building))
 
     def _named(self, line: str) -> str:
         name, kind = next(filter(None, map(_DEVICE.fullmatch, self.building))).groups()
