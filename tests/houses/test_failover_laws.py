@@ -11,7 +11,7 @@ from kvhouse.testing.search import breaches
 from tests.houses.test_planted_bugs import Bug, plant, returns
 
 ELECTION = "kvnode.node.lead.election.Election"
-TESTIMONY = "kvnode.node.lead.testimony.Testimony"
+REACHABILITY = "kvnode.node.lead.reachability.Reachability"
 HOUSE = """
 hosts attic cellar
 router
@@ -43,7 +43,7 @@ async def idle(*_, **__):
 BUGS = {
     "the lead rests while its standby is silent": (
         STANDBY_LOST,
-        Bug(0, "idle_hosts_do_not_matter", {f"{TESTIMONY}.are_all_silent": returns(True)}),
+        Bug(0, "idle_hosts_do_not_matter", {f"{REACHABILITY}.are_all_silent": returns(True)}),
     ),
     "no host takes over": (LEAD_LOST, Bug(0, "outages_are_bounded", {f"{ELECTION}._is_replaceable": returns(False)})),
     "events during a takeover are missed": (
@@ -60,7 +60,7 @@ BUGS = {
     ),
     "a dead host is not an error": (
         LEAD_LOST,
-        Bug(0, "dead_hosts_are_reported", {"kvnode.node.lead.candidate.Candidate._report": returns(None)}),
+        Bug(0, "dead_hosts_are_reported", {"kvnode.node.lead.reports.HostReports.report_down": returns(None)}),
     ),
     "recorders exchange nothing": (
         LEAD_LOST,

@@ -33,7 +33,7 @@ BUGS = {
     ),
     "an ill host says nothing": (
         LEAD_LOSES_GATEWAY,
-        Bug(0, "ill_hosts_are_reported", {"kvnode.node.lead.candidate.ailments": returns([])}),
+        Bug(0, "ill_hosts_are_reported", {"kvnode.node.lead.reports.network_faults": returns([])}),
     ),
 }
 

@@ -1,24 +1,39 @@
 """The election of the lead, as one host sees it. Pure: times are arguments, in seconds of a steady clock.
 
-An agent with instances on several hosts *roams*, and those hosts are *candidates*. Each sends a :class:`Beat` every
-second. There is no vote, since two hosts have no majority. Instead, a host knows a dead rival from its own pulled cable
-by *witnesses*: the router and the network devices of the house.
+An agent with instances on several hosts *roams*. Those hosts are *candidates*, and each other's *rivals*. There is no
+vote, since two hosts have no majority. Each candidate sends a heartbeat every second, and decides only for itself
+whether it leads and which agents it runs. All apply the same rules to the same heartbeats, so they come to agree.
+
+Silence is ambiguous: the rival may be dead, or this host's own cable may be out. To find out, a host probes
+*witnesses*, which are the router and the network devices of the house. For example, attic leads and loses its power:
+
+====== ==========================================================================================
+0 s    cellar gets attic's last heartbeat.
+1.5 s  cellar suspects a failure, and probes the router. It answers, so cellar's network works.
+3 s    attic is silent and *replaceable*. cellar now leads, and starts the roaming agents.
+60 s   attic is back. It hears that cellar leads, and stands by.
+====== ==========================================================================================
+
+Had cellar's own cable been pulled, the router would not have answered, and cellar would have remained a standby.
+
+The rules, which the methods cite by number:
 
 1. A roaming agent runs on the lead. If the lead cannot run it, it stays where it is, or goes to the best other host.
    Without a house, it also stays where it runs unless the lead is fitter: a standby displaces nothing.
 2. A host starts an agent only once it has caught up, and each other host of that agent is heard or replaceable.
 3. A silent host is replaceable once a witness has answered during its silence. A witness that has just come back does
    not count yet, because the silent host may be about to follow.
-4. Without a witness, a silent host is replaceable after :data:`BLIND_S`, but only where waiting on would be worse: the
-   house has no witnesses, this host has not heard the other since it started, or its own devices need a controller.
-5. A lead needs no witness to stay. But while a rival is silent, an agent rests if none of its own devices answers, so
-   that it has nothing stale to send when they return.
+4. Without a witness, a silent host is replaceable after :data:`UNCONFIRMED_S`, but only where waiting would be worse:
+   the house has no witnesses, this host has not heard the other since it started, or its own devices need a controller.
+5. A lead needs no witness to stay. But while a rival is silent, an agent is suspended if none of its own devices
+   answers, so that it has nothing stale to send when they return.
 6. If two leads meet, one on a lossy link steps down. Otherwise, the one that has reached more witnesses stays, or else
-   the older one. A beat from before their separation does not count for that.
+   the older one. A heartbeat from before their separation does not count for that. See ``ranking``.
 7. A host that has stalled for long enough to be replaced gives up everything, and starts over.
 8. A lead resigns once another host has been fitter for a while, and the fittest host follows it. See ``fitness``.
-9. A host whose own link is lossy, or that has just got its address back, expects silences. It waits :data:`BLIND_S`.
-10. A host has no reason to send beats until it learns of its first standby. So a new rival gets time to answer.
+9. A host whose own link is lossy, or that has just got its address back, expects silences. It waits
+   :data:`UNCONFIRMED_S`.
+10. A host sends no heartbeats until it learns of its first standby. So a new rival gets time to answer.
 """
 
 from __future__ import annotations
@@ -27,19 +42,21 @@ import math
 from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from kvnode.data.hosts import SILENCE_S
 
-from .fitness import STORE, Favour, Fitness, Handicap, doubted_devices
-from .testimony import RETURN_S, Testimony
+from .fitness import STORE, Favour, Fitness, Handicap, lost_devices
+from .heartbeat import HEARTBEAT_S, Heartbeat
+from .ranking import best_among, handicaps_of, lead_among, next_lead, precedence
+from .reachability import RETURN_S, Reachability
 
-BEAT_S: Final = 1.0
 SUSPECT_S: Final = 1.5
 """After this much silence, a host begins to ask its witnesses."""
-BLIND_S: Final = 30.0
+UNCONFIRMED_S: Final = 30.0
+"""The silence that a takeover needs when witnesses cannot confirm the failure."""
 REACH_S: Final = 30.0
 """Leads compare their lowest counts of witnesses within this time: when they meet, the network is whole again."""
 FAILING_S: Final = 2.0
@@ -47,29 +64,12 @@ FAILING_S: Final = 2.0
 PREFERRED_S: Final = 60.0
 """It waits this long for a host that is only preferred, so that one which keeps failing does not take turns with it."""
 SETTLED_S: Final = 10.0
-"""It resigns only for a host that it has heard for this long, whose writes in the dark are then undone."""
-
-
-class Beat(msgspec.Struct, frozen=True):
-    """A host's report to all others."""
-
-    leads: bool = False
-    since_ms: int = 0
-    """When it began to lead, or else when it started, by its wall clock. This only breaks ties."""
-    reach: int = 0
-    """The number of witnesses that it reaches."""
-    offers: frozenset[str] = frozenset()
-    """The agents that it runs, or could run at once."""
-    runs: frozenset[str] = frozenset()
-    apart: frozenset[str] = frozenset()
-    """For a lead, the rivals that it does not hear or that lead too. This tells its beats from those before a cut."""
-    fitness: Fitness | None = None
-    """Release 0.4 reports none, and compares none."""
+"""It resigns only for a host that it has heard for this long, whose writes during a partition are undone by then."""
 
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """The situation of a host, apart from beats and witnesses."""
+    """The situation of a host, apart from heartbeats and witnesses."""
 
     agents: Mapping[str, frozenset[str]]
     """The agents of each host, including this one."""
@@ -89,13 +89,18 @@ class Facts:
 
 
 @dataclass(slots=True)
-class _Heard:
-    beat: Beat
+class _LastHeard:
+    heartbeat: Heartbeat
     at: float
     since: float
-    """The start of its present run of beats."""
+    """The start of its present run of heartbeats."""
     repeated_at: float = math.inf
-    """When the same beat first came again, after the host had been replaced."""
+    """When the same heartbeat first came again, after the host had been replaced."""
+
+
+class _WitnessCount(NamedTuple):
+    at: float
+    answering: int
 
 
 class Election:
@@ -103,16 +108,18 @@ class Election:
 
     def __init__(self, name: str, now: float, wall_ms: int, witnesses: tuple[str, ...] = ()) -> None:
         self._name: Final = name
-        self._started_at = self._stepped_at = self._listens_until = now
+        self._started_at = now
+        self._stepped_at = now
+        self._listens_until = now
+        """After a stall, this host starts no agent before this time."""
         self._started_ms: Final = wall_ms
-        self._heard: Final[dict[str, _Heard]] = {}
-        self.testimony: Final = Testimony(witnesses)
-        self._counts: Final[deque[tuple[float, int]]] = deque()
-        """The recent counts of answering witnesses, with their times."""
+        self._heard: Final[dict[str, _LastHeard]] = {}
+        self.reachability: Final = Reachability(witnesses)
+        self._witness_counts: Final[deque[_WitnessCount]] = deque()
         self._unheard: set[str] = set()
-        self._able: frozenset[str] = frozenset()
-        """The agents that this host could run, including those that it leaves to a sounder one."""
-        self._doubted_since: dict[str, float] = {}
+        self._runnable: frozenset[str] = frozenset()
+        """The agents that this host could run, including those that it leaves to a healthier host."""
+        self._lost_elsewhere_since: dict[str, float] = {}
         """The devices that another host has lost, each with the time at which this one learned of it."""
         self._fitter_since: dict[str, float] = {}
         """While this host leads, the hosts that would be better leads."""
@@ -122,59 +129,68 @@ class Election:
         self._facts = Facts({}, frozenset())
         self._hosts_of: dict[str, list[str]] = {}
         """The hosts of each roaming agent."""
-        self.beat = Beat(since_ms=wall_ms)
+        self.heartbeat = Heartbeat(since_ms=wall_ms)
         """This host's own report, as of the last step."""
 
     # -- input -------------------------------------------------------------------------------------------------
 
-    def hear(self, host: str, beat: Beat, now: float) -> bool:
-        """Take another host's beat. Return True if it calls for a step."""
-        before = self._heard.get(host)
-        if before is not None and self._may_be_old(beat, before, now):
+    def on_heartbeat(self, host: str, heartbeat: Heartbeat, now: float) -> bool:
+        """Record another host's heartbeat. Return True if it calls for a step."""
+        previous = self._heard.get(host)
+        if previous is not None and self._may_be_delayed(heartbeat, previous, now):
             return False
-        since = before.since if before is not None and now < before.at + SILENCE_S else now
-        self._heard[host] = _Heard(beat, now, since)
+        heard = _LastHeard(heartbeat, at=now, since=now)
+        self._heard[host] = heard
         self._new_rivals.pop(host, None)
-        return before is None or before.beat != beat or now >= before.at + SUSPECT_S
+        if previous is None:
+            return True
+        if now < previous.at + SILENCE_S:
+            heard.since = previous.since
+        was_suspected = now >= previous.at + SUSPECT_S
+        return was_suspected or heartbeat != previous.heartbeat
 
-    def _may_be_old(self, beat: Beat, before: _Heard, now: float) -> bool:
-        """A replaced lead's last beats can come out of a cable that is back. They still count all its witnesses."""
-        if not (beat.leads and beat == before.beat and now >= before.at + SILENCE_S and self.lead(now)):
+    def _may_be_delayed(self, heartbeat: Heartbeat, previous: _LastHeard, now: float) -> bool:
+        """Return True if a replaced lead may have sent this heartbeat before it was cut off (rule 6).
+
+        TCP delivers it when the cable is back. It still counts all witnesses, so it would depose the new lead.
+        """
+        is_repeat_of_a_lead = heartbeat.leads and heartbeat == previous.heartbeat
+        if not is_repeat_of_a_lead:
             return False
-        before.repeated_at = min(before.repeated_at, now)
-        return now < before.repeated_at + BEAT_S / 2
+        was_replaced = now >= previous.at + SILENCE_S and bool(self.lead(now))
+        if not was_replaced:
+            return False
+        previous.repeated_at = min(previous.repeated_at, now)
+        return now < previous.repeated_at + HEARTBEAT_S / 2
 
     def note_traffic(self, host: str, at: float) -> None:
-        """Note when anything last came from a host. After a silence, only a new beat counts."""
+        """Note when anything last came from a host. After a silence, only a new heartbeat counts."""
         heard = self._heard.get(host)
         if heard is not None and at < heard.at + SILENCE_S:
             heard.at = max(heard.at, at)
 
     def step(self, facts: Facts, now: float, wall_ms: int) -> None:
-        """Decide anew. Call it after each input, and on a candidate at least every :data:`BEAT_S`."""
+        """Decide anew. Call it after each input, and on a candidate at least every :data:`HEARTBEAT_S`."""
         if self._has_stalled(now):
             self._start_over(now)
         self._stepped_at = now
         if facts.agents != self._facts.agents:
-            self._hosts_of = _roaming(facts.agents)
-            rivals = frozenset(host for hosts in self._hosts_of.values() for host in hosts) - {self._name}
-            self._new_rivals |= dict.fromkeys(rivals - self._rivals, now)
-            self._rivals = rivals
+            self._update_rivals(facts.agents, now)
         self._facts = facts
-        others = self._others(now)
-        self._able = frozenset(agent for agent in facts.ready if self._can_run(agent, others, now))
-        offers = self._able - {agent for agent in facts.failing_programs if _has_sound_instance(agent, others)}
-        fitness = self._fitness(others, now)
-        self.beat = msgspec.structs.replace(self.beat, offers=offers, reach=self._reach(now), fitness=fitness)
-        self._note_fitter_hosts(others, now)
-        leads = self._should_lead(now)
-        if leads != self.beat.leads:
-            self.beat = msgspec.structs.replace(self.beat, leads=leads, since_ms=wall_ms if leads else self._started_ms)
-        beats = others | {self._name: self.beat}
-        runs = frozenset(agent for agent in offers if self._should_run(agent, beats, now))
-        followers = {host for host, beat in beats.items() if not beat.leads}
-        apart = self._rivals - followers if leads else frozenset()
-        self.beat = msgspec.structs.replace(self.beat, runs=runs, apart=apart)
+
+        # Each decision goes into this host's heartbeat, where the next one reads it.
+        others = self._live_peers(now)
+        self._decide_offers(others, now)
+        self._decide_lead(others, now, wall_ms)
+        self._decide_runs(others, now)
+
+    def _update_rivals(self, agents: Mapping[str, frozenset[str]], now: float) -> None:
+        self._hosts_of = _hosts_of_roaming_agents(agents)
+        candidates = frozenset(host for hosts in self._hosts_of.values() for host in hosts)
+        rivals = candidates - {self._name}
+        for host in rivals - self._rivals:
+            self._new_rivals[host] = now
+        self._rivals = rivals
 
     # -- results -----------------------------------------------------------------------------------------------
 
@@ -183,30 +199,31 @@ class Election:
         """True if this host has a roaming agent."""
         return any(self._name in hosts for hosts in self._hosts_of.values())
 
-    def is_dark(self, now: float) -> bool:
+    def is_isolated(self, now: float) -> bool:
         """Return True if this host has witnesses, and none of them counts."""
-        return self.testimony.are_all_silent(self.testimony.names, now)
+        return self.reachability.are_all_silent(self.reachability.names, now)
 
     def is_offline(self, now: float) -> bool:
         """Return True if this host has lost a rival and all its witnesses, a router among them."""
-        if not self.unheard(now) or not self.is_dark(now):
+        if not self.unheard(now) or not self.is_isolated(now):
             return False
-        return bool(set(self.testimony.names).difference(*self._facts.devices.values()))
+        routers = set(self.reachability.names).difference(*self._facts.devices.values())
+        return bool(routers)
 
     @property
-    def has_doubts(self) -> bool:
+    def is_any_device_lost(self) -> bool:
         """True if any host has lost a device."""
-        return bool(self._doubted_since or (self.beat.fitness and self.beat.fitness.lost))
+        return bool(self._lost_elsewhere_since or (self.heartbeat.fitness and self.heartbeat.fitness.lost))
 
     def needs_probes(self, now: float) -> bool:
         """Return True if a decision waits for the witnesses."""
-        is_asked = any(now < since + RETURN_S for since in self._doubted_since.values())
+        is_asked = any(now < since + RETURN_S for since in self._lost_elsewhere_since.values())
         is_resigning = any(now < since + RETURN_S for since in self._fitter_since.values())
-        return is_asked or is_resigning or self.testimony.is_undecided
+        return is_asked or is_resigning or self.reachability.is_undecided
 
     def fitness_of_others(self, now: float) -> list[Fitness]:
         """Return the reports of the other hosts that are heard."""
-        return [beat.fitness for beat in self._others(now).values() if beat.fitness is not None]
+        return [heartbeat.fitness for heartbeat in self._live_peers(now).values() if heartbeat.fitness is not None]
 
     def silence_s(self, host: str, now: float) -> float:
         """Return the time for which another host has not been heard."""
@@ -219,38 +236,45 @@ class Election:
 
     def unheard(self, now: float) -> list[str]:
         """Return the other candidates that are not heard."""
-        return sorted(self._rivals - self._others(now).keys())
+        return sorted(self._rivals - self._live_peers(now).keys())
 
     def lead(self, now: float) -> str:
         """Return the name of the lead, or an empty text."""
-        return _lead_among(self._beats(now))
+        return lead_among(self._heartbeats(now))
 
     def active(self, now: float) -> dict[str, str]:
         """Return the host on which each roaming agent runs, or an empty text."""
         active = dict.fromkeys(self._hosts_of, "")
-        for host, beat in sorted(self._beats(now).items(), key=lambda item: _rank(*item), reverse=True):
-            active.update(dict.fromkeys(beat.runs & active.keys(), host))
+        best_last = sorted(self._heartbeats(now).items(), key=lambda item: precedence(*item), reverse=True)
+        for host, heartbeat in best_last:
+            active.update(dict.fromkeys(heartbeat.runs & active.keys(), host))
         return active
 
     def contenders(self, now: float) -> set[str]:
         """Return the other hosts that still run an agent which is active elsewhere."""
-        busy = {host: beat for host, beat in self._others(now).items() if not beat.runs.isdisjoint(self._hosts_of)}
-        if len(busy) + bool(self.beat.runs) <= 1:
+        busy = {
+            host: heartbeat
+            for host, heartbeat in self._live_peers(now).items()
+            if not heartbeat.runs.isdisjoint(self._hosts_of)
+        }
+        if len(busy) + bool(self.heartbeat.runs) <= 1:
             return set()
         active = self.active(now)
-        return {host for host, beat in busy.items() if any(active.get(agent, host) != host for agent in beat.runs)}
+        return {
+            host for host, heartbeat in busy.items() if any(active.get(agent, host) != host for agent in heartbeat.runs)
+        }
 
     def has_just_woken(self, now: float) -> bool:
         """Return True after a stall, for as long as the input may have waited through it."""
         return now < self._listens_until or self._has_stalled(now)
 
     def has_heard(self, host: str) -> bool:
-        """Return True if a beat of another host has come since this one started."""
+        """Return True if a heartbeat of another host has come since this one started."""
         return host in self._heard
 
     def covered(self, now: float) -> list[str]:
         """Return the agents of this host that another host is ready to run."""
-        ready = {agent for beat in self._others(now).values() for agent in beat.offers}
+        ready = {agent for heartbeat in self._live_peers(now).values() for agent in heartbeat.offers}
         return sorted(ready & self._facts.agents.get(self._name, frozenset()))
 
     def next_step(self) -> float:
@@ -259,150 +283,223 @@ class Election:
         times += [since + FAILING_S for since in self._fitter_since.values()]
         return min((time for time in times if time > self._stepped_at), default=math.inf)
 
-    # -- rules -------------------------------------------------------------------------------------------------
+    # -- who is alive ------------------------------------------------------------------------------------------
 
-    def _others(self, now: float) -> dict[str, Beat]:
-        """Return the beats of the hosts that this one hears."""
-        return {host: heard.beat for host, heard in self._heard.items() if now < heard.at + SILENCE_S}
+    def _live_peers(self, now: float) -> dict[str, Heartbeat]:
+        """Return the heartbeats of the hosts that this one hears."""
+        return {host: heard.heartbeat for host, heard in self._heard.items() if now < heard.at + SILENCE_S}
 
-    def _beats(self, now: float) -> dict[str, Beat]:
-        return self._others(now) | {self._name: self.beat}
+    def _heartbeats(self, now: float) -> dict[str, Heartbeat]:
+        return self._live_peers(now) | {self._name: self.heartbeat}
 
     def _has_stalled(self, now: float) -> bool:
+        """Return True if this host has hung for so long that a rival may have replaced it (rule 7)."""
         if now - self._stepped_at < SILENCE_S:
             return False
-        return self.is_candidate and not self._rivals.isdisjoint(self._others(self._stepped_at))
+        had_live_rival = not self._rivals.isdisjoint(self._live_peers(self._stepped_at))
+        return self.is_candidate and had_live_rival
 
     def _start_over(self, now: float) -> None:
         self._heard.clear()
         self._started_at = now
-        self._listens_until = now + SUSPECT_S  # the beats that have queued up meanwhile are old
-        self._able = frozenset()
-        self.beat = Beat(since_ms=self._started_ms)
+        self._listens_until = now + SUSPECT_S  # the heartbeats that have queued up meanwhile are old
+        self._runnable = frozenset()
+        self.heartbeat = Heartbeat(since_ms=self._started_ms)
 
-    def _can_run(self, agent: str, others: Mapping[str, Beat], now: float) -> bool:
+    # -- what this host could run ------------------------------------------------------------------------------
+
+    def _decide_offers(self, others: Mapping[str, Heartbeat], now: float) -> None:
+        self._runnable = frozenset(agent for agent in self._facts.ready if self._can_run(agent, others, now))
+        better_elsewhere = {agent for agent in self._facts.failing_programs if _has_healthy_instance(agent, others)}
+        self.heartbeat = msgspec.structs.replace(
+            self.heartbeat,
+            offers=self._runnable - better_elsewhere,
+            fitness=self._fitness(others, now),
+            reach=self._lowest_reach(now),
+        )
+
+    def _can_run(self, agent: str, others: Mapping[str, Heartbeat], now: float) -> bool:
+        """Return True if this host may keep or start an agent (rules 2 and 5)."""
         if agent not in self._hosts_of:
             return True
-        silent = [host for host in self._hosts_of[agent] if host != self._name and host not in others]
-        if silent and self.testimony.are_all_silent(self._facts.devices.get(agent, ()), now):
+        silent_hosts = [host for host in self._hosts_of[agent] if host != self._name and host not in others]
+        devices = self._facts.devices.get(agent, ())
+        if silent_hosts and self.reachability.are_all_silent(devices, now):
             return False
-        if agent in self.beat.runs:
+        if agent in self.heartbeat.runs:
             return True
-        if now < self._listens_until or not (self._facts.is_caught_up or agent in self._able):
+        if now < self._listens_until:
             return False
-        return all(self._is_replaceable(host, agent, now) for host in silent)
+        has_caught_up = self._facts.is_caught_up or agent in self._runnable
+        return has_caught_up and all(self._is_replaceable(host, agent, now) for host in silent_hosts)
 
     def _is_replaceable(self, host: str, agent: str, now: float) -> bool:
-        silence_s, testimony = self.silence_s(host, now), self.testimony
-        if self._is_awaited(host, now):
+        """Return True if an agent may be taken over from a silent host (rules 3 and 4)."""
+        if self._is_awaited(host, now) or self._expects_silence(host, now):
             return False
-        if silence_s < (SILENCE_S if host in self._heard else RETURN_S) or self._expects_silence(host, now):
+        was_heard = host in self._heard
+        silence_s = self.silence_s(host, now)
+        timeout_s = SILENCE_S if was_heard else RETURN_S
+        if silence_s < timeout_s:
             return False
-        if testimony.any_has_answered(now - silence_s + SUSPECT_S, now):
+
+        suspected_at = now - silence_s + SUSPECT_S
+        if self.reachability.any_has_answered(suspected_at, now):
             return True
-        may_act_blindly = not testimony.names or host not in self._heard or agent in self._facts.needed_here
-        return may_act_blindly and silence_s >= BLIND_S and not testimony.is_one_returning(now)
+
+        if silence_s < UNCONFIRMED_S or self.reachability.is_any_returning(now):
+            return False
+        has_witnesses = bool(self.reachability.names)
+        return not has_witnesses or not was_heard or agent in self._facts.needed_here
 
     def _is_awaited(self, host: str, now: float) -> bool:
-        """Return True while a new rival has time to send its first beat."""
+        """Return True while a new rival has time to send its first heartbeat (rule 10)."""
         return now < self._new_rivals.get(host, -math.inf) + RETURN_S
 
     def _expects_silence(self, host: str, now: float) -> bool:
-        """After a restart of the router, the other host may still be waiting for its own address."""
-        heard, testimony = self._heard.get(host), self.testimony
-        if heard is None or self.beat.leads:
+        """Return True if this standby's own network explains why a host is silent (rule 9)."""
+        heard = self._heard.get(host)
+        if heard is None or self.heartbeat.leads:
             return False
-        is_own_loss = testimony.lossy_since <= heard.at and now < heard.at + BLIND_S
-        return is_own_loss or heard.at < testimony.route_back_at > now - BLIND_S
+        was_already_lossy = self.reachability.lossy_since <= heard.at
+        if was_already_lossy and now < heard.at + UNCONFIRMED_S:
+            return True
+        # After a restart of the router, the other host may still be waiting for its own address.
+        route_back_at = self.reachability.route_back_at
+        return route_back_at > heard.at and route_back_at > now - UNCONFIRMED_S
 
-    def _fitness(self, others: Mapping[str, Beat], now: float) -> Fitness:
-        facts, testimony = self._facts, self.testimony
-        doubted = doubted_devices(beat.fitness for beat in others.values() if beat.fitness is not None)
-        self._doubted_since = {device: self._doubted_since.get(device, now) for device in doubted}
-        dialled = {device for agent in self._hosts_of for device in facts.devices.get(agent, ())}
+    def _fitness(self, others: Mapping[str, Heartbeat], now: float) -> Fitness:
+        lost_elsewhere = lost_devices(other.fitness for other in others.values() if other.fitness is not None)
+        self._lost_elsewhere_since = {device: self._lost_elsewhere_since.get(device, now) for device in lost_elsewhere}
+        reached = frozenset(
+            device
+            for device, since in self._lost_elsewhere_since.items()
+            if self.reachability.has_answered(device, since, now)
+        )
+        dialled = {device for agent in self._hosts_of for device in self._facts.devices.get(agent, ())}
+        failing = self._facts.failing_programs
+        if self._facts.is_store_failing:
+            failing = failing | {STORE}
         return Fitness(
-            facts.failing_programs | {STORE} if facts.is_store_failing else facts.failing_programs,
-            testimony.lost(dialled),
-            frozenset(name for name, since in self._doubted_since.items() if testimony.has_answered(name, since, now)),
-            testimony.is_lossy,
-            facts.favour,
+            failing=failing,
+            lost=self.reachability.lost(dialled),
+            reached=reached,
+            is_lossy=self.reachability.is_lossy,
+            favour=self._facts.favour,
         )
 
-    def _note_fitter_hosts(self, others: dict[str, Beat], now: float) -> None:
-        """A device counts against the lead if it has lost it, and against another host until that has reached it."""
-        own, fitter = self.beat.fitness, []
-        if self.beat.leads and own is not None:
-            handicaps = _handicaps(self._able_hosts(others | {self._name: self.beat}))
-            fitter = [host for host in others if host in handicaps and handicaps[host] < Handicap.of(own, own.lost)]
-        self._fitter_since = {host: self._fitter_since.get(host, now) for host in fitter}
+    def _lowest_reach(self, now: float) -> int:
+        """Count the witnesses that answer, and return the lowest count within :data:`REACH_S`."""
+        unheard = set(self.unheard(now))
+        if unheard - self._unheard:  # an earlier separation says nothing about this one
+            self._witness_counts.clear()
+        self._unheard = unheard
 
-    def _should_resign(self, now: float) -> bool:
-        own = self.beat.fitness
-        if own is None or not self._fitter_since:
-            return False
-        handicaps = _handicaps(self._able_hosts(self._beats(now)))
-        for host, since in self._fitter_since.items():
-            is_urgent = not handicaps[host].differs_only_in_preference(Handicap.of(own, own.lost))
-            is_settled = now >= self._heard[host].since + SETTLED_S
-            if is_settled and now >= since + (FAILING_S if is_urgent else PREFERRED_S):
-                return True
-        return False
+        # A sliding-window minimum: the queue ascends, so its first sample is the lowest.
+        samples = self._witness_counts
+        answering = len(self.reachability.answering)
+        while samples and samples[-1].answering >= answering:
+            samples.pop()
+        samples.append(_WitnessCount(now, answering))
+        while samples[0].at < now - REACH_S:
+            samples.popleft()
+        return samples[0].answering
 
-    def _reach(self, now: float) -> int:
-        before, self._unheard = self._unheard, set(self.unheard(now))
-        if self._unheard - before:  # an earlier separation says nothing about this one
-            self._counts.clear()
-        count = len(self.testimony.answering)
-        while self._counts and self._counts[-1][1] >= count:
-            self._counts.pop()
-        self._counts.append((now, count))
-        while self._counts[0][0] < now - REACH_S:
-            self._counts.popleft()
-        return self._counts[0][1]
+    # -- whether it leads --------------------------------------------------------------------------------------
 
-    def _able_hosts(self, beats: Mapping[str, Beat]) -> dict[str, Beat]:
-        return {host: beat for host, beat in beats.items() if not beat.offers.isdisjoint(self._hosts_of)}
+    def _decide_lead(self, others: dict[str, Heartbeat], now: float, wall_ms: int) -> None:
+        self._fitter_since = {host: self._fitter_since.get(host, now) for host in self._fitter_hosts(others)}
+        leads = self._should_lead(now)
+        if leads != self.heartbeat.leads:
+            since_ms = wall_ms if leads else self._started_ms
+            self.heartbeat = msgspec.structs.replace(self.heartbeat, leads=leads, since_ms=since_ms)
 
     def _should_lead(self, now: float) -> bool:
-        beats = self._beats(now)
-        able = self._able_hosts(beats)
-        if self._name not in able:
+        heartbeats = self._heartbeats(now)
+        eligible = self._eligible(heartbeats)
+        if self._name not in eligible:
             return False
-        if lead := _lead_among(beats):
+        if lead := lead_among(heartbeats):
             return lead == self._name and not self._should_resign(now)
         if any(self._is_awaited(host, now) for host in self.unheard(now)):
             return False
-        handicaps = _handicaps(able)
+        return next_lead(eligible, self._hosts_of.keys()) == self._name
 
-        def rank(host: str) -> tuple[object, ...]:
-            running = len(able[host].runs & self._hosts_of.keys())
-            return handicaps.get(host, ()), -running, _rank(host, able[host])
+    def _eligible(self, heartbeats: Mapping[str, Heartbeat]) -> dict[str, Heartbeat]:
+        """Return the hosts that offer a roaming agent. Only those can lead."""
+        return {
+            host: heartbeat for host, heartbeat in heartbeats.items() if not heartbeat.offers.isdisjoint(self._hosts_of)
+        }
 
-        return min(able, key=rank) == self._name
+    def _fitter_hosts(self, others: dict[str, Heartbeat]) -> list[str]:
+        """Return the hosts that would be better leads than this one, if it leads.
 
-    def _should_run(self, agent: str, beats: Mapping[str, Beat], now: float) -> bool:
+        A device counts against the lead if it has lost it, and against another host until that has reached it.
+        """
+        own = self.heartbeat.fitness
+        if not self.heartbeat.leads or own is None:
+            return []
+        own_handicap = Handicap.of(own, own.lost)
+        handicaps = handicaps_of(self._eligible(others | {self._name: self.heartbeat}))
+        return [host for host in others if host in handicaps and handicaps[host] < own_handicap]
+
+    def _should_resign(self, now: float) -> bool:
+        """Return True if another host has been fitter for long enough (rule 8)."""
+        own = self.heartbeat.fitness
+        if own is None or not self._fitter_since:
+            return False
+        own_handicap = Handicap.of(own, own.lost)
+        handicaps = handicaps_of(self._eligible(self._heartbeats(now)))
+        for host, since in self._fitter_since.items():
+            is_only_preferred = handicaps[host].differs_only_in_preference(own_handicap)
+            wait_s = PREFERRED_S if is_only_preferred else FAILING_S
+            is_settled = now >= self._heard[host].since + SETTLED_S
+            if is_settled and now >= since + wait_s:
+                return True
+        return False
+
+    # -- what it runs ------------------------------------------------------------------------------------------
+
+    def _decide_runs(self, others: dict[str, Heartbeat], now: float) -> None:
+        heartbeats = others | {self._name: self.heartbeat}
+        runs = frozenset(agent for agent in self.heartbeat.offers if self._should_run(agent, heartbeats, now))
+        standbys = {host for host, heartbeat in heartbeats.items() if not heartbeat.leads}
+        apart = self._rivals - standbys if self.heartbeat.leads else frozenset()
+        self.heartbeat = msgspec.structs.replace(self.heartbeat, runs=runs, apart=apart)
+
+    def _should_run(self, agent: str, heartbeats: Mapping[str, Heartbeat], now: float) -> bool:
+        """Return True if an agent that this host offers belongs here (rule 1)."""
         if agent not in self._hosts_of:
             return True
-        able = {host: beat for host, beat in beats.items() if agent in beat.offers}
-        running = {host: beat for host, beat in able.items() if agent in beat.runs}
-        lead = _lead_among(beats)
-        if not running and lead in self._heard and now < self._heard[lead].since + BEAT_S:
-            return False  # its agent may have rested while this host was silent, and be about to go on
-        if running.keys() == {self._name} and not self._gives_way_to(lead, able):
-            return True
-        chosen = lead if lead in able else _best(running or able)
-        return chosen == self._name and (self._name in running or not running)
+        offering = {host: heartbeat for host, heartbeat in heartbeats.items() if agent in heartbeat.offers}
+        running = {host: heartbeat for host, heartbeat in offering.items() if agent in heartbeat.runs}
+        if running and self._name not in running:
+            return False  # the other instance has to stop first
 
-    def _gives_way_to(self, lead: str, able: Mapping[str, Beat]) -> bool:
+        lead = lead_among(heartbeats)
+        is_lead_just_back = lead in self._heard and now < self._heard[lead].since + HEARTBEAT_S
+        if is_lead_just_back and not running:
+            return False  # its agent may have been suspended while this host was silent, and be about to resume
+
+        runs_only_here = running.keys() == {self._name}
+        if runs_only_here and not self._gives_way_to(lead, offering):
+            return True
+        if lead in offering:
+            return lead == self._name
+        return best_among(running or offering) == self._name
+
+    def _gives_way_to(self, lead: str, offering: Mapping[str, Heartbeat]) -> bool:
         """Return True if an agent that runs here is to move to the lead."""
         if self._facts.is_house:
             return True
-        own = self.beat.fitness
-        handicaps = _handicaps(able)
-        return own is not None and lead in handicaps and handicaps[lead] < Handicap.of(own, own.lost)
+        own = self.heartbeat.fitness
+        handicaps = handicaps_of(offering)
+        if own is None or lead not in handicaps:
+            return False
+        return handicaps[lead] < Handicap.of(own, own.lost)
 
 
-def _roaming(agents: Mapping[str, frozenset[str]]) -> dict[str, list[str]]:
+def _hosts_of_roaming_agents(agents: Mapping[str, frozenset[str]]) -> dict[str, list[str]]:
     hosts_of: dict[str, list[str]] = {}
     for host, own in sorted(agents.items()):
         for agent in sorted(own):
@@ -410,28 +507,9 @@ def _roaming(agents: Mapping[str, frozenset[str]]) -> dict[str, list[str]]:
     return {agent: hosts for agent, hosts in hosts_of.items() if len(hosts) > 1}
 
 
-def _has_sound_instance(agent: str, beats: Mapping[str, Beat]) -> bool:
-    return any(agent in beat.offers and not (beat.fitness and agent in beat.fitness.failing) for beat in beats.values())
-
-
-def _handicaps(beats: Mapping[str, Beat]) -> dict[str, Handicap]:
-    """Return the handicap of each host, or none at all if one of them would not agree."""
-    reports = {host: beat.fitness for host, beat in beats.items() if beat.fitness is not None}
-    if len(reports) < len(beats):
-        return {}
-    doubted = doubted_devices(reports.values())
-    return {host: Handicap.of(report, doubted - report.reached) for host, report in reports.items()}
-
-
-def _rank(host: str, beat: Beat) -> tuple[bool, bool, int, int, str]:
-    if not beat.leads:
-        return True, False, 0, beat.since_ms, host
-    return False, beat.fitness is not None and beat.fitness.is_lossy, -beat.reach, beat.since_ms, host
-
-
-def _lead_among(beats: Mapping[str, Beat]) -> str:
-    return _best({host: beat for host, beat in beats.items() if beat.leads})
-
-
-def _best(beats: Mapping[str, Beat]) -> str:
-    return min(beats, key=lambda host: _rank(host, beats[host]), default="")
+def _has_healthy_instance(agent: str, heartbeats: Mapping[str, Heartbeat]) -> bool:
+    for heartbeat in heartbeats.values():
+        is_failing = heartbeat.fitness is not None and agent in heartbeat.fitness.failing
+        if agent in heartbeat.offers and not is_failing:
+            return True
+    return False

@@ -20,14 +20,15 @@ from kvnode.data.sources import STATUS, agent_path, state_of
 
 _NETWORK_BUSES: Final = Path(("@", "buses")) / ("tcp",)
 FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key, HEALTH.key, LEAD.key)
-"""The beginnings of their keys."""
+"""The key prefixes of those entries."""
 
 
 def standings_in(replica: Replica) -> dict[str, Standing]:
     """Return the entries of the members that have agents."""
-    found = {str(path[-1]): Standing.from_value(value) for path, value in _entries(replica, HOSTS)}
-    hosts = {replica.name, *replica.members()}
-    return {host: one for host, one in found.items() if one is not None and one.agents and host in hosts}
+    standings = {str(path[-1]): Standing.from_value(value) for path, value in _entries(replica, HOSTS)}
+    members = {replica.name, *replica.members()}
+    with_agents = {host: standing for host, standing in standings.items() if standing is not None and standing.agents}
+    return {host: standing for host, standing in with_agents.items() if host in members}
 
 
 def devices_in(replica: Replica, witness_at: Callable[[str, int], str | None]) -> dict[str, frozenset[str]]:
@@ -38,7 +39,9 @@ def devices_in(replica: Replica, witness_at: Callable[[str, int], str | None]) -
         if not isinstance(claim, dict) or not isinstance(port, int):
             continue
         is_own_machine = host == str(claim.get("host")).partition("/")[0].lower()
-        witness = None if is_own_machine or host in replica.members() else witness_at(str(host), port)
+        if is_own_machine or host in replica.members():
+            continue
+        witness = witness_at(str(host), port)
         if witness is not None:
             agent = str(claim.get("holder"))
             devices[agent] = devices.get(agent, frozenset()) | {witness}
@@ -53,8 +56,11 @@ def gateways_on(replica: Replica, hosts: Iterable[str]) -> list[str]:
 
 def failing_programs_in(replica: Replica) -> frozenset[str]:
     """Return the programs that keep failing, by this host's health report."""
-    reports = (HostHealth.from_value(value) for _, value in _entries(replica, HEALTH / (replica.name,)))
-    return frozenset(name for one in reports if one for name, program in one.programs.items() if program.keeps_failing)
+    failing: set[str] = set()
+    for _, value in _entries(replica, HEALTH / (replica.name,)):
+        if report := HostHealth.from_value(value):
+            failing.update(name for name, program in report.programs.items() if program.keeps_failing)
+    return frozenset(failing)
 
 
 def is_preferred_in(replica: Replica) -> bool:
@@ -92,7 +98,7 @@ def choice_in(replica: Replica) -> Version | None:
 def is_overtaken_in(replica: Replica, path: Path, since_ms: int) -> bool:
     """Return True if another host has written a path since a wall time."""
     versions = replica.tree.get(path.key)
-    return any(name_of(one.inc) != replica.name and one.details.time_ms >= since_ms for one in versions)
+    return any(name_of(version.inc) != replica.name and version.details.time_ms >= since_ms for version in versions)
 
 
 def _entries(replica: Replica, top: Path) -> Iterator[tuple[Path, Any]]:

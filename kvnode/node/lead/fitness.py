@@ -67,16 +67,16 @@ class Handicap(NamedTuple):
         return self._replace(is_not_preferred=other.is_not_preferred) == other
 
 
-def doubted_devices(reports: Iterable[Fitness]) -> frozenset[str]:
+def lost_devices(reports: Iterable[Fitness]) -> frozenset[str]:
     """Return the devices that any host has lost."""
     return frozenset(device for report in reports for device in report.lost)
 
 
-def ailments(own: Fitness, others: Iterable[Fitness]) -> list[str]:
+def network_faults(own: Fitness, others: Iterable[Fitness]) -> list[str]:
     """Describe what is wrong with a host's network, each as the rest of a sentence. Programs report themselves."""
-    found = []
+    faults = []
     if only_here := sorted({device for other in others for device in own.lost & other.reached}):
-        found.append(f"does not reach {', '.join(only_here)}, although another host does")
+        faults.append(f"does not reach {', '.join(only_here)}, although another host does")
     if own.is_lossy:
-        found.append("loses many packets")
-    return found
+        faults.append("loses many packets")
+    return faults

@@ -76,10 +76,13 @@ class Lan:
         known = self._methods.get(witness, Dial)
         methods = FOR_ROUTERS if witness in self._routers else FOR_DEVICES
         answered = await ask(target, list(dict.fromkeys((Dial, known))), PROMPT_S)
-        answered = answered or await ask(target, methods, PROBE_S - PROMPT_S)
-        if answered:
-            self._methods[witness] = min(answered[0], self._methods.get(witness, answered[0]), key=FOR_ROUTERS.index)
-        return bool(answered)
+        if not answered:
+            answered = await ask(target, methods, PROBE_S - PROMPT_S)
+        if not answered:
+            return False
+        best_so_far = self._methods.get(witness, answered[0])
+        self._methods[witness] = min(answered[0], best_so_far, key=FOR_ROUTERS.index)
+        return True
 
     async def count_answers(self, witness: str, packets: int) -> int:
         """Ask by the method that is known to work."""

@@ -1,4 +1,4 @@
-"""The election, on hosts that exchange their beats by function calls."""
+"""The election, on hosts that exchange their heartbeats by function calls."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kvnode.node.lead.election import BLIND_S, FAILING_S, PREFERRED_S, RETURN_S, SETTLED_S, Election, Facts
+from kvnode.node.lead.election import FAILING_S, PREFERRED_S, RETURN_S, SETTLED_S, UNCONFIRMED_S, Election, Facts
 from kvnode.node.lead.fitness import Favour
-from kvnode.node.lead.testimony import BURST
+from kvnode.node.lead.reachability import BURST
 
 STEP_S = 0.25
 AGENTS = frozenset({"knx/house", "rules/house"})
@@ -38,7 +38,7 @@ class Hosts:
         self.up: dict[str, Election] = {}
         for name in names:
             self.start(name)
-            self.run(2 * RETURN_S if witnesses else 2 * BLIND_S)
+            self.run(2 * RETURN_S if witnesses else 2 * UNCONFIRMED_S)
 
     def start(self, name: str) -> None:
         self.up[name] = Election(name, self.now, int(self.now * 1000), self.witnesses)
@@ -57,20 +57,20 @@ class Hosts:
                 election.step(self.facts(name), self.now, int(self.now * 1000))
                 for other in awake.keys() - {name}:
                     if self.are_linked and self.reaches(name, other):
-                        awake[other].hear(name, self.beat_of(name), self.now)
+                        awake[other].on_heartbeat(name, self.heartbeat_of(name), self.now)
             busy |= self.running().keys()
         return busy
 
-    def beat_of(self, name: str):
-        beat = self.up[name].beat
-        return msgspec.structs.replace(beat, fitness=None) if name in self.old else beat
+    def heartbeat_of(self, name: str):
+        heartbeat = self.up[name].heartbeat
+        return msgspec.structs.replace(heartbeat, fitness=None) if name in self.old else heartbeat
 
     def probe(self, name: str, election: Election) -> None:
         listed = () if name in self.without_route else self.witnesses
-        testimony = election.testimony
-        for witness in testimony.to_probe(listed, self.now, are_all_heard=not election.unheard(self.now)):
-            testimony.probed(witness, self.reaches(name, witness), self.now)
-        testimony.measured(BURST - 2 * (name in self.lossy), self.now)
+        reachability = election.reachability
+        for witness in reachability.to_probe(listed, self.now, are_all_heard=not election.unheard(self.now)):
+            reachability.probed(witness, self.reaches(name, witness), self.now)
+        reachability.measured(BURST - 2 * (name in self.lossy), self.now)
 
     def facts(self, name: str) -> Facts:
         return Facts(
@@ -85,7 +85,9 @@ class Hosts:
         )
 
     def running(self) -> dict[str, frozenset[str]]:
-        return {name: one.beat.runs for name, one in self.up.items() if one.beat.runs and name not in self.hung}
+        return {
+            name: one.heartbeat.runs for name, one in self.up.items() if one.heartbeat.runs and name not in self.hung
+        }
 
 
 def test_all_agents_move_together_three_seconds_after_the_lead_has_died():
@@ -100,12 +102,12 @@ def test_all_agents_move_together_three_seconds_after_the_lead_has_died():
 def test_a_standby_whose_cable_is_out_runs_nothing_then_or_afterwards():
     hosts = Hosts("attic", "cellar")
     hosts.sides["cellar"] = 1
-    assert hosts.run(10 * BLIND_S) == {"attic"}
+    assert hosts.run(10 * UNCONFIRMED_S) == {"attic"}
     hosts.sides.clear()
     hosts.are_linked = False  # the network is back, and the link follows a little later
     assert hosts.run(RETURN_S - 1) == {"attic"}
     hosts.are_linked = True
-    assert hosts.run(BLIND_S) == {"attic"}
+    assert hosts.run(UNCONFIRMED_S) == {"attic"}
 
 
 def test_a_host_that_returns_displaces_nobody():
@@ -147,12 +149,12 @@ def test_a_lead_in_the_dark_rests_its_drivers_and_yields_to_the_one_that_reached
 
 def test_a_beat_that_was_stuck_in_a_pulled_cable_deposes_nobody():
     hosts = Hosts("attic", "cellar", "garage")
-    stuck = hosts.up["attic"].beat
+    stuck = hosts.up["attic"].heartbeat
     hosts.sides["attic"] = 1
     hosts.run(6)
     for name in ("cellar", "garage"):
         for _ in range(2):
-            hosts.up[name].hear("attic", stuck, hosts.now)
+            hosts.up[name].on_heartbeat("attic", stuck, hosts.now)
         assert hosts.up[name].lead(hosts.now) == "cellar"
     hosts.run(STEP_S)
     hosts.sides.clear()
@@ -165,7 +167,7 @@ def test_a_fresh_beat_of_the_older_lead_counts_at_once():
     hosts.are_linked = False
     hosts.run(6)
     assert hosts.running().keys() == {"attic", "cellar"}
-    hosts.up["cellar"].hear("attic", hosts.up["attic"].beat, hosts.now)
+    hosts.up["cellar"].on_heartbeat("attic", hosts.up["attic"].heartbeat, hosts.now)
     assert hosts.up["cellar"].lead(hosts.now) == "attic"
 
 
@@ -210,7 +212,7 @@ def test_an_agent_that_stops_on_the_lead_moves_at_once_and_comes_back():
 def test_a_house_without_witnesses_waits_longer():
     hosts = Hosts("attic", "cellar", witnesses=())
     del hosts.up["attic"]
-    assert not hosts.run(BLIND_S - 1)
+    assert not hosts.run(UNCONFIRMED_S - 1)
     assert hosts.run(2) == {"cellar"}
 
 
@@ -218,7 +220,7 @@ def test_a_host_that_is_cut_off_runs_the_controller_that_its_own_devices_need():
     hosts = Hosts("attic", "cellar")
     hosts.needed_here = frozenset({"rules/house"})
     hosts.sides["cellar"] = 1
-    hosts.run(BLIND_S + 1)
+    hosts.run(UNCONFIRMED_S + 1)
     assert hosts.running()["cellar"] == {"rules/house"}
 
 
@@ -227,7 +229,7 @@ def test_a_host_that_starts_alone_in_the_dark_runs_all_that_needs_no_network():
     del hosts.up["attic"]
     hosts.sides["cellar"] = 1
     hosts.start("cellar")
-    hosts.run(BLIND_S + 1)
+    hosts.run(UNCONFIRMED_S + 1)
     assert hosts.running() == {"cellar": {"rules/house"}}
 
 
@@ -307,7 +309,7 @@ def test_a_standby_on_a_lossy_link_expects_silences():
     hosts.lossy.add("cellar")
     hosts.run(2)
     del hosts.up["attic"]
-    assert not hosts.run(BLIND_S - 1)
+    assert not hosts.run(UNCONFIRMED_S - 1)
     assert hosts.run(2) == {"cellar"}
 
 
@@ -365,14 +367,14 @@ def test_a_lead_does_not_resign_for_a_host_that_would_not_follow_it():
     hosts.old.add("cellar")
     hosts.failing.add("attic")
     assert hosts.run(60) == {"attic"}
-    assert hosts.up["attic"].beat.leads
+    assert hosts.up["attic"].heartbeat.leads
 
 
 def test_a_standby_that_loses_its_route_with_its_cable_keeps_its_witnesses():
     hosts = Hosts("attic", "cellar")
     hosts.sides["cellar"] = 1
     hosts.without_route.add("cellar")
-    assert hosts.run(10 * BLIND_S) == {"attic"}
+    assert hosts.run(10 * UNCONFIRMED_S) == {"attic"}
     assert hosts.up["cellar"].is_offline(hosts.now)
 
 
@@ -383,7 +385,7 @@ def test_after_a_restart_of_the_router_a_standby_waits_for_the_lead_to_get_its_a
     hosts.run(60)
     hosts.sides["cellar"] = 0
     hosts.without_route.remove("cellar")
-    assert hosts.run(BLIND_S - 1) == {"attic"}
+    assert hosts.run(UNCONFIRMED_S - 1) == {"attic"}
     assert "cellar" in hosts.run(2)
 
 
@@ -391,7 +393,7 @@ def test_a_witness_that_the_house_no_longer_has_is_forgotten():
     hosts = Hosts("attic", "cellar")
     hosts.witnesses = ("router",)
     hosts.run(RETURN_S + 1)
-    assert hosts.up["cellar"].testimony.names == ("router",)
+    assert hosts.up["cellar"].reachability.names == ("router",)
 
 
 NAMES = ("attic", "cellar", "garage")
@@ -433,4 +435,4 @@ def test_after_any_faults_one_host_runs_everything_and_stays(faults: list[tuple[
     hosts.run(2 if is_even else SETTLED_S + PREFERRED_S * bool(hosts.favours) + RETURN_S)
     assert list(hosts.running().values()) == [AGENTS]
     assert hosts.failing.isdisjoint(hosts.running()) or hosts.failing == set(NAMES)
-    assert len(hosts.run(BLIND_S + 1)) == 1
+    assert len(hosts.run(UNCONFIRMED_S + 1)) == 1

@@ -1,4 +1,8 @@
-"""The answers that one host has had from its witnesses, and what follows from them. Pure.
+"""Keeps the results of one host's probes: which witnesses answer, and whether its link loses packets. Pure.
+
+A witness is *failing* if its last probe had no answer, *returning* for :data:`RETURN_S` after it answers again, and
+otherwise *steady*. Only a steady one justifies a takeover. For example, a switch reboots, and a standby loses both the
+lead and the router. The router answers again at 40 s, but counts only from 45 s, by when the lead has reconnected.
 
 Times are in seconds of a steady clock.
 """
@@ -30,11 +34,18 @@ class _Witness:
     unlisted_since: float | None = None
     """Since when neither a route nor an agent has named it, although all other hosts were heard."""
 
+    @property
+    def is_failing(self) -> bool:
+        return self.back_at is None
+
+    def is_returning(self, now: float) -> bool:
+        return self.back_at is not None and now < self.back_at + RETURN_S
+
     def is_steady(self, now: float) -> bool:
         return self.back_at is not None and now >= self.back_at + RETURN_S
 
 
-class Testimony:
+class Reachability:
     """The witnesses that have ever answered. `known` are those from earlier runs."""
 
     def __init__(self, known: Iterable[str] = ()) -> None:
@@ -42,7 +53,6 @@ class Testimony:
         self._failures: Final = Counter[str]()
         """The failed probes in a row, also of devices that have never answered."""
         self._losses: Final[deque[int]] = deque(maxlen=BURSTS_KEPT)
-        self.is_lossy = False
         self.lossy_since = math.inf
         self.route_back_at = -math.inf
         """When this host last got a lost route back, as from a DHCP server."""
@@ -56,7 +66,7 @@ class Testimony:
         """
         for name, witness in list(self._witnesses.items()):
             if name in listed:
-                if witness.unlisted_since is not None and witness.back_at is None:
+                if witness.unlisted_since is not None and witness.is_failing:
                     self.route_back_at = now
                 witness.unlisted_since = None
             elif witness.unlisted_since is None or not are_all_heard:
@@ -78,7 +88,7 @@ class Testimony:
         del self._failures[name]
         witness = self._witnesses.setdefault(name, _Witness())
         witness.answered_at = now
-        is_back = witness.back_at is None
+        is_back = witness.is_failing
         if is_back:
             witness.back_at = now
         return is_back
@@ -88,13 +98,18 @@ class Testimony:
         if not answers:
             return
         self._losses.append(BURST - answers)
-        lossy_bursts = sum(map(bool, self._losses))
+        lossy_bursts = sum(lost > 0 for lost in self._losses)
         if not lossy_bursts:
-            self.is_lossy, self.lossy_since = False, math.inf
-        elif not self.is_lossy and lossy_bursts > 1 and sum(self._losses) >= LOSSY_FROM:
-            self.is_lossy, self.lossy_since = True, now
+            self.lossy_since = math.inf
+        elif lossy_bursts > 1 and sum(self._losses) >= LOSSY_FROM:
+            self.lossy_since = min(self.lossy_since, now)
 
     # -- results -----------------------------------------------------------------------------------------------
+
+    @property
+    def is_lossy(self) -> bool:
+        """True while this host's link loses many packets."""
+        return self.lossy_since < math.inf
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -104,7 +119,7 @@ class Testimony:
     @property
     def answering(self) -> list[str]:
         """The witnesses whose last probe has not failed."""
-        return [name for name, witness in self._witnesses.items() if witness.back_at is not None]
+        return [name for name, witness in self._witnesses.items() if not witness.is_failing]
 
     @property
     def is_undecided(self) -> bool:
@@ -131,10 +146,10 @@ class Testimony:
         return any(self.has_answered(name, since, now) for name in self._witnesses)
 
     def are_all_silent(self, names: Iterable[str], now: float) -> bool:
-        """Return True if some of the names are witnesses, and none of those counts."""
+        """Return True if some of the names are witnesses, and none of those is steady."""
         named = [self._witnesses[name] for name in names if name in self._witnesses]
         return bool(named) and not any(witness.is_steady(now) for witness in named)
 
-    def is_one_returning(self, now: float) -> bool:
+    def is_any_returning(self, now: float) -> bool:
         """Return True if a witness has only just come back."""
-        return any(one.back_at is not None and not one.is_steady(now) for one in self._witnesses.values())
+        return any(witness.is_returning(now) for witness in self._witnesses.values())
