@@ -58,7 +58,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "kvagents.framework.http_client": ("kvagents.framework.toolbox.http_client",),
     "kvagents.framework.inputs": ("kvagents.framework.readings.inputs",),
     "kvagents.framework.install": ("kvagents.framework.cli.install",),
-    "kvagents.framework.keeper": ("kvagents.framework.claims.keeper",),
+    "kvagents.framework.keeper": ("kvagents.framework.claims.keeper", "kvagents.framework.claims.process"),
     "kvagents.framework.kv": ("kvagents.framework.tree.kv",),
     "kvagents.framework.mirror": ("kvagents.framework.toolbox.mirror",),
     "kvagents.framework.moments": ("kvagents.framework.planning.moments",),

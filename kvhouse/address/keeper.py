@@ -11,7 +11,7 @@ from typing import Final
 import anyio
 import msgspec
 
-from kvagents.framework.claims.seat import Seat
+from kvagents.framework.claims.membership import Membership
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.server import Launch, first_node
 from kvagents.framework.tree.reads import values_below
@@ -45,24 +45,24 @@ def launch(address: str, node: str) -> Launch:
 
 
 async def _serve(address: IPv4Address, node: str) -> None:
-    seat = None
+    membership = None
     try:
         # Its errors are about its own host. Under the name of a roaming agent, a standby's would be fenced.
         async with connect(node, author=ADDRESS, patient=True) as kv, anyio.create_task_group() as tasks:
-            seat = Seat(kv, *NAME.split("/"))
-            keeper = _Keeper(kv, seat, address, await first_node(kv))
-            tasks.start_soon(seat.run)
+            membership = Membership(kv, *NAME.split("/"))
+            keeper = _Keeper(kv, membership, address, await first_node(kv))
+            tasks.start_soon(membership.run)
             tasks.start_soon(keeper.hear_connections)
             await keeper.run()
     finally:
-        if seat is not None:
-            await say_goodbye(seat.leave, [node], NAME, None)
+        if membership is not None:
+            await say_goodbye(membership.leave, [node], NAME, None)
 
 
 class _Keeper:
-    def __init__(self, kv: Client, seat: Seat, address: IPv4Address, host: str) -> None:
+    def __init__(self, kv: Client, membership: Membership, address: IPv4Address, host: str) -> None:
         self._kv: Final = kv
-        self._seat: Final = seat
+        self._membership: Final = membership
         self._address: Final = address
         self._book: Final = ErrorBook(Path((ADDRESS, host)))
         self._changed: Final = Wakeup()
@@ -72,7 +72,7 @@ class _Keeper:
         self._listed: list[Connection] = []
         self._listed_at = -math.inf
         self._has_held = False
-        seat.on_change(self._changed.set)
+        membership.on_change(self._changed.set)
 
     async def hear_connections(self) -> None:
         """Follow the reports of the host that holds the address, until cancelled."""
@@ -80,14 +80,14 @@ class _Keeper:
             with suppress(KvError, msgspec.ValidationError):
                 async with self._kv.events(_CONNECTIONS) as events:
                     async for event in events:
-                        if event.node != self._seat.node:
+                        if event.node != self._membership.node:
                             self._inherit(msgspec.convert(event.value, list[Connection]))
             await anyio.sleep(RENEW_S)
 
     def _inherit(self, connections: list[Connection]) -> None:
         if connections != self._inherited:
             self._inherited = connections
-            if self._seat.is_here:
+            if self._membership.is_here:
                 self._changed.set()
 
     async def run(self) -> None:
@@ -101,11 +101,11 @@ class _Keeper:
                 await self._take_turn(Interface(self._address))
             except OSError as error:
                 await self._report(_NEEDS if isinstance(error, PermissionError) else error.strerror or str(error))
-                await self._changed.wait(RENEW_S if self._seat.is_here else PATIENCE_S)
+                await self._changed.wait(RENEW_S if self._membership.is_here else PATIENCE_S)
 
     async def _take_turn(self, interface: Interface) -> None:
         interface.remove()  # on a standby, this shows early whether it could take over
-        if not self._seat.is_here:
+        if not self._membership.is_here:
             await self._report(None)
             await self._changed.wait()
             self._worked_at = SYSTEM.steady()
@@ -118,7 +118,7 @@ class _Keeper:
                 await self._hold(interface)
             except anyio.get_cancelled_exc_class():
                 # Without a successor, nothing tickles the devices. The servers need the address to hang up on them.
-                may_expire = NAME not in self._seat.standing.covered
+                may_expire = NAME not in self._membership.standing.covered
                 raise
             finally:
                 if not may_expire:
@@ -130,7 +130,7 @@ class _Keeper:
     async def _other_owner(self, interface: Interface) -> str | None:
         """Once the house has had the address, an answer to ARP alone may be a proxy's, for the last holder."""
         owner = await interface.other_owner()
-        was_ours = self._has_held or self._seat.taken_over is not None
+        was_ours = self._has_held or self._membership.taken_over is not None
         if owner is not None and was_ours and not await interface.is_served():
             return None
         return owner
@@ -138,21 +138,21 @@ class _Keeper:
     async def _hold(self, interface: Interface) -> None:
         announcements = ANNOUNCEMENTS
         self._has_held = True
-        while self._seat.is_here and interface.is_current() and await self._node_answers():
+        while self._membership.is_here and interface.is_current() and await self._node_answers():
             interface.renew()
             if announcements:
                 announcements -= 1
                 self._listed_at = -math.inf
                 interface.announce()
                 interface.tickle(self._inherited)
-            if NAME in self._seat.standing.covered:
+            if NAME in self._membership.standing.covered:
                 await self._share(interface.connections())
             await self._report(None)
             self._changed.clear()
             await self._changed.wait(until_next(RENEW_S))
             if self._changed.is_set():
                 # An offline host would draw the devices away from its successor as soon as its cable is back.
-                announcements = 0 if self._seat.standing.offline else ANNOUNCEMENTS
+                announcements = 0 if self._membership.standing.offline else ANNOUNCEMENTS
 
     async def _share(self, connections: list[Connection]) -> None:
         if connections != self._listed or SYSTEM.steady() >= self._listed_at + LIST_S:
@@ -163,10 +163,10 @@ class _Keeper:
 
     async def _node_answers(self) -> bool:
         """Return False if the node hangs, so that another host is about to take over."""
-        if NAME not in self._seat.standing.covered:
+        if NAME not in self._membership.standing.covered:
             return True
         with anyio.move_on_after(2 * RENEW_S), suppress(KvError):
-            await self._kv.get(HOSTS / (self._seat.node,))
+            await self._kv.get(HOSTS / (self._membership.node,))
             return True
         return False
 

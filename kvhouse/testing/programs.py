@@ -15,7 +15,7 @@ from typing import Any, Final
 import anyio
 from anyio.abc import TaskGroup
 
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import serve

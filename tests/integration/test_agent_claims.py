@@ -12,7 +12,7 @@ import anyio
 import pytest
 
 from kvagents.framework.claims.claim import Terms
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.agent import Agent, AgentKind

@@ -7,7 +7,7 @@ import pytest
 
 from kvagents.cal.agent import Cal
 from kvagents.cal.compose import compose
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvnode.testing.processes import NodeProcess
 from tests.support.live_agent import live_agent
 

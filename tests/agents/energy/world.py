@@ -12,7 +12,7 @@ from typing import Any
 import anyio
 from anyio.abc import TaskGroup
 
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.running.agent import AgentKind
 from tests.support.virtual_node import RunningAgent as Running
 from tests.support.virtual_node import VirtualNode

@@ -11,7 +11,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.machine import Machine
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.job import runner

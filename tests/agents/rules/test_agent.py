@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import anyio
 import pytest
 
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.cli.named_entries import open_errors
 from kvagents.framework.link import Link
 from kvagents.rules import house

@@ -1,1 +1,12 @@
-"""Decides which of several instances drives an agent, a bus or a binding."""
+"""Decides which of several instances drives an agent, a bus or a binding.
+
+An instance drives once it has passed up to four checks:
+
+1. ``home``: if the agent is pinned to a node, the instance runs there.
+2. ``membership``: the nodes have elected its host, and it has not just hung (``stalls``).
+3. ``claim``: it holds the agent's lease, which ``keeper`` acquires and renews. ``process`` detects a dead holder.
+4. ``buses``: no other agent holds the bus of the binding.
+
+An instance that waits is listed by ``standby``. ``courier`` forwards the events of a host that was cut off.
+Agents whose instances are all active use ``unclaimed``.
+"""

@@ -82,7 +82,8 @@ class Buses:
         """Claim these buses as well."""
         for bus in buses:
             if bus not in self._keepers:
-                keeper, scope = self._claim(BUSES / bus), anyio.CancelScope()
+                keeper = self._claim(BUSES / bus)
+                scope = anyio.CancelScope()
                 self._keepers[bus] = keeper, scope
                 tasks.start_soon(_run, keeper, scope)
 

@@ -7,8 +7,11 @@ compare-and-set.
 
 Each new holder gets a *fencing token* greater than all earlier ones. A device may reject commands with a lower token.
 
-Between hosts, the election of ``seat`` comes first: only the elected instance competes, and it overrules the claims
-that the agent has made elsewhere. Claims alone decide between agents of different names, and without an election.
+For example, A holds a lease of 30 s with token 7, and renews it at 10 s and 20 s. Then its machine dies. B has seen the
+last renewal, so at 50 s it writes its own claim with token 8. When A returns, it reads that claim and stands by.
+
+Between hosts, the election comes first (see ``membership``): only the elected instance competes, and it overrules
+the agent's claims from other hosts. Claims alone decide between agents of different names, and without an election.
 
 During a partition both sides can claim the same bus, because compare-and-set is atomic on one node only. Each bus
 declares how to handle that:
@@ -130,7 +133,7 @@ class Claimant:
         self._seen_at = 0.0
         self._renewed_at: float | None = None
         self._written_at = -math.inf
-        self._highest = 0
+        self._highest_token = 0
         self.predecessor: str | None = None
         """The session that held the claim before this one took it."""
 
@@ -149,21 +152,22 @@ class Claimant:
 
         Until two leads have heard each other, each overrules the other. So they pause between their writes.
         """
-        found = list(claims)
-        self._highest = max([self._highest, *(claim.token for claim in found)])
-        if (
-            overrules is not None
-            and self._renewed_at is not None
-            and self.may_drive(now)
-            and any(map(overrules, found))
-        ):
-            found = [self._mine, *(claim for claim in found if not overrules(claim))]
-            due_at = max(now, self._written_at + CONTENDED_S)
-            self._renewed_at = min(self._renewed_at, due_at - self._terms.renew_s)
-        winner = max(found, key=lambda claim: claim.rank, default=None)
+        siblings = list(claims)
+        self._highest_token = max([self._highest_token, *(claim.token for claim in siblings)])
+        if overrules is not None and self.may_drive(now):
+            valid = [claim for claim in siblings if not overrules(claim)]
+            if len(valid) < len(siblings):
+                siblings = [self._mine, *valid]
+                self._renew_by(max(now, self._written_at + CONTENDED_S))
+        winner = max(siblings, key=lambda claim: claim.rank, default=None)
         if winner != self._winner:
             self._seen_at = now
         self._winner = winner
+
+    def _renew_by(self, deadline: float) -> None:
+        """Bring the next renewal forward, by backdating the last one."""
+        if self._renewed_at is not None:
+            self._renewed_at = min(self._renewed_at, deadline - self._terms.renew_s)
 
     def may_drive(self, now: float) -> bool:
         """Return True if this session drives the bus now."""
@@ -182,11 +186,13 @@ class Claimant:
         holder = self.holder
         if holder is not None and holder.session == self._mine.session:
             is_due = self._renewed_at is None or now >= self._renewed_at + self._terms.renew_s
+            if not is_due:
+                return None
             # Use the stored token: the first write may have succeeded without `wrote` being called.
-            return replace(self._mine, token=holder.token, renewed=wall, beat=self._mine.beat + 1) if is_due else None
+            return replace(self._mine, token=holder.token, renewed=wall, beat=self._mine.beat + 1)
         if holder is not None and now < self._seen_at + holder.lease_s and not self._is_dead(holder):
             return None
-        return replace(self._mine, token=self._highest + 1, renewed=wall)
+        return replace(self._mine, token=self._highest_token + 1, renewed=wall)
 
     def wrote(self, claim: Claim, now: float) -> None:
         """Record that the claim was acknowledged as the terms require. `now` is when the write began."""
@@ -194,8 +200,10 @@ class Claimant:
             self.predecessor = self._winner.session
         self._mine = claim
         self._winner = claim
-        self._seen_at = self._renewed_at = self._written_at = now
-        self._highest = max(self._highest, claim.token)
+        self._seen_at = now
+        self._renewed_at = now
+        self._written_at = now
+        self._highest_token = max(self._highest_token, claim.token)
 
     def released(self, wall: datetime) -> Claim | None:
         """Return the claim to write on a clean shutdown, or None if this session holds none."""

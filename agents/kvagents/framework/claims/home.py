@@ -21,7 +21,7 @@ from kvnode.core.path import Path
 
 log = logging.getLogger(__name__)
 
-AGAIN_S: Final = 1.0
+RETRY_S: Final = 1.0
 WRITE_TIMEOUT_S: Final = 5.0
 
 
@@ -42,17 +42,17 @@ class Home:
         self._place: Final = place
         self._find_here: Final = here
         self._here: str | None = None
-        self._wanted: str | None = None
+        self._home: str | None = None
         self._owner: str | None = None
-        self._known = {root: False, place: False}
+        self._is_loaded = {root: False, place: False}
         self._changed = anyio.Event()
 
     @property
     def may_run(self) -> bool:
         """True if no home is configured, or if this node is the home and owns the device."""
-        if not all(self._known.values()):
+        if not all(self._is_loaded.values()):
             return False
-        return self._wanted is None or (self._wanted == self._here == self._owner)
+        return self._home is None or (self._home == self._here == self._owner)
 
     async def run(self) -> None:
         """Follow the configured home and the current owner, until cancelled."""
@@ -61,11 +61,11 @@ class Home:
             tasks.start_soon(self._follow, self._place)
             while True:
                 changed = self._changed
-                if self._wanted is not None and self._here is None:
+                if self._home is not None and self._here is None:
                     self._here = await self._find_here()
                     self._notify()
-                elif self._wanted is not None and self._owner is None and self._wanted == self._here:
-                    await self._hand_to(self._wanted)  # the device has no owner yet
+                elif self._home is not None and self._owner is None and self._home == self._here:
+                    await self._hand_to(self._home)  # the device has no owner yet
                 else:
                     await changed.wait()
 
@@ -76,8 +76,9 @@ class Home:
 
     async def hand_over(self) -> None:
         """Hand the device over to the new home. Call once the outputs are safe."""
-        if self._wanted is not None and self._owner == self._here != self._wanted:
-            await self._hand_to(self._wanted)
+        owns_device = self._owner == self._here
+        if owns_device and self._home is not None and self._home != self._here:
+            await self._hand_to(self._home)
 
     async def _hand_to(self, node: str) -> None:
         try:
@@ -87,7 +88,7 @@ class Home:
             pass  # lost a race; the watch delivers the winner
         except KvError as error:
             log.debug("cannot record the device's owner: %s", error)
-        await anyio.sleep(AGAIN_S)
+        await anyio.sleep(RETRY_S)
 
     async def _follow(self, path: Path) -> None:
         while True:
@@ -95,21 +96,21 @@ class Home:
                 async with self._kv.watch(path) as items:
                     async for item in items:
                         if isinstance(item, Uptodate):
-                            self._known[path] = True
+                            self._is_loaded[path] = True
                             self._notify()
                         elif isinstance(item, Change) and item.path == path:
                             self._update(path, item.value)
             except KvError as error:
                 log.debug("cannot follow %s: %s", path, error)
-            await anyio.sleep(AGAIN_S)
+            await anyio.sleep(RETRY_S)
 
     def _update(self, path: Path, value: Any) -> None:
         if path == self._place:
             self._owner = value if isinstance(value, str) else None
         else:
-            wanted = value.get("home") if isinstance(value, dict) else None
-            self._wanted = wanted if isinstance(wanted, str) else None
-        if all(self._known.values()):
+            home = value.get("home") if isinstance(value, dict) else None
+            self._home = home if isinstance(home, str) else None
+        if all(self._is_loaded.values()):
             self._notify()
 
     def _notify(self) -> None:

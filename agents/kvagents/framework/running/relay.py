@@ -11,7 +11,7 @@ from typing import Any, Final
 import anyio
 from anyio.abc import SocketStream
 
-from kvagents.framework.claims.seat import Seat
+from kvagents.framework.claims.membership import Membership
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.config_watch import Configuration
@@ -33,11 +33,11 @@ Insist = Callable[[Callable[[], Awaitable[None]]], Coroutine[Any, Any, None]]
 class Relay:
     """The relay of the agent at `root`. Its ports are the connections whose ``spec`` is a wildcard address."""
 
-    def __init__(self, kv: Client, kind: AgentKind[Any], root: Path, seat: Seat) -> None:
+    def __init__(self, kv: Client, kind: AgentKind[Any], root: Path, membership: Membership) -> None:
         self._kv: Final = kv
         self._kind: Final = kind
         self._root: Final = root
-        self._seat: Final = seat
+        self._membership: Final = membership
         self._listeners: set[Address] = set()
         self._changed: Final = Wakeup()
         self._connections = 0
@@ -45,7 +45,7 @@ class Relay:
     async def run(self, insist: Insist) -> None:
         """Relay while another host is active, until cancelled. `insist` retries after a disconnect."""
         configuration = Configuration(self._kv, self._root, self._kind.reads)
-        end = self._seat.on_change(self._changed.set)
+        end = self._membership.on_change(self._changed.set)
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(configuration.follow, insist)
@@ -63,12 +63,12 @@ class Relay:
             self._changed.set()
 
     def _route(self) -> tuple[str, set[Address]]:
-        return self._seat.standing.active.get(f"{self._root[1]}/{self._root[2]}", ""), self._listeners
+        return self._membership.standing.active.get(f"{self._root[1]}/{self._root[2]}", ""), self._listeners
 
     async def _relay_until_changed(self) -> None:
         host, listeners = route = self._route()
         async with anyio.create_task_group() as tasks:
-            if host not in ("", self._seat.node):
+            if host not in ("", self._membership.node):
                 for address in listeners:
                     tasks.start_soon(self._listen, address, host)
             while self._route() == route:

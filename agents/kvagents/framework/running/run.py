@@ -14,7 +14,7 @@ from typing import Any, Final
 import anyio
 from anyio.abc import TaskStatus
 
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.machine import Machine, default_data
 from kvagents.framework.running.agent import Agent, AgentKind, Option
 from kvagents.framework.running.farewell import say_goodbye

@@ -19,7 +19,7 @@ import anyio
 
 from kvagents.framework import link as context
 from kvagents.framework.claims.claim import CLAIMS, Claim
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.running.agent import ROOT, Agent, AgentKind
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.supervision.retry import RetryPolicy

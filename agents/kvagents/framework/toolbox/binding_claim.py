@@ -12,7 +12,8 @@ import anyio
 
 from kvagents.framework.claims.buses import BUSES, RELEASE_S
 from kvagents.framework.claims.claim import Terms
-from kvagents.framework.claims.keeper import Keeper, running
+from kvagents.framework.claims.keeper import Keeper
+from kvagents.framework.claims.process import running
 from kvagents.framework.link import Link
 from kvnode.client import KvError
 

@@ -11,7 +11,7 @@ import pytest
 
 from kvagents.framework.claims.buses import local_bus, network_bus
 from kvagents.framework.claims.claim import Claim, Terms
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvagents.framework.supervision.connection import Connection
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

@@ -5,7 +5,7 @@ from __future__ import annotations
 import anyio
 import pytest
 
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvnode.client import ABSENT
 from tests.support.virtual_node import RunningAgent, VirtualNode, anyio_backend
 from tests.unit.kvagents.framework.driving.test_drive import PUMP, Pump, tree

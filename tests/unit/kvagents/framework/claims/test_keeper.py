@@ -14,7 +14,7 @@ import anyio.lowlevel
 import pytest
 
 from kvagents.framework.claims.claim import Claim, Terms
-from kvagents.framework.claims.keeper import Process
+from kvagents.framework.claims.process import Process
 from kvnode.client import ABSENT
 from kvnode.client.session import Session
 from tests.support.virtual_node import T0, RunningAgent, VirtualNode, on_trio

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import anyio
 import pytest
 
-from kvagents.framework.claims.seat import HANDOVER_S, Seat
+from kvagents.framework.claims.membership import HANDOVER_S, Membership
 from kvnode.client import Unavailable
 from kvnode.data.clock import Clock, running_on
 from kvnode.data.hosts import ANNOUNCE_EVERY_S, HOSTS, SILENCE_S, Standing
@@ -44,45 +44,45 @@ class Host:
 
 
 @asynccontextmanager
-async def seated() -> AsyncIterator[tuple[Seat, Host]]:
+async def elected() -> AsyncIterator[tuple[Membership, Host]]:
     node = VirtualNode()
     async with node.connect() as client, anyio.create_task_group() as tasks:
         host = Host(node, client)
         host.name = await anext(name async for name in client.link_changes() if name)
         with running_on(Clock(lambda: wall().timestamp(), lambda: host.hung_s)):
-            seat = Seat(host, *AGENT.split("/"))
-            tasks.start_soon(seat.run)
+            membership = Membership(host, *AGENT.split("/"))
+            tasks.start_soon(membership.run)
             await host.elect(host.name)
-            assert seat.is_here
-            yield seat, host
+            assert membership.is_here
+            yield membership, host
         tasks.cancel_scope.cancel()
 
 
 async def test_it_stops_after_each_hang_in_which_it_was_replaced():
-    async with seated() as (seat, host):
+    async with elected() as (membership, host):
         for _ in range(2):
             host.hang()
-            assert not seat.is_here
+            assert not membership.is_here
             await anyio.sleep(1)
             await host.elect("cellar")
             await anyio.sleep(10)
             await host.elect(host.name)
-            assert seat.is_here
+            assert membership.is_here
 
 
 async def test_an_agent_that_stalls_through_its_own_work_is_not_restarted_each_time():
-    async with seated() as (seat, host):
+    async with elected() as (membership, host):
         host.hang()
-        assert not seat.is_here
+        assert not membership.is_here
         await anyio.sleep(2 * HANDOVER_S)
         host.hang()
-        assert seat.is_here
+        assert membership.is_here
 
 
 async def test_a_lost_announcement_does_not_delay_the_news_of_the_election():
-    async with seated() as (seat, host):
+    async with elected() as (membership, host):
         host.answers = False
         with anyio.fail_after(2 * ANNOUNCE_EVERY_S):
             await host.lost_announcement.wait()
         await host.elect("cellar")
-        assert not seat.is_here
+        assert not membership.is_here
