@@ -66,9 +66,11 @@ class Declarations:
         for path in self.sources.keys() - self._planned:
             config = self.sources[path].config
             may_return = path in self._discovered and config not in configs and is_below_any(config, bindings)
-            if is_below_any(config, broken) and not may_return:
+            if may_return:
+                continue
+            if is_below_any(config, broken):
                 self._unconfirmed.discard(path)
-            elif not may_return:
+            else:
                 self._withdraw(path)
 
     def has_planned(self, binding: Path) -> bool:
@@ -114,7 +116,8 @@ class Declarations:
 
     def take_changed(self) -> dict[Path, Source | None]:
         """Return the changes since the last call: a source to write, or None for a withdrawal."""
-        changed, self._changed = self._changed, {}
+        changed = self._changed
+        self._changed = {}
         return {path: self._allowed(path) for path in changed}
 
     def not_written(self, paths: Iterable[Path]) -> None:

@@ -2,6 +2,8 @@
 
 A row counts for all entries below its path, so one row can stand for a device, or for the whole agent. And a point that
 has never had a value needs no row while it waits for one: every reader rates it as ``missing``.
+
+For example, if all 40 points below ``bridge`` are lost for the same reason, the list has the one row ``bridge``.
 """
 
 from __future__ import annotations

@@ -1,8 +1,12 @@
-"""Holds back what another host has written while it was apart, until the node finds that host current. Pure.
+"""Holds back what another host has written during a partition, until the node finds that host current. Pure.
 
-The verdict arrives in the same stream as the data. A roaming agent then gets all of that host's changes in one batch,
-so it sees a press together with the record that the other side has acted on it. Any agent learns by then whether a
-decision is void: it is if another instance of its author is active.
+An instance is *deposed* if its agent is active on another host. Its decisions, such as commands, are *fenced* (or
+*void*): they are in the tree, but must not be carried out. Its readings still count.
+
+For example, attic and cellar both lead during a partition. The bell is pressed on cellar's side, and cellar's rules
+ring the chime. When the hosts meet, attic stays the lead and receives cellar's writes one by one. If its rules saw the
+press first, they would ring again. So the writes wait in a backlog until the node's verdict arrives in the same stream.
+The rules then get the press together with the record that it was handled, and cellar's command is fenced.
 """
 
 from __future__ import annotations
@@ -34,7 +38,7 @@ class Fence:
         active = self.standing.active_host(author)
         return active not in ("", node) and active not in self.standing.catching_up
 
-    def is_void(self, item: Item) -> bool:
+    def is_fenced(self, item: Item) -> bool:
         """Return True for a decision of a deposed instance."""
         return self.is_deposed(item.author, item.node) and is_decision(item.path, item.author)
 
@@ -48,36 +52,50 @@ class Fence:
         return must_wait
 
     def _must_wait(self, item: Item) -> bool:
-        """A void decision waits because the news that its writer has been elected may be just behind it."""
         standing = self.standing
         is_behind = item.node in self.backlogs or item.node in standing.unheard or item.node in standing.catching_up
-        return (is_behind and item.node != self.node and self._agent in standing.active) or self.is_void(item)
+        is_remote = item.node != self.node
+        agent_roams = self._agent in standing.active
+        if is_behind and is_remote and agent_roams:
+            return True
+        return self.is_fenced(item)  # the news that its writer has been elected may be just behind it
 
     def drop_overtaken(self, change: Change, but: str | None = None) -> None:
         """Drop the waiting changes at the same path, which would come after this newer one, `but` those of one host."""
         for host, backlog in self.backlogs.items():
             if host != but:
-                backlog[:] = [one for one in backlog if one.path != change.path or isinstance(one, EventItem)]
+                backlog[:] = [item for item in backlog if item.path != change.path or isinstance(item, EventItem)]
 
-    def valid_sibling(self, void: Change, before: Change | None) -> Change | None:
-        """Return a version beside a void one that counts, unless it was there `before`."""
+    def valid_sibling(self, fenced: Change, before: Change | None) -> Change | None:
+        """Return a valid version that a fenced one hides, unless it was there `before`."""
         known = () if before is None else before.dots
-        for one in void.others:
-            is_void = self.is_deposed(one.author, one.node) and is_decision(one.path, one.author)
-            if not one.deleted and not is_void and one.dot not in known:
-                fields = (one.path, one.value, one.dot, one.stamp, one.author, one.principal, one.expiry, one.lease)
-                return Change(*fields, written_ms=one.written_ms)
+        for sibling in fenced.others:
+            is_fenced = self.is_deposed(sibling.author, sibling.node) and is_decision(sibling.path, sibling.author)
+            if not sibling.deleted and not is_fenced and sibling.dot not in known:
+                return Change(
+                    sibling.path,
+                    sibling.value,
+                    sibling.dot,
+                    sibling.stamp,
+                    sibling.author,
+                    sibling.principal,
+                    sibling.expiry,
+                    sibling.lease,
+                    written_ms=sibling.written_ms,
+                )
         return None
 
-    def take_standing(self, standing: Standing) -> dict[str, Meeting]:
+    def on_standing(self, standing: Standing) -> dict[str, Meeting]:
         """Take a new view of the election, and return the hosts that have just become current."""
-        before, self.standing = self.standing.current, standing
+        before = self.standing.current
+        self.standing = standing
         return {host: meeting for host, meeting in standing.current.items() if before.get(host) != meeting}
 
-    def elected(self) -> list[str]:
-        """Return the hosts whose backlog waits only because its writer has been elected since."""
+    def releasable_hosts(self) -> list[str]:
+        """Return the hosts whose backlog need not wait any longer, because its writer has been elected since."""
+        behind = {*self.standing.unheard, *self.standing.catching_up}
         return [
             host
             for host, backlog in self.backlogs.items()
-            if host not in (*self.standing.unheard, *self.standing.catching_up) and not any(map(self.is_void, backlog))
+            if host not in behind and not any(map(self.is_fenced, backlog))
         ]

@@ -35,20 +35,20 @@ class FollowedPoints:
         """Follow what is needed to judge the value at `path`, but not the value itself."""
         if path not in self._paths and path[:1] != ("@",):
             self._paths.add(path)
-            self._complete(path)
+            self._follow_dependencies(path)
 
     def add_entry(self, entry: Path, *, below: bool = False) -> None:
         """Follow one more entry that describes points."""
         if entry not in self._entries:
             self._entries.add(entry)
-            self.subscribe(entry, self._take, below=below)
+            self.subscribe(entry, self._on_change, below=below)
 
     def subscribe(self, path: Path, take: Callable[[Change], None], *, below: bool = False) -> None:
         """Pass the changes at `path` to `take`. :meth:`loaded` also waits for their snapshot."""
         self._loading += 1
         is_loading = True
 
-        def hear(item: WatchItem) -> None:
+        def on_item(item: WatchItem) -> None:
             nonlocal is_loading
             if isinstance(item, Change):
                 take(item)
@@ -58,7 +58,7 @@ class FollowedPoints:
                 self._progress.set()
             self._changed()
 
-        self._unsubscribers.append(self._follower.subscribe(path, hear, config=self._config, below=below))
+        self._unsubscribers.append(self._follower.subscribe(path, on_item, config=self._config, below=below))
 
     async def loaded(self) -> None:
         """Wait until the snapshots of all subscriptions have arrived."""
@@ -69,18 +69,18 @@ class FollowedPoints:
 
     def close(self) -> None:
         """Stop following."""
-        for end in self._unsubscribers:
-            end()
+        for unsubscribe in self._unsubscribers:
+            unsubscribe()
 
-    def _complete(self, path: Path) -> None:
+    def _follow_dependencies(self, path: Path) -> None:
         for entry, below in self.points.needs(path):
             self.add_entry(entry, below=below)
 
-    def _take(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         self.revision += 1
         described = self.points.take(change.path, change.value)
         if described is not None:
-            self._complete(described)
+            self._follow_dependencies(described)
         elif change.path.is_below(STATUS) and isinstance(change.value, dict) and "down" not in change.value:
             for path in list(self._paths):
-                self._complete(path)
+                self._follow_dependencies(path)

@@ -52,7 +52,7 @@ class RefusedValues:
         if not is_refused:
             del self._newest[path]
         elif revision != self._revision:
-            self._newest.pop(path)[0]()
+            self._requeue(path)
         else:
             self._refused.add(path)
 
@@ -60,7 +60,11 @@ class RefusedValues:
         """Queue all refused values again."""
         self._revision += 1
         while self._refused:
-            self._newest.pop(self._refused.pop())[0]()
+            self._requeue(self._refused.pop())
+
+    def _requeue(self, path: Path) -> None:
+        queue_again, _ = self._newest.pop(path)
+        queue_again()
 
 
 class Grants:
@@ -77,10 +81,10 @@ class Grants:
         self.refused: Final = RefusedValues()
         self._callbacks: Final[set[Callable[[], None]]] = {self.refused.rights_changed}
 
-    def on_change(self, tell: Callable[[], None]) -> Callable[[], None]:
-        """Call `tell` when the rights may have changed. Return a function to unsubscribe."""
-        self._callbacks.add(tell)
-        return lambda: self._callbacks.discard(tell)
+    def on_change(self, callback: Callable[[], None]) -> Callable[[], None]:
+        """Call `callback` when the rights may have changed. Return a function to unsubscribe."""
+        self._callbacks.add(callback)
+        return lambda: self._callbacks.discard(callback)
 
     @contextmanager
     def reading(self, patterns: Collection[Pattern]) -> Iterator[None]:
@@ -104,8 +108,8 @@ class Grants:
                 group = "-".join(map(str, self._reporter.agent[:2]))
                 self._rights = await self._kv.trust.rights(user)
                 self._reporter.rights_changed(group if group in entry.get("groups", ()) else user)
-                for tell in list(self._callbacks):
-                    tell()
+                for callback in list(self._callbacks):
+                    callback()
             self._hash = current
 
     async def run(self) -> None:
@@ -155,11 +159,15 @@ def missing_grants(grantee: str, rights: Rights, reads: Iterable[Pattern], write
         "read": [pattern for pattern in reads if pattern.prefix[:1] != ("@",) and not _reads_some(rights, pattern)],
         "write": [Pattern.exact(path) for path in writes if not rights.may(path, "write")],
     }
-    return [shlex.join(["kv", "grant", grantee, mode, *_shortened(found)]) for mode, found in missing.items() if found]
+    return [
+        shlex.join(["kv", "grant", grantee, mode, *_shortened(patterns)])
+        for mode, patterns in missing.items()
+        if patterns
+    ]
 
 
 def _reads_some(rights: Rights, pattern: Pattern) -> bool:
-    """A grant for a part of a pattern counts as deliberate."""
+    """Return True if any part of a pattern may be read. A partial grant counts as deliberate."""
     if pattern.is_exact:
         return rights.reads(pattern.prefix)
     tops = [rule.pattern.prefix for rule in rights.rules if rule.mode == "read"]
@@ -177,5 +185,8 @@ def _shortened(patterns: Collection[Pattern]) -> list[str]:
         parent = group[0].prefix
         while not all(pattern.prefix.is_below(parent) for pattern in group):
             parent = parent.parent
-        texts += [Pattern.below(parent).text] if len(group) > MAX_PATTERNS else [pattern.text for pattern in group]
+        if len(group) > MAX_PATTERNS:
+            texts.append(Pattern.below(parent).text)
+        else:
+            texts.extend(pattern.text for pattern in group)
     return sorted(texts)

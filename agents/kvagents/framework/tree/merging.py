@@ -4,6 +4,9 @@ The newer reading counts, whichever instance took it. It is already the one that
 a write would make an old reading look new. There are two exceptions. An alarm stays on if the hosts' clocks cannot
 tell which reading is newer. And a host that has not heard of a device yet takes a command for it as a plain write,
 which must not pass for a reading.
+
+For example, attic has read *dry* at 12:00:05 and cellar *leak* at 12:00:03, but cellar's clock is now 4 s behind. If it
+already was then, *leak* is the newer reading. The order is unknown, so the alarm stays on.
 """
 
 from __future__ import annotations
@@ -45,17 +48,18 @@ async def merge_readings(
                 if entry.node != kv.node and agent_of(entry.author) == agent:
                     feed.supersede(entry.value)
     for entry in await kv.conflicts():
-        readings = [one for one in entry.siblings if agent_of(one.author) == agent and not one.deleted]
+        readings = [sibling for sibling in entry.siblings if agent_of(sibling.author) == agent and not sibling.deleted]
         if not readings or not _is_state(entry.path, points):
             continue
-        newest = max(readings, key=lambda one: one.stamp)
         is_ordered = _is_order_known(readings, hosts)
-        is_alarm = points.sources[entry.path].kind in ALARMS and any(one.value is True for one in readings)
-        if not is_ordered and is_alarm:
+        is_alarm = points.sources[entry.path].kind in ALARMS and any(reading.value is True for reading in readings)
+        if is_alarm and not is_ordered:
             await _replace(kv, entry, True, feeds)
-        elif newest.dot != entry.dot:
+            continue
+        newest = max(readings, key=lambda reading: reading.stamp)
+        if newest.dot != entry.dot:
             await _replace(kv, entry, newest.value, feeds)
-        if not is_ordered and not is_alarm and entry.path in feeds:
+        if not is_ordered and entry.path in feeds:
             feeds[entry.path].doubt()
 
 
@@ -68,11 +72,11 @@ def _is_state(path: Path, points: Declarations) -> bool:
 def _is_order_known(readings: Sequence[Sibling], hosts: Mapping[str, Meeting]) -> bool:
     """Return True if the same value is the newest, whether or not the clocks differed then as they do now."""
 
-    def lead_of(reading: Sibling) -> timedelta:
+    def clock_offset(reading: Sibling) -> timedelta:
         return timedelta(seconds=hosts[reading.node].clock_ahead_s if reading.node in hosts else 0)
 
-    as_dated = max(readings, key=lambda one: one.time)
-    corrected = max(readings, key=lambda one: one.time - lead_of(one))
+    as_dated = max(readings, key=lambda reading: reading.time)
+    corrected = max(readings, key=lambda reading: reading.time - clock_offset(reading))
     return bool(as_dated.value == corrected.value)
 
 

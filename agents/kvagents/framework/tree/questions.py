@@ -125,14 +125,14 @@ class Questions:
         """Handle this call with `answer` for the duration of the block."""
         if not self._answers:
             self.listening = anyio.Event()
-            self._end = self._follower.subscribe(self._place, self._hear, config=self._root)
+            self._unsubscribe = self._follower.subscribe(self._place, self._on_item, config=self._root)
         self._answers[call] = answer, public
         try:
             yield
         finally:
             del self._answers[call]
             if not self._answers:
-                self._end()
+                self._unsubscribe()
 
     @contextmanager
     def explaining(self, explain: Explain) -> Iterator[None]:
@@ -154,7 +154,7 @@ class Questions:
             if reason:
                 yield reason
 
-    def _hear(self, item: WatchItem) -> None:
+    def _on_item(self, item: WatchItem) -> None:
         """Handle a question. Excess questions are dropped; the caller times out and may retry."""
         if isinstance(item, Uptodate):
             self.listening.set()
@@ -163,9 +163,9 @@ class Questions:
         question = item.value
         if isinstance(question, dict) and _is_id(question.get("id")) and self._in_progress < MAX_AT_ONCE:
             self._in_progress += 1
-            self._tasks.start_soon(self._work, question, item.principal)
+            self._tasks.start_soon(self._handle, question, item.principal)
 
-    async def _work(self, question: Mapping[str, Any], user: str | None) -> None:
+    async def _handle(self, question: Mapping[str, Any], user: str | None) -> None:
         place = ANSWER / (user or ANYBODY, question["id"])
         arguments = question.get("arguments")
         try:
@@ -195,4 +195,6 @@ class Questions:
 
 
 def _is_id(id: Any) -> bool:
-    return isinstance(id, str) and 0 < len(id) <= MAX_ID and id.isascii() and id.isprintable()
+    if not isinstance(id, str):
+        return False
+    return 0 < len(id) <= MAX_ID and id.isascii() and id.isprintable()

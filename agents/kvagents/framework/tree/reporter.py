@@ -1,6 +1,11 @@
 """Writes an agent's errors below ``@.errors``, its points below ``@.sources``, and its status.
 
 The status lists under ``down`` the entries whose readings cannot be trusted, so that readers need not follow errors.
+
+Bindings only change the reporter's state in memory, so they never wait for the node. :meth:`Reporter.run` writes what
+has changed, in one batch. For example, a sensor stops answering, and its binding calls :meth:`Reporter.failed`. The
+next batch has a new error record, and a status with the sensor's entry under ``down``. Further failures raise the
+record's count. When the binding calls :meth:`Reporter.works`, the record is resolved and the entry leaves the list.
 """
 
 from __future__ import annotations
@@ -20,7 +25,9 @@ from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.declarations import Declarations, is_below_any
 from kvagents.framework.tree.down_list import EmptyPoints, shortened
+from kvagents.framework.tree.outages import Outage, Outages
 from kvagents.framework.tree.reads import values_below
+from kvagents.framework.tree.silence import overdue_by_device
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, Client, KvError, Refused
@@ -75,11 +82,7 @@ class Reporter(Watcher):
         self.book = ErrorBook(self.agent, root)
         self.points: Final = Declarations()
         self._unavailable: Final[dict[Path, Verdict]] = {}
-        self._offline: Final[dict[Path, tuple[str, str, object]]] = {}
-        """The entries whose error is that of another one, with its code, message and cause."""
-        self._error_of: Final[dict[object, Path]] = {}
-        self._cause_of: Final[dict[Path, object]] = {}
-        """For each cause, the entry that has its error; and the reverse."""
+        self._outages: Final = Outages()
         self._empty: Final = EmptyPoints()
         self._doubts: Final[dict[Path, Verdict]] = {}
         self._carries_over = False
@@ -104,6 +107,8 @@ class Reporter(Watcher):
         self.last_seen: datetime | None = None
         """The time of that status in any case."""
 
+    # -- errors, and the quality of readings -------------------------------------------------------------------
+
     def failed(self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
         """Count a failure, and log it if it is new. The count of a long outage is written with the next status."""
         if self.grantee and (denied := _DENIED.search(message)):
@@ -125,32 +130,32 @@ class Reporter(Watcher):
     async def hold_back(self, seconds: float) -> None:
         """Wait for agents that started at the same time as this one, then report the inputs that are still lacking."""
         await anyio.sleep(seconds)
-        held_back, self._held_back = self._held_back or {}, None
+        held_back = self._held_back or {}
+        self._held_back = None
         self._has_worked.clear()
         for path, (code, message) in held_back.items():
             self.failed(path, code, message)
 
     def unavailable(self, path: Path) -> None:
         """Mark the readings of an entry as faulty until it works again, without an error: the device has none."""
-        if path not in self._unavailable or path in self._offline:
+        if path not in self._unavailable or path in self._outages.duplicates:
             self.works(path)
             self._unavailable[path] = Verdict(Quality.FAULT, NOT_AVAILABLE, self._wall())
             self._wake.set()
 
     def offline(self, path: Path, code: str, message: str, cause: object) -> None:
         """Like :meth:`failed`, unless another entry has an error for the same cause. The readings are lost anyway."""
-        first = self._error_of.get(cause, path)
-        is_reported = first in self.book and self.book[first].is_open and self.book[first].code == code
-        if first == path or not is_reported or self._cause_of.get(first) != cause:
-            if path in self._offline or self._cause_of.get(path, cause) != cause:
+        outage = Outage(code, message, cause)
+        owner = self._outages.owner(outage, self.book)
+        if owner is None or owner == path:
+            if path in self._outages.duplicates or self._outages.owns_another(path, cause):
                 self.works(path)  # an acknowledgement of the former cause must not cover this one
-            self._error_of[cause] = path
-            self._cause_of[path] = cause
+            self._outages.set_owner(path, cause)
             self.failed(path, code, message)
-        elif self._offline.get(path) != (code, message, cause):
+        elif self._outages.duplicates.get(path) != outage:
             self.works(path)
-            self._offline[path] = code, message, cause
-            self._unavailable[path] = down_of([self.book[first]])[first]
+            self._outages.duplicates[path] = outage
+            self._unavailable[path] = down_of([self.book[owner]])[owner]
             self._wake.set()
 
     def doubt(self, entry: Path, quality: Quality, reason: str) -> None:
@@ -210,8 +215,7 @@ class Reporter(Watcher):
         If the entry at `path` has a configuration problem, the record stays open and shows that problem.
         """
         self.points.settle(path)
-        self._offline.pop(path, None)
-        self._cause_of.pop(path, None)
+        self._outages.forget(path)
         if self._unavailable.pop(path, None) is not None or self.points.has_changed:
             self._wake.set()
         if self._held_back is not None:
@@ -220,9 +224,8 @@ class Reporter(Watcher):
         problem = self._problems.get(path)
         if problem is not None:
             if path in self.book and self.book[path].code != problem.code:
-                self.failed(
-                    path, problem.code, str(problem), Severity.WARNING if problem.is_warning else Severity.ERROR
-                )
+                severity = Severity.WARNING if problem.is_warning else Severity.ERROR
+                self.failed(path, problem.code, str(problem), severity)
         elif path in self.book and self.book.works(path, self._wall()):
             log.info("works again", extra={"path": str(path)})
             self._wake.set()
@@ -232,6 +235,8 @@ class Reporter(Watcher):
         if path != self.grants:
             self.book.drop(path)
             self._wake.set()
+
+    # -- rights, configuration and points ----------------------------------------------------------------------
 
     def rights_changed(self, grantee: str) -> None:
         """Write again the sources that the node refused."""
@@ -255,15 +260,19 @@ class Reporter(Watcher):
 
         There is one record per path, so an entry's next problem is reported only after its first is fixed.
         """
-        wrong: dict[Path, Problem] = {}
+        current: dict[Path, Problem] = {}
         for problem in sorted(problems, key=lambda problem: problem.is_warning):
-            wrong.setdefault(problem.path, problem)
-        for path, problem in wrong.items():
+            current.setdefault(problem.path, problem)
+        for path, problem in current.items():
             if self._problems.get(path) != problem:
                 self.failed(path, problem.code, str(problem))
-        fixed, self._problems = self._problems.keys() - wrong.keys(), wrong
+        fixed = self._problems.keys() - current.keys()
+        self._problems = current
         for path in fixed:
-            (self.works if path in config else self.dropped)(path)
+            if path in config:
+                self.works(path)
+            else:
+                self.dropped(path)
 
     def keep_only(self, place: Path, parts: Iterable[Path]) -> None:
         """Remove the records below `place`, except those for its `parts` or its configuration."""
@@ -277,12 +286,16 @@ class Reporter(Watcher):
         """Remove records that belong to no binding or connection. Configuration records stay, even resolved ones."""
         tops = set(bindings)
         for path in self.book.paths():
-            mended = path in config and self.book[path].resolved is not None
-            if path not in self._problems and not mended and path not in connections and not is_below_any(path, tops):
+            is_mended = path in config and self.book[path].resolved is not None
+            is_about_config = is_mended or path in self._problems
+            is_in_use = path in connections or is_below_any(path, tops)
+            if not is_about_config and not is_in_use:
                 self.dropped(path)
-        for waiting in (self._unavailable, self._offline, self._cause_of, self._routes, self._held_back or {}):
-            for path in [path for path in waiting if not is_below_any(path, tops)]:
-                del waiting[path]
+        self._outages.keep_below(tops)
+        for by_entry in (self._unavailable, self._routes, self._held_back or {}):
+            removed = [path for path in by_entry if not is_below_any(path, tops)]
+            for path in removed:
+                del by_entry[path]
 
     def declare(self, bindings: Mapping[Path, Mapping[Path, Source]]) -> None:
         """Set the planned points of all bindings. Call :meth:`tell_problems` first."""
@@ -310,10 +323,12 @@ class Reporter(Watcher):
 
     def tell_facts(self, facts: Mapping[str, Any]) -> None:
         """Add fields to the status entry, and schedule a write if they changed. None removes a field."""
-        told = {key: value for key, value in {**self.facts, **facts}.items() if value is not None}
-        if told != self.facts:
-            self.facts = told
+        merged = {key: value for key, value in {**self.facts, **facts}.items() if value is not None}
+        if merged != self.facts:
+            self.facts = merged
             self._wake.set()
+
+    # -- reading and writing the tree --------------------------------------------------------------------------
 
     async def load(self) -> None:
         """Load the records and sources of an earlier run. Raises KvError."""
@@ -331,14 +346,14 @@ class Reporter(Watcher):
 
     async def run(self) -> None:
         """Write until cancelled."""
-        look_at = loop_time() + STATUS_EVERY_S
+        check_at = loop_time() + STATUS_EVERY_S
         while True:
-            if loop_time() >= look_at:
+            if loop_time() >= check_at:
                 self._report_silence()
-                for path, shared in list(self._offline.items()):  # the entry that had their error may be gone
-                    self.offline(path, *shared)
+                for path, outage in list(self._outages.duplicates.items()):  # their owner may be gone
+                    self.offline(path, *outage)
                 await self.restate()
-                look_at = loop_time() + STATUS_EVERY_S
+                check_at = loop_time() + STATUS_EVERY_S
             self._wake = anyio.Event()
             if not await self._write():
                 await anyio.sleep(RETRY_S)
@@ -359,21 +374,16 @@ class Reporter(Watcher):
 
     def _report_silence(self) -> None:
         """Open an error for each device, or lone point, whose readings are overdue for no known reason."""
-        now = loop_time()
-        down = {path: cause for path, cause in self._causes().items() if cause.quality is not Quality.UNKNOWN}
-        overdue: dict[Path, list[tuple[Path, Source]]] = {}
-        for point, heard_at in list(self._heard_at.items()):
-            source = self.points.sources.get(point)
-            if source is None or source.stale_after_s is None:
+        sources = self.points.sources
+        for point in list(self._heard_at):
+            if point not in sources or sources[point].stale_after_s is None:
                 del self._heard_at[point]
-            elif now - heard_at > source.stale_after_s and covering(down, source.config) is None:
-                overdue.setdefault(point if source.device is None else source.device.path, []).append((point, source))
         reported = {record.path for record in self.book.open()}
-        for points in overdue.values():
-            places = [source.config / (SILENCE,) for _, source in points]
+        for points in overdue_by_device(self._heard_at, sources, self._causes(), loop_time()).values():
+            places = [sources[point].config / (SILENCE,) for point in points]
             if reported.isdisjoint(places):
-                point, source = points[0]
-                self.failed(places[0], "silent", f"no reading of {point} for more than {source.stale_after_s:g} s")
+                limit_s = sources[points[0]].stale_after_s
+                self.failed(places[0], "silent", f"no reading of {points[0]} for more than {limit_s:g} s")
 
     async def farewell(self, kv: Client) -> None:
         """Mark the agent as stopped and flush pending reports. Raises KvError."""
@@ -416,13 +426,19 @@ class Reporter(Watcher):
         changed = self.points.take_changed()
         try:
             writes |= await source_writes(kv, self.book.subsystem, changed, self._wall())
-            writes[self._status_path] = status = self._status(state)
-            report, before, self._reported = {**status, "seen": None}, self._reported, None
-            refusals = await write_all(kv, writes, lazy=len(writes) == 1 and report == before)
+            status = self._status(state)
+            writes[self._status_path] = status
+            report = {**status, "seen": None}
+            is_only_a_heartbeat = len(writes) == 1 and report == self._reported
+            self._reported = None  # unknown if the write fails
+            refusals = await write_all(kv, writes, lazy=is_only_a_heartbeat)
             self._reported = report
         except BaseException:
             self.points.not_written(changed)
             raise
+        self._on_refusals(refusals)
+
+    def _on_refusals(self, refusals: Mapping[Path, KvError]) -> None:
         for path, error in refusals.items():
             point = Path(path[len(SOURCES) :]) if path.is_below(SOURCES) else None
             if point is not None and point not in self.points.sources:  # kv apply removes both the point and its grant
@@ -441,7 +457,8 @@ class Reporter(Watcher):
 
     def _down(self) -> dict[Path, Verdict]:
         """The topmost entries that points depend on and that do not work."""
-        down, sources = self._causes(), self.points.sources
+        down = self._causes()
+        sources = self.points.sources
         topmost = {
             path: verdict
             for path, verdict in down.items()

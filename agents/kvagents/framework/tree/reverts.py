@@ -1,4 +1,8 @@
-"""Recognizes a write that is back in the tree because its node has lost a newer one in a crash. Pure."""
+"""Recognizes a write that is back in the tree because its node has lost a newer one in a crash. Pure.
+
+For example, a bell is pressed at tick 7 and again at tick 9. The node crashes before 9 is on its disk, and shows 7
+after its restart. To a subscriber that has seen 9, this would look like a third press.
+"""
 
 from __future__ import annotations
 

@@ -18,9 +18,9 @@ async def load_sources(kv: Client, agent: str, declarations: Declarations) -> No
     """Take over what an earlier run of `agent` declared or withdrew. Raises KvError."""
     async with kv.tree(SOURCES) as rows:
         async for row in rows:
-            found = Source.from_value(row.value) or Withdrawn.from_value(row.value)
-            if found is not None and found.agent == agent:
-                declarations.adopt(Path(row.path[len(SOURCES) :]), found if isinstance(found, Source) else None)
+            declared = Source.from_value(row.value) or Withdrawn.from_value(row.value)
+            if declared is not None and declared.agent == agent:
+                declarations.adopt(Path(row.path[len(SOURCES) :]), declared if isinstance(declared, Source) else None)
 
 
 async def source_writes(
@@ -40,12 +40,15 @@ async def source_writes(
 
 
 async def _withdrawal(kv: Client, agent: str, path: Path, now: datetime) -> dict[Path, Any]:
-    """The value itself stays, since it may be a counter's total. A mark keeps it from being taken for a reading."""
+    """Return the writes that withdraw a point.
+
+    The value itself stays, since it may be a counter's total. A mark keeps it from being taken for a reading.
+    """
     entry = await value_at(kv, source_of(path))
-    found = Source.from_value(entry) or Withdrawn.from_value(entry)
-    if found is None or found.agent != agent:  # the binding may have moved to another agent
+    declared = Source.from_value(entry) or Withdrawn.from_value(entry)
+    if declared is None or declared.agent != agent:  # the binding may have moved to another agent
         return {}
     reading = await reading_at(kv, path)
     if reading is None or unmarked(reading.author) != agent or reading.lease is not None:
         return {source_of(path): ABSENT}
-    return {} if isinstance(found, Withdrawn) else {source_of(path): Withdrawn(agent, now).value()}
+    return {} if isinstance(declared, Withdrawn) else {source_of(path): Withdrawn(agent, now).value()}

@@ -46,16 +46,19 @@ class Unsynced:
         async for node in kv.link_changes():
             if not node:
                 since = SYSTEM.steady() - AT_RISK_S
-                self._readings = {path: one for path, one in self._readings.items() if one.at > since}
+                self._readings = {path: reading for path, reading in self._readings.items() if reading.at > since}
             elif node != last_node:  # the old node may yet pass them on, and they would then be conflicts
                 last_node = node
                 self._readings.clear()
             else:
-                for path, reading in list(self._readings.items()):
-                    with suppress(KvError):
-                        is_lost = is_fed(path) and await _may_be_lost(kv, path, reading)
-                        if is_lost and self._readings.get(path) is reading:
-                            await kv.set(path, reading.value, ack="lazy", if_changed=True, idempotent=True)
+                await self._rewrite_lost(kv, is_fed)
+
+    async def _rewrite_lost(self, kv: Client, is_fed: Callable[[Path], bool]) -> None:
+        for path, reading in list(self._readings.items()):
+            with suppress(KvError):
+                is_lost = is_fed(path) and await _may_be_lost(kv, path, reading)
+                if is_lost and self._readings.get(path) is reading:
+                    await kv.set(path, reading.value, ack="lazy", if_changed=True, idempotent=True)
 
 
 async def _may_be_lost(kv: Client, path: Path, reading: _Reading) -> bool:

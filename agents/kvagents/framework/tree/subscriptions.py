@@ -1,0 +1,105 @@
+"""An agent's subscriptions, indexed by path, and the errors of those that the node refuses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final
+
+import anyio
+
+from kvagents.framework.supervision.supervise import Watcher
+from kvagents.framework.tree.kv import WatchItem
+from kvnode.client import Change, KvError
+from kvnode.core.path import Path, Pattern
+
+
+@dataclass(eq=False)
+class Subscriber:
+    """The callbacks of one subscription, and the configuration entry that it serves."""
+
+    on_item: Callable[[WatchItem], None]
+    config: Path
+    on_fenced: Callable[[Change], None] | None = None
+    scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
+    """Ends the subscriber's own stream, if it has one."""
+
+
+@dataclass(eq=False)
+class Topic:
+    """A path or subtree, and its subscribers."""
+
+    path: Path
+    below: bool
+    subscribers: dict[Subscriber, None] = field(default_factory=dict)
+    is_requested: bool = False
+    """True once the pattern has been added to the stream."""
+    has_snapshot: bool = False
+
+    @cached_property
+    def pattern(self) -> Pattern:
+        """The pattern to request from the node."""
+        if not self.below:
+            return Pattern.exact(self.path)
+        return Pattern(f"{Pattern.exact(self.path).text}.#" if self.path else "#")
+
+
+class Topics:
+    """All topics of an agent. A lookup takes one step for each element of the path, however many there are."""
+
+    def __init__(self) -> None:
+        self._exact: Final[dict[Path, Topic]] = {}
+        self._subtrees: Final[dict[Path, Topic]] = {}
+
+    def __iter__(self) -> Iterator[Topic]:
+        yield from self._exact.values()
+        yield from self._subtrees.values()
+
+    def get_or_add(self, path: Path, *, below: bool) -> Topic:
+        """Return the topic of a path, or of the subtree `below` it."""
+        index = self._subtrees if below else self._exact
+        if path not in index:
+            index[path] = Topic(path, below)
+        return index[path]
+
+    def remove(self, topic: Topic) -> None:
+        """Forget a topic."""
+        index = self._subtrees if topic.below else self._exact
+        del index[topic.path]
+
+    def matching(self, path: Path) -> Iterator[Topic]:
+        """Yield the topics that include a path."""
+        if path in self._exact:
+            yield self._exact[path]
+        subtrees: Mapping[Any, Topic] = self._subtrees  # a slice of a path equals that path
+        if not subtrees:
+            return
+        for size in range(len(path) + 1):
+            if path[:size] in subtrees:
+                yield subtrees[path[:size]]
+
+
+def subscribers_of(topics: Iterable[Topic]) -> list[Subscriber]:
+    """Return the subscribers in a new list, since their callbacks may subscribe and unsubscribe."""
+    return [subscriber for topic in topics for subscriber in topic.subscribers]
+
+
+class Refusals:
+    """Reports each refused subscription to `watcher`, as an error of its configuration entry."""
+
+    def __init__(self, watcher: Watcher) -> None:
+        self._watcher: Final = watcher
+        self._refused: Final[set[Path]] = set()
+
+    def report(self, subscribers: Iterable[Subscriber], error: KvError) -> None:
+        """Open the errors of these subscribers."""
+        for config in dict.fromkeys(subscriber.config for subscriber in subscribers):
+            self._refused.add(config)
+            self._watcher.failed(config, error.code, f"the node refuses the subscription: {error}")
+
+    def resolve(self, subscribers: Iterable[Subscriber]) -> None:
+        """Resolve the errors of these subscribers, if they have any."""
+        for config in {subscriber.config for subscriber in subscribers} & self._refused:
+            self._refused.discard(config)
+            self._watcher.works(config)
