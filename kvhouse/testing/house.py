@@ -60,7 +60,7 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
         with closing(loop.network), ExitStack() as patches:
             async with anyio.create_task_group() as tasks:
                 house = House(loop, tasks, folder, seed, start)
-                patches.enter_context(patch("kvagents.inv.household.lan", house.lan))
+                patches.enter_context(patch("kvagents.inv.presence.household.lan", house.lan))
                 try:
                     result = await story(house)
                 except Exception as error:  # kept, or the task group would wrap it

@@ -10,7 +10,7 @@ from typing import Final
 from kvagents.framework import values_below
 from kvagents.framework.toolbox.inbox import INBOX, Answer, Question
 from kvagents.framework.toolbox.inbox_writes import answer_question
-from kvagents.inv.phones import Look, Neighbour
+from kvagents.inv.presence.phones import Look, Neighbour
 from kvnode.client import Client
 from kvnode.data.clock import SYSTEM
 
@@ -25,7 +25,7 @@ REACHABLE_S: Final = 30.0
 
 
 class Lan:
-    """Stands in for :mod:`kvagents.inv.lan`, with a table of neighbours for each host."""
+    """Stands in for :mod:`kvagents.inv.presence.lan`, with a table of neighbours for each host."""
 
     def __init__(self, network: Network) -> None:
         self._network: Final = network

@@ -33,9 +33,9 @@ from kvagents.framework import (
 from kvagents.inv import server
 from kvagents.inv.check import check
 from kvagents.inv.fields import INV, SEEN, read_address
-from kvagents.inv.household import Household, scan
 from kvagents.inv.model import Inventory
-from kvagents.inv.presence import SOURCES, Person, read_person
+from kvagents.inv.presence.household import Household, scan
+from kvagents.inv.presence.person import SOURCES, Person, read_person
 from kvagents.inv.sightings import Devices, Sightings, join_leases, read_leases, read_neighbours
 from kvagents.inv.store import Snapshot
 from kvnode.client import Change, Gap, Uptodate

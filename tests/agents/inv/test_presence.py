@@ -11,9 +11,9 @@ import anyio
 import pytest
 
 from kvagents.framework.planning.config import Config
-from kvagents.inv import lan
 from kvagents.inv.agent import Inv
-from kvagents.inv.phones import Look, Neighbour
+from kvagents.inv.presence import lan
+from kvagents.inv.presence.phones import Look, Neighbour
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

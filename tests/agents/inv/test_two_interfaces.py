@@ -19,7 +19,7 @@ exec "$@"
 """
 SEARCH = """
 import time
-from kvagents.inv import lan
+from kvagents.inv.presence import lan
 
 def undecided():
     return [entry for entry in lan.look(0).neighbours if entry.answers is None]

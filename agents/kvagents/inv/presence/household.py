@@ -16,11 +16,11 @@ from kvagents.framework import Failed, Feed, Inputs, Known, Link, Question, Watc
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.memory import Entry, Memory
 from kvagents.framework.toolbox.topics import message_path
-from kvagents.inv import lan, owntracks
 from kvagents.inv.model import Inventory
-from kvagents.inv.owntracks import Whereabouts
-from kvagents.inv.phones import SWEPT_AT_ONCE, Found, Phone, Search
-from kvagents.inv.presence import Person, Sign, at_home, decide
+from kvagents.inv.presence import lan, owntracks
+from kvagents.inv.presence.owntracks import Whereabouts
+from kvagents.inv.presence.person import Person, Sign, at_home, decide
+from kvagents.inv.presence.phones import SWEPT_AT_ONCE, Found, Phone, Search
 from kvnode.client import Change, EventItem, KvError
 from kvnode.core.path import Path, PathError
 from kvnode.data.sources import Quality

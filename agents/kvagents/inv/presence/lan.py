@@ -17,7 +17,7 @@ from pathlib import Path as FilePath
 from typing import Final
 
 from kvagents.framework import Failed
-from kvagents.inv.phones import Look, Neighbour
+from kvagents.inv.presence.phones import Look, Neighbour
 
 ROUTES: Final = FilePath("/proc/net/route")
 PORT: Final = 5353

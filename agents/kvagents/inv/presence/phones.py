@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from kvagents.inv.model import Inventory
-from kvagents.inv.presence import Sign
+from kvagents.inv.presence.person import Sign
 
 MAX_SWEPT: Final = 1024
 """A network with more addresses is not searched."""
