@@ -294,10 +294,10 @@ class Election:
 
     def _has_stalled(self, now: float) -> bool:
         """Return True if this host has hung for so long that a rival may have replaced it (rule 7)."""
-        if now - self._stepped_at < SILENCE_S:
+        if now - self._stepped_at < SILENCE_S or not self.is_candidate:
             return False
-        had_live_rival = not self._rivals.isdisjoint(self._live_peers(self._stepped_at))
-        return self.is_candidate and had_live_rival
+        live_before = self._live_peers(self._stepped_at)
+        return not self._rivals.isdisjoint(live_before)
 
     def _start_over(self, now: float) -> None:
         self._heard.clear()

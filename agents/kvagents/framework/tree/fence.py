@@ -53,8 +53,9 @@ class Fence:
 
     def _must_wait(self, item: Item) -> bool:
         standing = self.standing
-        is_behind = item.node in self.backlogs or item.node in standing.unheard or item.node in standing.catching_up
-        is_remote = item.node != self.node
+        host = item.node
+        is_behind = host in self.backlogs or host in standing.unheard or host in standing.catching_up
+        is_remote = host != self.node
         agent_roams = self._agent in standing.active
         if is_behind and is_remote and agent_roams:
             return True

@@ -24,16 +24,16 @@ Merge = Callable[[Mapping[str, Meeting]], Awaitable[None]]
 class FenceRunner:
     """Passes each item that `fence` has held back to `deliver`, once `merge` has run for its host."""
 
-    def __init__(self, fence: Fence, merge: Merge, deliver: Callable[[Item], None]) -> None:
+    def __init__(self, fence: Fence, deliver: Callable[[Item], None], merge: Merge | None = None) -> None:
         self._fence: Final = fence
         self._merge: Final = merge
         self._deliver: Final = deliver
         self._running_merges = 0
 
-    def hold(self, item: Item, tasks: TaskGroup) -> bool:
-        """Hold an item back if it has to wait, and return True then."""
+    def hold(self, item: Item, tasks: TaskGroup | None) -> bool:
+        """Hold an item back if it has to wait, and return True then. Without `tasks`, nothing could release it."""
         is_first = item.node not in self._fence.backlogs
-        if not self._fence.hold(item):
+        if tasks is None or not self._fence.hold(item):
             return False
         backlog = self._fence.backlogs[item.node]
         if is_first:
@@ -62,7 +62,8 @@ class FenceRunner:
     async def _merge_and_release(self, hosts: list[str]) -> None:
         self._running_merges += 1
         try:
-            await self._merge(self._fence.standing.current)
+            if self._merge is not None:
+                await self._merge(self._fence.standing.current)
         except KvError as error:
             log.warning("cannot merge with %s: %s", ", ".join(hosts), error)
         finally:

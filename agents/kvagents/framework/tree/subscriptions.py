@@ -82,7 +82,10 @@ class Topics:
 
 def subscribers_of(topics: Iterable[Topic]) -> list[Subscriber]:
     """Return the subscribers in a new list, since their callbacks may subscribe and unsubscribe."""
-    return [subscriber for topic in topics for subscriber in topic.subscribers]
+    subscribers: list[Subscriber] = []
+    for topic in topics:
+        subscribers += topic.subscribers
+    return subscribers
 
 
 class Refusals:
