@@ -133,10 +133,12 @@ class Engine:
         running = self._rules[path]
         self._dirty[path] = None
         if meetings.goes_on_from(running.rule, running.state, void, self._started_at[path]):
+            corrections = meetings.corrections(running, void, self._started_at[path])
             self.add(running.rule, void, now)
+            self._steps.take_back(self._rules[path], corrections, now)
             self._outputs.reconsider(self._rules[path])
             return
-        meetings.take_facts(running, void)
+        meetings.take_facts(running, void, self._started_at[path])
         if not running.steps and not running.rule.is_state and void.runs[:1] != running.state.runs[:1]:
             running.state.finish = void.finish
             self._steps.abandon(running, now)

@@ -33,10 +33,29 @@ def goes_on_from(rule: Rule, own: State, other: State, started: datetime) -> boo
     return ran_at < started and has_restored_loan
 
 
-def take_facts(running: Running, other: State) -> None:
+def corrections(running: Running, other: State, started: datetime) -> dict[Path, object]:
+    """Return the right values for the outputs that this host has set in a run which the other had ended."""
+    own = running.state
+    values = {}
+    for write in running.rule.writes:
+        want = own.wants.get(write.path)
+        is_wanted_anyway = running.rule.is_state and write.path in other.wants
+        if want is None or want.time < started or is_wanted_anyway:
+            continue
+        if write.path in other.runs[0].wrote:
+            values[write.path] = other.runs[0].wrote[write.path]
+        elif write.command in own.finish:
+            values[write.path] = own.finish[write.command]
+    return values
+
+
+def take_facts(running: Running, other: State, started: datetime) -> None:
     """Correct a rule's own state by what the other host knows."""
     own = running.state
     own.earlier |= _borrowed_notes(own, other)
+    has_started_alone = running.unsure_until is not None
+    if has_started_alone and other.since == own.since and other.waits is not None and other.waits < started:
+        own.waits = other.waits  # its ``for`` or ``linger`` has begun there
     question = question_of(other) or _answered_question(own, other)
     if question is not None and running.given.get(QUESTION) not in (None, question):
         running.given = {**running.given, TWIN: question}

@@ -227,6 +227,12 @@ class Steps:
         want = Want(value, now, held=True, is_wish=True, is_hold=is_hold, is_restored=is_restored)
         self._outputs.want(running, write, want)
 
+    def take_back(self, running: Running, values: Mapping[Path, Any], now: datetime) -> None:
+        """Set outputs right that an outdated run has changed. Doors stay as they are."""
+        for write in {write.path: write for write in running.rule.writes if write.path in values}.values():
+            if not write.is_action and not write.habits.needs_cause(values[write.path]):
+                self._undo_write(running, write, values[write.path], now)
+
     def abandon(self, running: Running, now: datetime) -> None:
         """Undo what a run has begun, because its rule or its agent stops. Doors stay as they are."""
         finish = running.state.finish

@@ -20,6 +20,8 @@ class Fault(NamedTuple):
     """The host at which people give that input."""
     is_deaf: bool = False
     """True if no host that hears the devices may be the lead during that input."""
+    is_blind: bool = False
+    """True if a host that has missed that input runs the house alone."""
 
 
 def _restart(verb: str, program: str) -> Fault:
@@ -59,5 +61,6 @@ FAULTS: Final = {
     "standby-first": Fault(
         ((-10, "power off {standby}"), (15, "power off {lead}"), (20, "power on {standby}"), (60, "power on {lead}")),
         has_standby=True,
+        is_blind=True,
     ),
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
@@ -25,6 +26,8 @@ class Period(NamedTuple):
     begin: float
     healed: float
     end: float
+    is_blind: bool = False
+    """True if a host has run alone on an old copy of the house."""
 
 
 class Exceptions(NamedTuple):
@@ -52,7 +55,7 @@ def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], excep
                 accepted = _accepted(hurt_levels, period, exceptions)
                 yield from _other_levels(sound_levels, hurt_levels, period, accepted)
             judge = _unasked_starts if path in exceptions.may_rest else _detours
-            yield from judge(sound_levels, hurt_levels)
+            yield from judge(sound_levels, _without_blind_moves(hurt_levels, periods))
 
 
 def _targets(output: Channel, end: float) -> Channel:
@@ -82,6 +85,16 @@ def _other_levels(sound: Channel, hurt: Channel, period: Period, accepted: Colle
         if until - since > SLACK_S:
             yield f"{hurt.path} is {hurt.at(time)} instead of {sound.at(time)} from {since:.0f} s"
             return
+
+
+def _without_blind_moves(hurt: Channel, periods: Sequence[Period]) -> Channel:
+    """Leave out what a host has set on an old copy, except for the value that is left when the hosts have met."""
+    moves = hurt.moves
+    for period in periods:
+        if period.is_blind:
+            blind = [move for move in moves if period.begin <= move.time <= period.healed + SETTLE_S]
+            moves = [move for move in moves if move not in blind[:-1] or move.time >= period.healed]
+    return _targets(replace(hurt, moves=moves), periods[-1].end)
 
 
 def _detours(sound: Channel, hurt: Channel) -> Iterator[str]:
@@ -130,12 +143,20 @@ def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period]) ->
     for message in hurt.writes:
         if same := [due for due in unmatched if stands_for(message, due)]:
             unmatched.remove(same[0])
-        else:
+        elif not _is_blind_repeat(message, sound, periods):
             yield f"{hurt.path} got {_described([message])}, and its twin did not"
     for due in unmatched:
         was_due_in_fault = _fault_at(due.time, periods) is not None
         if not (was_due_in_fault and any(stands_for(message, due) for message in hurt.writes)):
             yield f"{hurt.path} did not get {_described([due])}"
+
+
+def _is_blind_repeat(message: Move, sound: Channel, periods: Sequence[Period]) -> bool:
+    """Return True if a host on an old copy cannot know that the message has been sent."""
+    fault = _fault_at(message.time, periods)
+    if fault is None or not fault.is_blind:
+        return False
+    return any(fault.begin <= due.time <= message.time and due.value == message.value for due in sound.writes)
 
 
 def _described(moves: list[Move]) -> str:

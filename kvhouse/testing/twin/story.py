@@ -35,6 +35,12 @@ class Beat(NamedTuple):
     lines: tuple[str, ...]
     gap_s: float
 
+    @property
+    def replaced(self) -> set[str]:
+        """The paths that get several values at once."""
+        paths = [line.split()[1] for line in self.lines]
+        return {path for path in paths if paths.count(path) > 1}
+
 
 class Trial(NamedTuple):
     """The scenarios of two houses that get the same inputs at the same times."""
@@ -94,12 +100,14 @@ class Story(NamedTuple):
         times = list(accumulate(lengths, initial=FIRST_BEAT_S))
         if fault.is_deaf:
             gaps = [gap for gap in gaps if not any(map(self._is_press, self.beats[gap].lines))]
+        if fault.is_blind:
+            gaps = [gap for gap in gaps if not self.beats[gap].replaced]
         faulty = self._inputs(times, gaps, self._named(fault.desk))
         periods = []
         for gap, next_gap in zip_longest(gaps, gaps[1:]):
             faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
             end = times[-1] if next_gap is None else times[next_gap] + max(begins_s, 0)
-            periods.append(Period(times[gap] + begins_s, times[gap] + heals_s, end))
+            periods.append(Period(times[gap] + begins_s, times[gap] + heals_s, end, fault.is_blind))
         return Trial(
             _scenario(self.building, self._inputs(times, (), self.lead), times[-1]) + "\nexpect no errors but unused",
             _scenario(self._with_standby() if fault.has_standby else self.building, faulty, times[-1]),
@@ -129,9 +137,8 @@ class Story(NamedTuple):
     def _outlasts_split(self, line: str, beat: Beat) -> bool:
         """A split may drop a door's command, or a value that is replaced at once. The story would then be another."""
         path = line.split()[1]
-        is_replaced = sum(other.split()[1] == path for other in beat.lines) > 1
         door = re.compile(rf"(action|door|pulse) {re.escape(path)} |{re.escape(path)} .*type: door")
-        return not is_replaced and not any(map(door.search, self.building))
+        return path not in beat.replaced and not any(map(door.search, self.building))
 
     def _named(self, line: str) -> str:
         name, kind = next(filter(None, map(_DEVICE.fullmatch, self.building))).groups()

@@ -194,7 +194,7 @@ class Sender:
                 return math.inf
         if delivery.cause in PROTECTIVE or name == STOP:
             return at
-        if part.awaits_hosts and part.reports.value and _predates_power_cut(part, delivery):
+        if part.awaits_hosts and part.reports.value and predates_power_cut(part, delivery):
             return math.inf  # a device that is on may be held on
         if _may_be_taken_back(part, delivery) and part.returns <= MAX_RETURNS:
             at = max(at, part.returned_at + INPUTS_S)
@@ -448,10 +448,10 @@ def _may_be_taken_back(part: Part, delivery: Delivery) -> bool:
     """Return True for a wish whose rule has yet to see its sensors: a lapse, or one from before a power cut."""
     if delivery.command is None:
         return False
-    return LAPSE in delivery.command.mark.after or (part.was_down and _predates_power_cut(part, delivery))
+    return LAPSE in delivery.command.mark.after or (part.was_down and predates_power_cut(part, delivery))
 
 
-def _predates_power_cut(part: Part, delivery: Delivery) -> bool:
+def predates_power_cut(part: Part, delivery: Delivery) -> bool:
     """Return True for a wish that an earlier run has carried out, at a device that reports its state."""
     wish = part.wish
     return wish is not None and delivery.command is wish and part.earlier.has_executed(wish) and part.traits.is_read

@@ -28,7 +28,7 @@ from kvagents.framework.driving.choices import Choices
 from kvagents.framework.driving.classification import Origin
 from kvagents.framework.driving.commands import Command, Record
 from kvagents.framework.driving.contest import contest
-from kvagents.framework.driving.delivery import BAD_VALUES, DONE, SENT, STOPPED, Sender
+from kvagents.framework.driving.delivery import BAD_VALUES, DONE, SENT, STOPPED, Sender, predates_power_cut
 from kvagents.framework.driving.parts import (
     SETTLE_S,
     Ask,
@@ -323,11 +323,13 @@ class DeviceMachine:
             self._adopt_last_value(part, other)
 
     def _adopt_choice(self, part: Part, other: Decision) -> None:
+        has_undone_choice = part.was_down and part.applied is not None and predates_power_cut(part, part.applied)
         for sibling in self.parts.values():
             self._end_standing(sibling)
         self._choices.adopt(other, part.traits.src, self._now, self._wall)
         if other.choice is not None and other.goal is not None:
             _leave_at(part, other.goal)
+            part.needs_restoring |= has_undone_choice and not part.has(other.goal)
         self._judge_wishes()
 
     def _adopt_last_value(self, part: Part, other: Decision) -> None:

@@ -51,13 +51,14 @@ class Fence:
             self.backlogs.setdefault(item.node, []).append(item)
         return must_wait
 
+    def is_behind(self, host: str) -> bool:
+        """Return True while writes that a host has made during a partition may still follow."""
+        return host in self.backlogs or host in self.standing.unheard or host in self.standing.catching_up
+
     def _must_wait(self, item: Item) -> bool:
-        standing = self.standing
-        host = item.node
-        is_behind = host in self.backlogs or host in standing.unheard or host in standing.catching_up
-        is_remote = host != self.node
-        agent_roams = self._agent in standing.active
-        if is_behind and is_remote and agent_roams:
+        is_remote = item.node != self.node
+        agent_roams = self._agent in self.standing.active
+        if is_remote and agent_roams and self.is_behind(item.node):
             return True
         return self.is_fenced(item)  # the news that its writer has been elected may be just behind it
 
