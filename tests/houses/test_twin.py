@@ -39,7 +39,7 @@ def house_with(recipe: str, bus: str) -> twin.Story:
     [
         ("people", "mqtt", "two-leads-across-an-input"),
         ("people", "modbus", "cut-1970"),
-        ("airing", "mqtt", "rules-stopped"),
+        ("airing", "mqtt", "standby-first"),
     ],
 )
 def test_a_fault_changes_nothing(recipe: str, bus: str, fault: str) -> None:

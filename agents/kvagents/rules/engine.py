@@ -288,6 +288,10 @@ class Engine:
         """Note an entry below ``@.commands``. Returns True if a rule sets its output."""
         return self._review(self._outputs.listeners.take(path, value, is_void=is_void))
 
+    def hear_hidden_records(self, path: Path, values: Iterable[Any]) -> None:
+        """Note the versions of an entry below ``@.commands`` that a conflict hides."""
+        self._outputs.listeners.take_hidden(path, values)
+
     def _review(self, command: Path) -> bool:
         device = self._outputs.device_at.get(command)
         if device is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
@@ -29,6 +30,7 @@ class Listeners:
     def __init__(self, facts: Facts) -> None:
         self._facts: Final = facts
         self._records: Final[dict[Path, dict[Path, _Record]]] = {}
+        self._hidden: Final[dict[Path, set[str]]] = {}
         self._carried_out: Final[dict[Path, str]] = {}
         """The ID of the last command that has reached each device. This covers actions too, which take no wishes."""
 
@@ -51,6 +53,15 @@ class Listeners:
         elif command in self._records:
             self._records[command].pop(agent, None)
         return command
+
+    def take_hidden(self, path: Path, values: Iterable[Any]) -> None:
+        """Note the choices in another host's records, which the device's agent is about to adopt."""
+        decisions = filter(None, map(Decision.from_record, values))
+        self._hidden[Path(path[len(COMMANDS) + 2 :])] = {decision.choice for decision in decisions if decision.choice}
+
+    def known_choices(self, command: Path) -> tuple[str, ...]:
+        """Return the IDs of the choices that a new wish overrides."""
+        return tuple(sorted({*self.choices(command), *self._hidden.pop(command, ())}))
 
     def __contains__(self, command: Path) -> bool:
         return bool(self._records.get(command))

@@ -53,6 +53,10 @@ def take_facts(running: Running, other: State, started: datetime) -> None:
     """Correct a rule's own state by what the other host knows."""
     own = running.state
     own.earlier |= _borrowed_notes(own, other)
+    for path, stored in running.unsure_notes.items():
+        if other.since == own.since and own.earlier.get(path) == stored:
+            own.earlier[path] = other.earlier.get(path, stored)
+    running.unsure_notes = {}
     has_started_alone = running.unsure_until is not None
     if has_started_alone and other.since == own.since and other.waits is not None and other.waits < started:
         own.waits = other.waits  # its ``for`` or ``linger`` has begun there

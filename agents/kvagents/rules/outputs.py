@@ -348,7 +348,7 @@ class Outputs:
         """Write a bid's value. It must not replace a hold that the device's agent has yet to see."""
         running, write = bid.running, bid.write
         if bid.want.is_wish and bid.want.after is None:
-            bid.update(after=self.listeners.choices(write.command), is_withheld=False)
+            bid.update(after=self.listeners.known_choices(write.command), is_withheld=False)
         if self.listeners.has_unseen_hold(write.command, now):
             if not bid.want.is_wish:
                 bid.drop()

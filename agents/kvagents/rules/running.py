@@ -92,6 +92,8 @@ class Running:
     """The time by which the run began too late, as after an outage."""
     unsure_until: datetime | None = None
     """Until then, a change may be one that a host which is still off has handled long ago."""
+    unsure_notes: dict[Path, Any] = field(default_factory=dict)
+    """The stored values for ``restore``, which that host may have changed."""
     is_paused: bool = False
     before: dict[Path, Any] = field(default_factory=dict)
     """The values that the run in progress has replaced; None where they were unknown."""
@@ -237,6 +239,7 @@ class Running:
         """Move no door by the stored state, which may be outdated. Devices get a minute to say how they are."""
         self.unsure_until = now + UNSURE_FOR
         self.late_by = UNKNOWN_AGE
+        self.unsure_notes = dict(self.state.earlier)
 
     def unknown_age(self, time: datetime) -> timedelta:
         """Return the time by which a change may be older than it seems."""

@@ -307,6 +307,7 @@ class DeviceMachine:
 
     def merge(self, part: Part, record: Record) -> None:
         """Take the record of another instance. What it has executed is not repeated, and a newer choice counts."""
+        has_repeated_old_wish = part.was_down and part.applied is not None and predates_power_cut(part, part.applied)
         has_executed_later = part.record.time is not None and (record.time is None or part.record.time > record.time)
         is_newer = record.time is not None and record.time != part.record.time and not has_executed_later
         if is_newer and _may_have_been_heard(part, record):
@@ -317,19 +318,29 @@ class DeviceMachine:
         is_moved_by_safety = other.safety is not None and not part.has(other.found)
         if (part.reports.is_unread or is_moved_by_safety) and not has_executed_later:
             part.reports.elsewhere = other
-        if self._choices.gives_way(other, part, self._wall):
+        gives_way = self._choices.gives_way(other, part, self._wall)
+        if gives_way:
             self._adopt_choice(part, other)
         elif other.safety is not None and not has_executed_later:
             self._adopt_last_value(part, other)
+        if has_repeated_old_wish and (is_newer or gives_way):
+            self._take_back_wish(part, other)
+
+    def _take_back_wish(self, part: Part, other: Decision) -> None:
+        """Undo a wish that was put back after a power cut, although the other host had replaced it."""
+        if part.wish is None or other.goal is None or part.has(other.goal) or self._choices.is_held:
+            return
+        part.outdated = part.wish.dot
+        self._end_standing(part)
+        _leave_at(part, other.goal)
+        part.needs_restoring = True
 
     def _adopt_choice(self, part: Part, other: Decision) -> None:
-        has_undone_choice = part.was_down and part.applied is not None and predates_power_cut(part, part.applied)
         for sibling in self.parts.values():
             self._end_standing(sibling)
         self._choices.adopt(other, part.traits.src, self._now, self._wall)
         if other.choice is not None and other.goal is not None:
             _leave_at(part, other.goal)
-            part.needs_restoring |= has_undone_choice and not part.has(other.goal)
         self._judge_wishes()
 
     def _adopt_last_value(self, part: Part, other: Decision) -> None:
