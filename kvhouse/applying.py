@@ -277,7 +277,10 @@ def left_behind(plan: ApplyPlan) -> list[Path]:
     """Return the values and commands of removed bindings that nothing else names. Pure."""
     touched = {path[:3] for sign, path in plan.counted if sign != ADD}
     before = by_agent(plan.tree.values)
-    old = survey({path: value for root, own in before.items() if root in touched for path, value in own.items()})
+    if any(top[:2] == ABOUT for top in touched):  # a door may have lost its type
+        touched |= before.keys()
+    entries = {path: value for root, own in before.items() if root in touched for path, value in own.items()}
+    old = survey(entries | {path: value for path, value in plan.tree.values.items() if path.is_below(ABOUT)})
     now = plan.checked.survey
     named = {*plan.checked.house.values, *plan.checked.house.entries, *now.points}
     named |= {use.target for use in now.uses if isinstance(use.target, Path) and use.entry[0] == "agent"}

@@ -18,6 +18,7 @@ from kvagents.framework.running import registry
 from kvagents.framework.running.survey import BOARDS, Survey, Use, survey
 from kvagents.framework.toolbox.moved_in import UNCONNECTED
 from kvhouse.compiling import House
+from kvhouse.device_checks import device_warnings, index_of
 from kvhouse.errors import Invalid
 from kvhouse.options import check_options
 from kvhouse.placing import hosts_of
@@ -28,7 +29,6 @@ from kvnode.data.applied import PROVIDED, RECORD
 from kvnode.data.holds import far_rules
 from kvnode.data.kinds import kinds
 from kvnode.data.literals import FORMULA, UNMATCHED, word_of
-from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES
 from kvnode.data.text.plural import counted
 from kvnode.data.units import conversion
@@ -63,12 +63,7 @@ class Checked:
 
     def guesses(self) -> dict[Path, str]:
         """Return a sentence for each device of which something was concluded from its names alone."""
-        points = Points()
-        for path, source in self.survey.points.items():
-            points.take(SOURCES / path, source.value())
-        for path, value in {**self.house.entries, **self.foreign}.items():
-            if path.is_below(ABOUT):
-                points.take(path, value)
+        points = index_of({**self.house.entries, **self.foreign}, self.survey)
         guessed = (device for device in find_devices(points).values() if device.guesses)
         return {device.path: _guess(device) for device in guessed}
 
@@ -129,6 +124,7 @@ def check(
     if errors:
         raise Invalid(list(dict.fromkeys(errors)))
     doubts += [*_rival_controllers(found), *_rival_rules(found), *_far_rules(house, found), *_empty_tiles(house, found)]
+    doubts += device_warnings(entries, found)
     for problem in (*doubts, *_formulas_as_text(house, found)):
         where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
         warnings.append(str(problem) if where is None else where.says(problem.message))

@@ -27,6 +27,7 @@ from kvhouse.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data._devices import PartRole
+from kvnode.data._devices.doors import DOOR, MAX_CONTACTS
 from kvnode.data._lead import PREFERRED
 from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
@@ -43,6 +44,7 @@ SERVERS: Final = ("node", "broker", "web")
 LABELS: Final[Mapping[str, type]] = {
     "name": str, "area": str, "options": list, "hass": bool, "id": str, "min": Real, "max": Real, "step": Real,
     "type": str, "entrance": bool, "members": list, "role": str, "icon": str, "confirm": bool, "adults": bool,
+    "contacts": list, "travel": object,
 }  # fmt: skip
 """The keys of a value that go to ``@.about``, with their types."""
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
@@ -325,6 +327,7 @@ def _check_own(given: Mapping[str, Any]) -> None:
         if key in _CHOICES and value not in _CHOICES[key]:
             raise Mistake(f"expected one of {', '.join(_CHOICES[key])}{did_you_mean(value, _CHOICES[key])}", key)
     _check_limits(given)
+    _check_door(given)
     _check_icon(given.get("icon"))
     if not all(isinstance(member, str) for member in given.get("members", ())):
         raise Mistake("expected a list of paths", "members")
@@ -339,6 +342,18 @@ def _check_own(given: Mapping[str, Any]) -> None:
     unit = given.get("unit", usual)
     if usual is not None and unit != usual and conversion(unit, usual) is None:
         raise Mistake(f"{unit} is not a unit of {given['kind']}, such as {usual}", "unit")
+
+
+def _check_door(given: Mapping[str, Any]) -> None:
+    for key in ("contacts", "travel"):
+        if key in given and given.get("type") != DOOR:
+            raise Mistake("this is for a door that a relay moves: add type: door", key)
+    if "travel" in given and About.from_value(given).travel is None:
+        raise Mistake("expected the time from one end to the other, such as 20 s", "travel")
+    if "contacts" in given:
+        count = len(set(About.from_value(given).contacts))
+        if count != len(given["contacts"]) or not 1 <= count <= MAX_CONTACTS:
+            raise Mistake("expected the path of the contact at the closed end, and at most one other", "contacts")
 
 
 def _check_limits(given: Mapping[str, Any]) -> None:

@@ -54,7 +54,9 @@ def _trusted(uses: Iterable[Use], tree: Tree) -> Iterator[Use]:
     own = {path for path, row in tree.rows.items() if is_by_its_agent(row)}
     held = {user: grants.rights_from(rules) for user, rules in (tree.held or {}).items()}
     for use in uses:
-        if own.isdisjoint(use.entry[:size] for size in range(3, len(use.entry) + 1)):
+        annotation = None if use.annotation is None else tree.rows.get(use.annotation)
+        is_annotated_by_agent = annotation is not None and annotation.principal in held
+        if not is_annotated_by_agent and own.isdisjoint(use.entry[:size] for size in range(3, len(use.entry) + 1)):
             yield use
         elif (has := held.get(grants.user_of(use.entry))) is not None:
             prefix = use.pattern.prefix

@@ -195,7 +195,7 @@ class Steward:
         pids = start(wanted)
         points: dict[str, list[Path]] = {}
         for path, source in found.points.items():
-            if source.agent in wanted.programs:
+            if source.agent in wanted.programs and source.relay is None:  # a door appears only once its bus is up
                 points.setdefault(source.agent, []).append(path)
         asyncio.run(readiness.wait_for_points(wanted.socket, points, pids))
         asyncio.run(readiness.forget_removed(wanted, found.kinds))

@@ -41,7 +41,7 @@ async def command_point(
         return
     result = (await outcomes(link.client, points, {path: written.dot}, link.timeout_s))[path]
     row = written_row(path, written) | {"command": str(target)} | result.row()
-    if result.outcome is Outcome.ADJUSTED:
+    if result.outcome is Outcome.ADJUSTED and result.took is not None:
         out.one(row, lambda: f"{path} = {short_value(result.took)}  (adjusted from {short_value(value)})")
     elif result.is_carried_out:
         out.one(row, lambda: f"{asked}  ({result})")

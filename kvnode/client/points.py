@@ -11,6 +11,7 @@ import anyio
 
 from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot
+from kvnode.data._devices.doors import POSITION, RELAY_KINDS, names_an_end
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
@@ -119,6 +120,8 @@ async def load_commanded(client: Entries, path: Path, value: Any = None) -> tupl
     """
     points = await load_points(client, [path])
     await _load_device(client, points, path)
+    if path in points.sources and points.sources[path].kind in RELAY_KINDS and names_an_end(value):
+        await load_subtree(client, points, SOURCES / path / (POSITION,), 0)
     meant = points.commanded(path, value)
     if meant != path:
         points = await load_points(client, [meant])

@@ -48,7 +48,9 @@ class Point:
 
     @property
     def step(self) -> float | None:
-        """The distance between the numbers that it takes, counted from `min`."""
+        """The distance between the numbers that it takes, counted from `min`. A relay moves its door all the way."""
+        if self.source is not None and self.source.relay is not None and self.source.set is not None:
+            return 100
         return self.about.step
 
     @property

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from kvnode.core.path import Path, PathError
+from kvnode.data.text.times import DurationError, parse_duration
 
 ABOUT: Final = Path(("@", "about"))
 
@@ -28,7 +29,8 @@ class About:
 
     The rest corrects what is known about a device: its `type`, whether it is an `entrance` to the house, the `members`
     of a group, and the `role` of a part. Pages show it with its `icon`, and with `confirm` they ask before each
-    command. With `adults`, children and guests cannot use it.
+    command. With `adults`, children and guests cannot use it. A door that a relay moves has `contacts`, and takes
+    `travel` seconds from one end to the other.
     """
 
     name: str | None = None
@@ -49,6 +51,8 @@ class About:
     icon: str | None = None
     confirm: bool = False
     adults: bool = False
+    contacts: tuple[Path, ...] = ()
+    travel: float | None = None
 
     @property
     def describes_a_value(self) -> bool:
@@ -60,7 +64,7 @@ class About:
         """Parse an entry, treating invalid fields as unset."""
         if not isinstance(value, Mapping):
             return cls()
-        digits, options, members = value.get("digits"), value.get("options"), value.get("members")
+        digits, options = value.get("digits"), value.get("options")
         step = _number(value.get("step"))
         return cls(
             name=_text(value.get("name")),
@@ -76,11 +80,13 @@ class About:
             step=step if step is not None and step > 0 else None,
             type=_text(value.get("type")),
             entrance=_flag(value.get("entrance")),
-            members=tuple(filter(None, map(_path, members))) if isinstance(members, list) else (),
+            members=_paths(value.get("members")),
             role=_text(value.get("role")),
             icon=_text(value.get("icon")),
             confirm=value.get("confirm") is True,
             adults=value.get("adults") is True,
+            contacts=_paths(value.get("contacts")),
+            travel=_seconds(value.get("travel")),
         )
 
 
@@ -94,6 +100,18 @@ def _number(value: Any) -> float | None:
 
 def _text(value: Any) -> str | None:
     return value.strip() or None if isinstance(value, str) else None
+
+
+def _seconds(value: Any) -> float | None:
+    try:
+        seconds = parse_duration(value) if isinstance(value, str) else _number(value)
+    except DurationError:
+        return None
+    return seconds if seconds is not None and seconds > 0 else None
+
+
+def _paths(value: Any) -> tuple[Path, ...]:
+    return tuple(filter(None, map(_path, value))) if isinstance(value, list) else ()
 
 
 def _path(value: Any) -> Path | None:

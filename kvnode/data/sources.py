@@ -103,6 +103,8 @@ class Source:
     """Home Assistant's word for what it is, such as ``garage`` for a cover, or ``scene`` or ``lock`` for a button."""
     main: bool = False
     """True if its device announces it as its main feature, although its path has a name."""
+    relay: Path | None = None
+    """For the position and the movement of a door that is made of a relay and contacts, the point of that relay."""
 
     def value(self) -> dict[str, Any]:
         """Return the source as the value of an entry."""
@@ -119,6 +121,7 @@ class Source:
             "category": self.category,
             "device_class": self.device_class,
             "main": self.main or None,
+            "relay": self.relay,
         }
         known = {key: value for key, value in more.items() if value is not None}
         return {"agent": self.agent, "config": self.config, "stale_after": self.stale_after_s, **known}
@@ -149,6 +152,7 @@ class Source:
             category=_field(value, "category", str),
             device_class=_field(value, "device_class", str),
             main=value.get("main") is True,
+            relay=_field(value, "relay", Path),
         )
 
     def is_stale(self, written: datetime, now: datetime) -> bool:

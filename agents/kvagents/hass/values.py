@@ -32,6 +32,8 @@ class Value:
     """The limits that ``@.types`` sets."""
     is_whole: bool = False
     """True if it stands for a device that has no value of its own."""
+    is_door: bool = False
+    """True if its device is a garage door or a gate."""
 
     @property
     def point(self) -> Point:
@@ -75,7 +77,7 @@ def read_values(
     hidden: list[Hidden] = []
     for path in sorted({*sources, *abouts}, key=lambda path: path.key):
         source, about = sources.get(path), abouts.get(path, _NOTHING)
-        if not _is_chosen(path, source, about, patterns):
+        if not _is_chosen(path, source, abouts, patterns):
             continue
         name = describe(path, source, about).kind_name
         if name is None:
@@ -90,11 +92,16 @@ def read_values(
     return values, hidden
 
 
-def _is_chosen(path: Path, source: Source | None, about: About, patterns: Collection[Pattern]) -> bool:
+def _is_chosen(path: Path, source: Source | None, abouts: Abouts, patterns: Collection[Pattern]) -> bool:
+    about = abouts.get(path, _NOTHING)
     if value_topic(path) is None:
         return False
     if about.hass is not None:
         return about.hass
+    if source is not None and source.relay is not None:  # Home Assistant may know the relay, but not its door
+        shows_relay = abouts.get(source.relay, _NOTHING).hass
+        is_wanted = any(pattern.matches(path) for pattern in patterns) if shows_relay is None else shows_relay
+        return is_wanted and source.kind == "cover"
     # Rooms also have names and areas, so only a kind marks a value.
     is_one = about.kind is not None if source is None else not source.agent.startswith(ANNOUNCED)
     return is_one and any(pattern.matches(path) for pattern in patterns)

@@ -172,8 +172,12 @@ def _functions(points: Points, device: Device, doors: Collection[Path]) -> Itera
     parts = {name: part.point for name, part in typed.items()}
     paths = {device.path, *(point.path for point in parts.values())}
     paths |= {point.path.parent for point in parts.values() if point.path != device.path}
-    if (service := _compound(device.type.name, parts, is_door=not paths.isdisjoint(doors))) is not None:
-        used = {point.path for point in service.points} | {
+    if device.wiring is not None:
+        used.add(device.wiring.relay)  # as a lock or a switch, it would also close an open door
+        paths -= set(device.wiring.contacts)
+    is_door = device.wiring is not None or not paths.isdisjoint(doors)
+    if (service := _compound(device.type.name, parts, is_door=is_door)) is not None:
+        used |= {point.path for point in service.points} | {
             typed[name].path for name in ("move", "stop") if name in typed
         }
         part = device.main if device.main is not None and device.main.path in used else by_path[service.main.path]

@@ -79,7 +79,9 @@ def _origin(version: Sibling, cause: Cause, now: datetime, zone: tzinfo | None) 
         since = clock(datetime.fromisoformat(decision["since"]), now, zone) if "since" in decision else written
         return f"it was changed at the device {since}"
     if command is not None:
-        is_adjusted = cause.result is not None and cause.result.outcome is Outcome.ADJUSTED
+        is_adjusted = (
+            cause.result is not None and cause.result.outcome is Outcome.ADJUSTED and cause.result.took is not None
+        )
         took = cause.result.took if cause.result is not None and is_adjusted else command.value
         if took != version.value:
             return f"{writer_of(version)} reported it {written}"

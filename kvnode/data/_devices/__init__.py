@@ -14,6 +14,7 @@ roles     whether a point is a control, a reading, a setting or a diagnostic
 functions which points are one light, cover, thermostat or fan
 grouping  which functions and other points are one device, and which are channels of their own
 types     a device's type and main part, and whether it is a way into the house
+doors     which relay and contacts are one door
 naming    its name and room, and the labels of its parts
 lookup    which part a single path stands for
 ========= ==========================================================================================

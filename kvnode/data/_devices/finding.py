@@ -10,6 +10,7 @@ from kvnode.core.path import Path
 from kvnode.data._point import Descriptions, Point
 from kvnode.data.about import About
 
+from .doors import DOOR, wiring_of, with_contacts, with_point
 from .grouping import Group, Grouping
 from .model import Device, Devices, Part
 from .naming import declaration_of, default_name, given_name, label_of, room_of
@@ -29,12 +30,24 @@ def find_devices(points: Descriptions, others: Iterable[Path] = ()) -> Devices:
 def devices_among(points: Descriptions, paths: Iterable[Path]) -> Devices:
     """Like :func:`find_devices`, but only for the points at these paths."""
     known = {path: points.point(path) for path in sorted(paths, key=lambda path: path.key) if path}
+    of_doors = [point for point in known.values() if point.source is not None and point.source.relay in known]
+    for point in of_doors:
+        del known[point.path]
     roles = {path: role_of(point, points.abouts) for path, point in known.items()}
     groups = Grouping(known, roles, points.abouts).groups()
     devices = Devices(_device(group, roles, points.abouts) for group in groups)
-    if any(device.members for device in devices.values()):
-        return Devices(_with_members(device, devices) for device in devices.values())
+    if of_doors or any(device.members or device.wiring for device in devices.values()):
+        return Devices(_completed(device, devices, of_doors) for device in devices.values())
     return devices
+
+
+def _completed(device: Device, devices: Devices, of_doors: Iterable[Point]) -> Device:
+    """Add what depends on other devices: the members of a group, and the contacts and own points of a door."""
+    paths = {part.path for part in device.parts}
+    for point in of_doors:
+        if point.source is not None and point.source.relay in paths:
+            device = with_point(device, point)
+    return _with_members(with_contacts(device, devices), devices)
 
 
 def _device(group: Group, roles: Mapping[Path, PartRole], abouts: Mapping[Path, About]) -> Device:
@@ -48,6 +61,8 @@ def _device(group: Group, roles: Mapping[Path, PartRole], abouts: Mapping[Path, 
     names = Names(own, words_of(room or "", *group.path[:-1]), words_of((declared and declared.model) or ""))
 
     stated = next((about.type for about in said if about.type), None)
+    if stated == DOOR and group.whole is not None and group.function is not None and group.function.is_light:
+        stated = None
     if stated is None and main is None and any(is_of_gateway(point, abouts) for point in group.points):
         stated = GATEWAY
     type, main, is_guess = type_of(group, main, stated, names)
@@ -86,6 +101,7 @@ def _device(group: Group, roles: Mapping[Path, PartRole], abouts: Mapping[Path, 
         icon=next((about.icon for about in said if about.icon), None),
         needs_confirmation=any(about.confirm for about in marks),
         is_for_adults=any(about.adults for about in marks),
+        wiring=wiring_of(group.path, parts, said[: len(places)]),
     )
 
 

@@ -53,6 +53,11 @@ class Function:
         return self.is_announced_main or _UNNAMED.fullmatch(str(self.path[-1])) is not None
 
     @property
+    def is_light(self) -> bool:
+        """True for a lamp."""
+        return self.type is not None and self.type.name == "light"
+
+    @property
     def is_numbered(self) -> bool:
         """True if its path names one of several, as ``l2`` or ``left`` do."""
         return _NUMBERED.fullmatch(str(self.path[-1])) is not None
@@ -205,6 +210,9 @@ class Grouping:
         own = next((function for function in used if function.path == path), None)
         if own is None and len(used) == 1 and (self._is_stated(path) or self._is_main(used[0], others)):
             own = used[0]
+        if own is None and self._abouts.get(path, _NOTHING).type == "door":
+            drives = [function for function in used if not function.is_light]
+            own = drives[0] if len(drives) == 1 else None
         for function in used:
             if function is not own:
                 points = [rest.pop(point.path) for point in function.points]

@@ -7,6 +7,7 @@ from typing import Any, Final
 from kvnode.core.path import Path
 from kvnode.data._point import Descriptions
 
+from .doors import POSITION, TRIGGER, is_for_relay, names_an_end
 from .finding import devices_among
 from .functions import FUNCTIONS
 from .model import Device, Devices, Part
@@ -52,6 +53,10 @@ class DeviceLookup:
 
     def commanded(self, path: Path, value: Any) -> Path:
         """See :meth:`Points.commanded`."""
+        if path in self._points.sources and names_an_end(value):  # a door may have its relay at its own path
+            position = self._points.sources.get(path / (POSITION,))
+            if position is not None and position.relay == path:
+                return path / (POSITION,)
         part = self.part_at(path)
         if part is not None and (device := self._below(path).get(path)) is not None:
             part = commanded_part(device, value)
@@ -110,12 +115,14 @@ def _is_own_switch(device: Device) -> bool:
 
 def shown_part(device: Device) -> Part | None:
     """Return the part that says what a device does. The relay of a door does not say whether it is open."""
-    is_trigger = device.main is not None and device.main.name == "trigger"
+    is_trigger = device.main is not None and device.main.name == TRIGGER
     return (device.part("contact") if is_trigger else None) or device.main
 
 
 def commanded_part(device: Device, value: Any) -> Part | None:
     """Return the part that takes a command for the whole device. `value` is None if it is not known yet."""
+    if device.wiring is not None and is_for_relay(value):
+        return device.part(TRIGGER)
     mode = device.part("mode")
     if device.type.name != "climate" or mode is None:
         return device.main

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
 from kvnode.data._point import Point
@@ -33,6 +33,15 @@ class Part:
         return names | {"role": str(self.role), "kind": self.point.kind_name}
 
 
+class DoorWiring(NamedTuple):
+    """The parts of a door that a relay moves. The first contact is at its closed end, and a second at its open one."""
+
+    door: Path
+    relay: Path
+    contacts: tuple[Path, ...]
+    travel_s: float
+
+
 @dataclass(frozen=True, slots=True)
 class Device:
     """A thing as its owner knows it. Its `parts` are sorted by importance."""
@@ -56,6 +65,7 @@ class Device:
     """The icon that its owner has chosen."""
     needs_confirmation: bool = False
     is_for_adults: bool = False
+    wiring: DoorWiring | None = None
 
     @property
     def is_everyday(self) -> bool:
@@ -109,6 +119,17 @@ class Devices(Mapping[Path, Device]):
     def owner(self, point: Path) -> Device | None:
         """Return the device that a point is a part of."""
         return self._owners.get(point)
+
+    def members_of(self, group: Device) -> list[Device]:
+        """Return the single devices of a group, also those of the groups within it."""
+        seen = {group.path: group}
+        waiting = list(group.members)
+        while waiting:
+            member = self.get(waiting.pop(0))
+            if member is not None and member.path not in seen:
+                seen[member.path] = member
+                waiting += member.members
+        return [device for device in seen.values() if not device.members and device is not group]
 
     def in_room(self, room: str) -> list[Device]:
         """Return the devices of a room. ``living_room`` also finds "Living room"."""

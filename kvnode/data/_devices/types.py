@@ -12,11 +12,23 @@ from kvnode.data.kinds import DeviceType, device_types
 
 from .functions import named_parts, part_of_kind
 from .grouping import Group
+from .model import Device
 from .roles import PartRole
 
-_DOOR: Final = re.compile(r"\b(gate|door|opener|(garagen|hof|schiebe|roll|garten|einfahrts?)?tor)\b|tür|tuer|öffner")
-_AT_A_DOOR: Final = re.compile(r"(\blight|\blamp|bell|\bchime|\bled|\bcamera|licht|lampe|leuchte|klingel|gong)$")
-"""A switch with such a name opens nothing, although it is named after a door."""
+_DOOR: Final = re.compile(
+    r"\b(gates?|doors?|opener|(garagen|hof|schiebe|roll|garten|einfahrts?|eingangs|scheunen|hallen|sektional)?tor)\b"
+    r"|tür|tuer|öffner"
+)
+_AT_A_DOOR: Final = re.compile(
+    r"(\b(light|lamp|chime|led|camera)s?|bell|licht|lampe|leuchte|beleuchtung|klingel|gong|kamera)\b"
+)
+"""A switch with such a word in its name opens nothing, although it is named after a door."""
+_OPENER: Final = re.compile(r"\b(opener|buzzer|strike|relay|release|unlock|open)\b|öffn|oeffn|summer|antrieb|relais")
+"""These outweigh such a word before them, as in "Doorbell gate relay"."""
+_WINDOW: Final = re.compile(r"\b(window|skylight)s?\b|fenster|oberlicht")
+_FURNITURE: Final = re.compile(
+    r"\b(fridge|refrigerator|freezer|cupboard|cabinet|drawer|mailbox|letterbox)\b|schrank\b|schranktür|briefkasten"
+)
 _NOT_A_DOOR: Final = re.compile(r"\b(door (window )?sensor|window opener)\b")
 _BLIND: Final = re.compile(r"\b(blind|shutter|curtain|shade|awning)s?\b|roll?laden|rollo|jalousie|vorhang|markise")
 _VALVE: Final = re.compile(r"\b(valve|irrigation|watering|water timer|sprinkler)\b|ventil\b|bewässerung")
@@ -179,7 +191,18 @@ def _names_a_door(words: str, plain: str) -> bool:
     words = _NOT_A_DOOR.sub("", words)
     if plain == "cover":
         return bool(_DOOR.search(words)) or "garage" in words
-    return bool(_DOOR.search(words)) and not _AT_A_DOOR.search(words)
+    *before, rest = _AT_A_DOOR.split(words)
+    is_accessory = bool(before) and not _OPENER.search(rest)
+    return bool(_DOOR.search(words)) and not is_accessory
+
+
+def opening_of(device: Device) -> str | None:
+    """Return what a contact is fixed to: a ``window``, a ``door`` or ``furniture``. Only its names can tell."""
+    if device.is_entrance or device.type.name == "door":
+        return "door"
+    words = words_of(device.name, device.path[-1])
+    patterns = {"furniture": _FURNITURE, "window": _WINDOW, "door": _DOOR}
+    return next((opening for opening, pattern in patterns.items() if pattern.search(words)), None)
 
 
 def surely_lets_in(controls: Iterable[Point]) -> bool:

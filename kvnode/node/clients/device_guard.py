@@ -68,6 +68,8 @@ def _lost_protection(tree: Tree, rights: Rights, described: Mapping[Path, Any]) 
         new = after.abouts.get(path, About())
         if new.entrance is False and old.entrance is not False:
             return f"declare that {path} is not a way into the house; an admin can"
+        if (new.contacts, new.travel) != (old.contacts, old.travel):
+            return f"change the contacts or the travel time of {path}; an admin can"
         if (new.adults, new.confirm) != (old.adults, old.confirm):
             return f"change who may use {path}, or whether it asks first; an admin can"
     kept = set(_facts(after, rights))
@@ -99,6 +101,7 @@ def _facts_for_the_family(device: Device, part: Part) -> Iterator[_Fact]:
         return
     meaning = (point.kind_name, point.unit, point.min, point.max, point.options, part.role, device.members)
     yield _Fact(path, f"change what {path} means", meaning)
+    yield _Fact(path, f"change whether {path} belongs to a door of a relay and contacts", device.wiring)
     if part is device.main and path != device.path:
         yield _Fact(path, f"change which value stands for {device.path}", device.path)
     if part is device.main and point.kind_name in _ALARMS and device.room is not None:

@@ -164,7 +164,7 @@ def note_arrival(part: Part, now: float) -> None:
         reports.travel = None
     else:
         travel.is_announced = True
-        travel.until = travel.begun + _usual_s(travel.start, travel.end)
+        travel.until = travel.begun + min(_usual_s(travel.start, travel.end), part.traits.habits.patience_s or math.inf)
 
 
 def note_progress(part: Part, now: float) -> None:

@@ -49,7 +49,7 @@ STOPPED: Final = "stopped"
 """The code of the error for a door or a blind that has not arrived."""
 BAD_VALUES: Final = frozenset({"bad_value", "conversion", "out_of_range", "value"})
 """Errors for which the command is to blame, so that another attempt would fail in the same way."""
-_NOT_SENT: Final = frozenset({"offline", "no_node", "unavailable"})
+NOT_SENT: Final = frozenset({"offline", "no_node", "unavailable"})
 """Errors after which a write has certainly had no effect."""
 
 
@@ -276,7 +276,7 @@ class Sender:
         part.answer(delivery.command, Result(Outcome.FAILED, error.message))
         if not is_explained and part.reports.away is None:
             self._open(part, Trouble(part.key, error.code, error.message, error.severity))
-        if part.traits.habits.moves_once(delivery.value) and error.code not in _NOT_SENT:
+        if part.traits.habits.moves_once(delivery.value) and error.code not in NOT_SENT:
             self._never_again(part, delivery)
             return
         delivery.must_ask = error.code == "no_answer"
@@ -284,7 +284,7 @@ class Sender:
         is_overtaken = delivery.cause is Cause.COMMAND and delivery.before not in (None, part.reports.value)
         if delivery is part.delivery and (is_overtaken or error.code in BAD_VALUES or _fails_for_good(part, delivery)):
             self.give_up(part)
-        elif delivery is part.delivery and (is_explained or error.code in ("no_answer", *_NOT_SENT)):
+        elif delivery is part.delivery and (is_explained or error.code in ("no_answer", *NOT_SENT)):
             part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_retried=True))
 
     def progressed(self, part: Part) -> None:
@@ -307,6 +307,17 @@ class Sender:
         reports.travel = None
         reports.expected = 100 if reports.value > travel.end else 0
         reports.expected_since = self.now
+
+    def overdue(self, part: Part) -> None:
+        """Fail the command of a door that an earlier run has started, and that has not arrived."""
+        command = part.newest
+        if command is None or part.delivery is not None or part.has(command.value):
+            return
+        known = part.result(command)
+        if known is not None and known.outcome is Outcome.SENT:
+            result = replace(difference(command.value, part.reports.value), outcome=Outcome.FAILED)
+            part.answer(command, result)
+            self.report_stopped_door(part, result)
 
     def confirm_late(self, part: Part) -> None:
         """Correct the outcome of a command that the device has fulfilled after its delivery had ended."""

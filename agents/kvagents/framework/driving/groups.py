@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
+from typing import Any
+
 from kvagents.framework.driving import classification
 from kvagents.framework.driving.delivery import UNANSWERED, Sender
 from kvagents.framework.driving.parts import Part, SharedWrite
 from kvagents.framework.driving.target import PROTECTIVE, Cause
-from kvagents.framework.planning.habits import STOP
+from kvagents.framework.planning.habits import MAIN, STOP
 
 
 def is_against(write: SharedWrite, part: Part) -> bool:
@@ -25,6 +28,34 @@ def is_against(write: SharedWrite, part: Part) -> bool:
 def overrides_holds(write: SharedWrite) -> bool:
     """Return True for a write to a group that outranks the hand holds of its members, or that only stops them."""
     return write.delivery.cause is Cause.SAFETY or write.traits.habits.name == STOP
+
+
+def for_member(writes: Iterable[SharedWrite], parts: Collection[Part]) -> dict[Part, Any] | None:
+    """Translate the writes of one message to a group into values for the `parts` of one member.
+
+    Return None if only the group's own address can do that, as for a scene.
+    """
+    by_name = {part.traits.habits.name: part for part in parts}
+    values = {}
+    for write in writes:
+        habits, value = write.traits.habits, write.delivery.value
+        part = by_name.get(habits.name)
+        if habits.name == MAIN and (part is None or _is_scene(write, part)):
+            return None
+        if part is not None:
+            values[part] = value
+        elif habits.surely_switches and MAIN in by_name:
+            values[by_name[MAIN]] = habits.power(value)
+        elif habits.kind == "move":
+            return None
+    return values
+
+
+def _is_scene(write: SharedWrite, main: Part) -> bool:
+    """Return True if the value of a group means something else to a member, or nothing."""
+    if isinstance(write.delivery.value, bool):
+        return write.traits.rules.is_action or classification.implied_by(write, main) is None
+    return write.traits.rules.is_action or write.traits.habits.kind != main.traits.habits.kind
 
 
 def give_way(part: Part, sender: Sender, *, is_choice: bool = False) -> None:

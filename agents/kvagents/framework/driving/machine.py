@@ -881,6 +881,10 @@ class DeviceMachine:
         if part.traits.turn is None and not part.is_leased and not part.traits.rules.is_action:
             self._choose_at_device(part)
 
+    def overdue(self, part: Part) -> None:
+        """Note that the time in which a door should have arrived is up."""
+        self._sender.overdue(part)
+
     def _end_retries(self) -> None:
         for part in self.parts.values():
             delivery = part.delivery
@@ -922,6 +926,19 @@ class DeviceMachine:
         return is_restoring
 
     # -- groups ----------------------------------------------------------------------------------------------------
+
+    def resists(self, write: SharedWrite) -> bool:
+        """Return True if this device is held, and a write to its group would change it."""
+        if groups.overrides_holds(write) or (self._safety.ruling is None and not self._choices.is_held):
+            return False
+        return any(groups.is_against(write, part) for part in self.parts.values())
+
+    def sent_to_members(self, part: Part, result: Result) -> None:
+        """End a write to this group that has gone to some of its members instead. The group will not confirm it."""
+        delivery = part.writing
+        self.accepted(part, None)
+        if delivery is not None:
+            self._sender.finish(part, delivery, result)
 
     def group_writes(self, _: Part, write: SharedWrite) -> None:
         """Expect the effects of a write to a group that this device is a member of."""

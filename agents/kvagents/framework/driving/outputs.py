@@ -98,6 +98,8 @@ class Outputs:
         """The inputs of outputs, their last readings, and the reasons why devices are known to be away."""
         self.cached: Final[set[Path]] = set()
         """The outputs whose last reading did not come from the device itself."""
+        self.derived: Final[dict[Path, Any]] = {}
+        """The readings of groups that follow from their members. They are shown in place of those from the bus."""
         self.holds: Final = FollowedHolds()
         self.devices: Final = FollowedDevices()
 
@@ -207,6 +209,8 @@ class Outputs:
         flow, point = (output, output.state) if input is None else (input, input.dest)
         if point is None or output.turn is not None:
             return output.src, MAIN
+        if flow.details.relay is not None:
+            return flow.details.relay, MAIN
         return place_of(point, flow.kind, flow.details.device)
 
     def machine(self, output: Output) -> DeviceMachine:
@@ -228,6 +232,12 @@ class Outputs:
             for entry in [entry for entry in kept if not is_below_any(entry, tops)]:
                 del kept[entry]
         self._forget([entry for entry in self._driven if not is_below_any(entry, tops)])
+
+    def remove(self, entry: Path) -> None:
+        """Forget an output that has ended while its binding goes on."""
+        for kept in (self.inputs, self.readings, self.absent):
+            kept.pop(entry, None)
+        self._forget(self._driven.keys() & {entry})
 
     def _forget(self, entries: Iterable[Path]) -> None:
         removed = {entry: self._driven.pop(entry) for entry in entries}

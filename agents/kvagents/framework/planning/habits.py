@@ -10,6 +10,7 @@ from typing import Any, Final
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.fade import FADE, Fade
+from kvagents.framework.planning.spellings import as_colour, spelled_like
 from kvnode.core.path import Path
 from kvnode.data._devices.functions import coupled_type
 from kvnode.data._devices.model import Device
@@ -57,7 +58,7 @@ def opens_a_way(device: Device | None, point: Path) -> bool:
     kind = part.point.kind_name
     if kind not in MAY_OPEN or part.role is not PartRole.CONTROL:
         return False
-    return device.is_entrance or (kind == "cover" and device.type.name == "door")
+    return device.is_entrance or device.wiring is not None or (kind == "cover" and device.type.name == "door")
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +132,12 @@ class Habits:
         return None
 
     def is_close(self, wanted: Any, found: Any) -> bool:
-        """Return True if `found` is `wanted` as the device rounds it."""
+        """Return True if `found` is `wanted` as the device rounds and spells it."""
+        if self.name == "colour":
+            wanted = as_colour(wanted)
+            found = as_colour(found)
+        elif type(wanted) is not type(found) and wanted is not None:
+            wanted = spelled_like(wanted, found)
         if isinstance(wanted, Mapping) and isinstance(found, Mapping):
             return wanted.keys() == found.keys() and all(self.is_close(wanted[key], found[key]) for key in wanted)
         if not (is_number(wanted) and is_number(found)) or (self.name in _DIMMERS and 0 in (wanted, found)):
@@ -145,7 +151,7 @@ def difference(wanted: Any, found: Any) -> Result:
 
     Another number or colour is the closest that the device can do. Any other difference means that it did not obey.
     """
-    outcome = Outcome.ADJUSTED if _is_gradual(wanted) and _is_gradual(found) else Outcome.FAILED
+    outcome = Outcome.ADJUSTED if _is_gradual(spelled_like(wanted, found)) and _is_gradual(found) else Outcome.FAILED
     return Result(outcome, f"was set to {shown(wanted)} but reports {shown(found)}", found)
 
 

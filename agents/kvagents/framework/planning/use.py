@@ -46,6 +46,8 @@ class Use(NamedTuple):
     """True for a setpoint that a second writer would fight over."""
     takes_commands: bool = False
     """True for a path at which the agent follows commands, and which it advertises for them."""
+    annotation: Path | None = None
+    """The entry below ``@.about`` that it follows from, if any."""
 
     @property
     def pattern(self) -> Pattern:

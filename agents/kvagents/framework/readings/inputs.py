@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -21,6 +22,9 @@ from kvnode.data.quality import CARRIED_OVER, LONGEST_VERDICT, Verdict, covering
 from kvnode.data.sources import Quality, Source
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.units import conversion
+
+_PAST_S: Final = 0.01
+"""A quality changes just after its deadline."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,6 +148,12 @@ class Inputs:
     async def changed(self) -> None:
         """Wait until an input, or the status of its agent, has changed since the last call returned."""
         await self._changed.wait()
+        self._changed.clear()
+
+    async def changed_or_aged(self, most_s: float = math.inf) -> None:
+        """Like :meth:`changed`, but also return when a quality may have changed with time, and after `most_s`."""
+        ages_in_s = (self.next_change() - self._wall()).total_seconds() + _PAST_S
+        await SYSTEM.wait(self._changed, max(min(ages_in_s, most_s), 0.0))
         self._changed.clear()
 
     @property

@@ -21,6 +21,7 @@ from kvagents.framework.planning.use import Use as Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.bindings import Planned
 from kvagents.framework.running.bindings import planned as planned
+from kvagents.framework.running.survey_devices import AnnotatedDevices
 from kvagents.framework.toolbox.moved_in import device_names, namesakes
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.about import ABOUT
@@ -105,8 +106,11 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = ()) -> Survey:
             found.kinds[root] = registry.load(str(root[1]))
         except registry.RegistryError as error:
             found.problems.append(Problem(root, str(error)))
+    devices = AnnotatedDevices(entries)
     # An agent that looks at points is planned after those that provide them.
     for root, kind in sorted(found.kinds.items(), key=lambda pair: (bool(pair[1].reads), pair[1].role != Role.RELAY)):
+        if kind.reads:
+            found.points |= devices.door_points(found.points)
         result = found.plans[root] = planned(kind, Config(root, agents[root], _others(kind.reads, entries, found)))
         found.problems += result.plan.problems
         for points in result.points.values():
@@ -120,6 +124,8 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = ()) -> Survey:
     for path, value in entries.items():
         if path[:2] == BOARDS:
             found.uses += [Use(path, READS, tile) for tile in _tiles(value)]
+    found.points |= devices.door_points(found.points)
+    found.uses += list(devices.uses(found.points, found.uses))
     found.uses += list(_moving_in(entries, found))
     found.uses = list(dict.fromkeys(found.uses))
     return found

@@ -1,14 +1,13 @@
 """Checks of the commands for a device. Each raises Failed. Pure."""
 
 import math
-import re
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any
 
 from kvagents.framework.errors import Failed, shown
+from kvagents.framework.planning.spellings import CHANNELS as CHANNELS
+from kvagents.framework.planning.spellings import as_colour
 from kvnode.data.text.scalars import plain_scalar
-
-CHANNELS: Final = ("red", "green", "blue")
 
 
 def truth(value: Any) -> bool:
@@ -41,9 +40,7 @@ def one_of(options: tuple[str, ...]) -> Callable[[Any], str]:
 
 def rgb_of(value: Any) -> list[int]:
     """Check a command: a map, a list of three numbers, or ``#rrggbb``."""
-    if isinstance(value, str) and re.fullmatch("#[0-9a-fA-F]{6}", value):
-        return list(bytes.fromhex(value[1:]))
-    channels = [value.get(name) for name in CHANNELS] if isinstance(value, dict) else value
-    if not isinstance(channels, (list, tuple)) or len(channels) != len(CHANNELS):
+    colour = as_colour(value)
+    if not isinstance(colour, dict):
         raise Failed("bad_value", f"{shown(value)} is not a colour: give red, green and blue, or #rrggbb")
-    return [round(within(channel, 0, 255)) for channel in channels]
+    return [round(within(colour.get(name), 0, 255)) for name in CHANNELS]

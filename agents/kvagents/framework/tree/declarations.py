@@ -1,7 +1,8 @@
 """The points that an agent has declared, and the changes that ``@.sources`` still lacks. Pure.
 
 Most points come from the plan, and are withdrawn when a later plan lacks them. Others are *discovered* by a running
-binding. When that binding starts anew, it has to declare them again by the time it works.
+binding. When that binding starts anew, it has to declare them again by the time it works. The points of a
+door stay for as long as its relay does, or until :meth:`Declarations.withdraw_door`.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ class Declarations:
         self._planned: set[Path] = set()
         self._discovered: Final[set[Path]] = set()
         self._unconfirmed: Final[set[Path]] = set()
+        self._of_doors: Final[set[Path]] = set()
         self._changed: dict[Path, None] = {}
         self._refused: Final[set[Path]] = set()
         self._entries: set[tuple[object, ...]] | None = None
@@ -51,6 +53,8 @@ class Declarations:
             self.sources[path] = source
             self._discovered.add(path)
             self._unconfirmed.add(path)
+            if source.relay is not None:
+                self._of_doors.add(path)
             self._sources_changed()
 
     def plan(self, bindings: Mapping[Path, Mapping[Path, Source]], broken: Container[Path]) -> None:
@@ -85,6 +89,7 @@ class Declarations:
         for path in self._plan.get(binding, ()):
             self.sources.pop(path, None)
             self._changed.pop(path, None)
+            self._of_doors.discard(path)
         self._sources_changed()
 
     def discover(self, path: Path, source: Source) -> None:
@@ -102,8 +107,18 @@ class Declarations:
         """Withdraw the points at and below a working entry that were not declared again."""
         if not self._unconfirmed:
             return
-        for path in [path for path in self._unconfirmed if self.sources[path].config.is_below(entry)]:
+        unconfirmed = [path for path in self._unconfirmed if self.sources[path].config.is_below(entry)]
+        for path in unconfirmed:
+            relay = self.sources[path].relay
+            if relay not in self.sources or relay in unconfirmed:
+                self._withdraw(path)
+
+    def withdraw_door(self, entry: Path, *, keep: Path | None) -> bool:
+        """Withdraw the points of a door at this entry, unless they are below `keep`. Return True if there were any."""
+        paths = [path for path in self._of_doors if self.sources[path].config == entry and path.parent != keep]
+        for path in paths:
             self._withdraw(path)
+        return bool(paths)
 
     def depends_on(self, entry: Path) -> bool:
         """Return True if a point is configured at or below this entry."""
@@ -141,12 +156,14 @@ class Declarations:
         if self.sources.get(path) != source:
             self.sources[path] = source
             self._refused.discard(path)
+            if source.relay is not None:
+                self._of_doors.add(path)
             self._changed[path] = None
             self._sources_changed()
 
     def _withdraw(self, path: Path) -> None:
         del self.sources[path]
-        for paths in (self._discovered, self._unconfirmed, self._refused):
+        for paths in (self._discovered, self._unconfirmed, self._refused, self._of_doors):
             paths.discard(path)
         self._changed[path] = None
         self._sources_changed()

@@ -81,7 +81,7 @@ class Reporter(Watcher):
         self._cause_of: Final[dict[Path, object]] = {}
         """For each cause, the entry that has its error; and the reverse."""
         self._empty: Final = EmptyPoints()
-        self._doubts: Final[dict[Path, Verdict]] = {}
+        self._doubts: Final[dict[tuple[Path, str], Verdict]] = {}
         self._carries_over = False
         self._routes: Final[dict[Path, Path]] = {}
         self._heard_at: Final[dict[Path, float]] = {}
@@ -153,14 +153,16 @@ class Reporter(Watcher):
             self._unavailable[path] = down_of([self.book[first]])[first]
             self._wake.set()
 
-    def doubt(self, entry: Path, quality: Quality, reason: str) -> None:
-        """Give the readings of an entry this quality until :meth:`trust`, unless an error says more."""
-        self._doubts[entry] = Verdict(quality, reason)
-        self._wake.set()
+    def doubt(self, entry: Path, quality: Quality, reason: str, *, topic: str = "") -> None:
+        """Give an entry's readings this quality until :meth:`trust` with that `topic`, unless an error says more."""
+        verdict = Verdict(quality, reason)
+        if self._doubts.get((entry, topic)) != verdict:
+            self._doubts[entry, topic] = verdict
+            self._wake.set()
 
-    def trust(self, entry: Path) -> None:
+    def trust(self, entry: Path, *, topic: str = "") -> None:
         """End a :meth:`doubt`."""
-        if self._doubts.pop(entry, None) is not None:
+        if self._doubts.pop((entry, topic), None) is not None:
             self._wake.set()
 
     async def carry_over(self) -> None:
@@ -433,7 +435,8 @@ class Reporter(Watcher):
                 self.points.refused(point)
 
     def _causes(self) -> dict[Path, Verdict]:
-        causes = self._doubts | self._unavailable | down_of(self.book.open())
+        doubts = {entry: verdict for (entry, _), verdict in self._doubts.items()}
+        causes = doubts | self._unavailable | down_of(self.book.open())
         if self._carries_over:
             awaited = [entry for entry, cause in causes.items() if cause.reason == AWAITED]
             causes |= dict.fromkeys(awaited, Verdict(Quality.UNKNOWN, CARRIED_OVER))

@@ -35,6 +35,7 @@ export const GERMAN = {
   // A device
   "up to date": "aktuell", "out of date": "veraltet", "the device reports a fault": "das Gerät meldet eine Störung", "no contact with the device": "kein Kontakt zum Gerät", "not confirmed": "nicht bestätigt",
   "waiting for the device": "wartet auf das Gerät", "Last command": "Letzter Befehl",
+  "{name}: held devices were left out.": "{name}: Festgehaltene Geräte wurden ausgelassen.",
   "done": "ausgeführt", "sent": "gesendet", "adjusted": "angepasst", "failed": "fehlgeschlagen", "expired": "abgelaufen", "overruled": "überstimmt", "pending": "ausstehend",
   "You may not change this value": "Keine Berechtigung, diesen Wert zu ändern", "You may not read this path": "Keine Berechtigung, diesen Pfad zu lesen", "No value here": "Hier gibt es keinen Wert", "All values": "Alle Werte",
   "Same device": "Am selben Gerät", "Settings and diagnostics": "Einstellungen und Diagnose", "Used by": "Verwendet von", "Rule {name}": "Regel {name}",

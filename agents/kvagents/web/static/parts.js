@@ -228,7 +228,8 @@ export async function command(path, what, value) {
   // No compare-and-set: the last command to a device wins.
   const result = await attempt(() => ask(`commands/${place(path)}`, { method: "POST", body: value }).catch((error) => notCarriedOut(error, what)));
   if (commands.get(path) !== asked) return;
-  if (result?.outcome === "adjusted") say(t("{name} took {value}.", { name: what.name, value: withUnit({ path, value: result.took }, what) }));
+  if (result?.outcome === "adjusted" && result.took === undefined) say(t("{name}: held devices were left out.", { name: what.name }));
+  else if (result?.outcome === "adjusted") say(t("{name} took {value}.", { name: what.name, value: withUnit({ path, value: result.took }, what) }));
   // Without a read-back, the value may yet arrive as a reading. An action has none to wait for.
   if (!result || result.outcome === "adjusted" || what.source?.accepts === "action") return void (commands.delete(path), changed());
   setTimeout(() => {

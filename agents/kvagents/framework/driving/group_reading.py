@@ -1,0 +1,72 @@
+"""Derives the reading of a group from those of its members, whichever agents provide them.
+
+A bus knows little about a group. A KNX central address keeps the last value that was sent to it, and Zigbee2MQTT
+gives a group of blinds the position that any member has reported last.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from statistics import fmean
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
+
+from kvagents.framework.planning.deadband import is_number
+from kvnode.core.path import Path
+from kvnode.data.sources import Quality
+
+if TYPE_CHECKING:
+    from kvagents.framework.link import Link
+
+_MEMBERS: Final = "members"
+
+
+class GroupWiring(NamedTuple):
+    """The points from which the reading of a group follows."""
+
+    members: tuple[Path, ...]
+    is_cover: bool
+
+
+def position_of(positions: Sequence[float]) -> int:
+    """Return the mean position of some blinds. It is at an end only if all of them are."""
+    if len(set(positions)) == 1:
+        return round(positions[0])
+    return min(max(round(fmean(positions)), 1), 99)
+
+
+async def follow_blinds(link: Link, entry: Path, members: Sequence[Path], show: Callable[[Any], None]) -> None:
+    """Show the members' position in place of the one that the bus reports for the group, until cancelled."""
+    try:
+        async with link.inputs({str(path): path for path in members}) as inputs:
+            while True:
+                blinds = inputs.now()
+                unknown = [name for name, blind in blinds.items() if not (blind.is_fresh and is_number(blind.value))]
+                if unknown:
+                    link.reporter.doubt(
+                        entry, Quality.UNKNOWN, f"the position of {unknown[0]} is not known", topic=_MEMBERS
+                    )
+                else:
+                    link.outputs.derived[entry] = position_of([blind.value for blind in blinds.values()])
+                    show(link.outputs.derived[entry])
+                    link.reporter.trust(entry, topic=_MEMBERS)
+                await inputs.changed_or_aged()
+    finally:
+        link.outputs.derived.pop(entry, None)
+        link.reporter.trust(entry, topic=_MEMBERS)
+
+
+async def follow_switches(link: Link, members: Sequence[Path], show: Callable[[Any], None]) -> None:
+    """Show a group as on when a member comes on, and as off when the last one goes off, until cancelled.
+
+    In between, a write to the group counts, because a member without a state address does not report its effect.
+    """
+    async with link.inputs({str(path): path for path in members}) as inputs:
+        were_on: set[str] = set()
+        while True:
+            are_on = {name for name, member in inputs.now().items() if member.value is True}
+            if are_on - were_on:
+                show(True)
+            elif were_on and not are_on:
+                show(False)
+            were_on = are_on
+            await inputs.changed()
