@@ -14,11 +14,12 @@ from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.framework.toolbox.inbox import asks, read_buttons
 from kvagents.rules.catalogue import is_selection
 from kvagents.rules.names import Names, as_list
-from kvagents.rules.rule import ANSWER, ANSWERED, TIME_NAMES, Case, Earlier, Send, Step, Write
+from kvagents.rules.rule import ANSWER, ANSWERED, TIME_NAMES, Case, Dimming, Earlier, Send, Step, Write
 from kvagents.rules.values import expressions_in, read_value
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
+from kvnode.data._devices.doors import names_an_end
 from kvnode.data.literals import UNMATCHED, Domain, Misfit, word_of
 from kvnode.data.points import Point
 from kvnode.data.sources import ACTION
@@ -145,7 +146,27 @@ class Actions:
             else:
                 parsed = self._value(value)
                 for point in self._targets(name, value=None if any(expressions_in(parsed)) else parsed):
-                    yield from self._set(point, parsed)
+                    yield from self._dim(point, parsed) or self._set(point, parsed)
+
+    def _dim(self, point: Point, value: Any) -> list[Write]:
+        """Return the writes for a brightness that follows from itself. A group has one for each of its lamps."""
+        names, catalogue = self._names, self._names.catalogue
+        if point.kind_name != "brightness" or not isinstance(value, Expression):
+            return []
+        levels = tuple(
+            name for name in sorted(value.used - names.recent.keys()) if names.inputs.get(name) == point.path
+        )
+        if not levels:
+            return []
+        members = catalogue.member_parts(point.path)
+        group = tuple(catalogue.lamp(member.path) for member in members)
+        writes = []
+        for target in members or [point]:
+            lamp = catalogue.lamp(target.path)
+            if lamp.switch is not None:
+                names.follow(lamp.switch)
+            writes += [replace(write, dimming=Dimming(levels, lamp, group)) for write in self._set(target, value)]
+        return writes
 
     def _names_devices(self, value: Any) -> bool:
         """Tell the action ``restore`` from a command to a value of that name."""
@@ -204,6 +225,11 @@ class Actions:
     def _set(self, point: Point, value: Any) -> Iterator[Write]:
         """Yield the write, unless its value is a literal that does not fit."""
         write = self._write(point, value)
+        if names_an_end(value) and self._names.catalogue.is_bare_trigger(point.path):
+            advice = "to open and close it, give it type: door and a contact; to release the relay, write false"
+            self._names.warn(
+                self._key, f"{point.path} is the relay of a door, and {value} is not its position: {advice}"
+            )
         is_literal = not any(expressions_in(value))
         try:
             if is_literal:

@@ -14,9 +14,11 @@ from kvagents.framework.planning.fade import FADE
 from kvagents.framework.planning.habits import Habits, opens_a_way, place_of
 from kvagents.framework.planning.hints import LIST_IT
 from kvagents.rules.rooms import Room, listed
+from kvagents.rules.rule import Lamp
 from kvnode.core.path import ROOT, Element, Path, Pattern
 from kvnode.data._channels import CHANNELS
 from kvnode.data._devices import Devices, find_devices
+from kvnode.data._devices.doors import TRIGGER
 from kvnode.data._devices.functions import FUNCTIONS
 from kvnode.data._devices.roles import role_of
 from kvnode.data.about import ABOUT
@@ -99,6 +101,36 @@ class Catalogue:
         device, name = place_of(point.path, point.kind_name, point.source.device if point.source else None)
         is_way_in = opens_a_way(self._devices.owner(point.path), point.path)
         return device, Habits(name, point.kind_name, opens_a_way=is_way_in)
+
+    def lamp(self, level: Path) -> Lamp:
+        """Return the lamp that has this brightness."""
+        device = self._devices.owner(level)
+        switch = None if device is None else device.part("switch")
+        return Lamp(level, None if switch is None else switch.path)
+
+    def member_parts(self, path: Path) -> list[Point]:
+        """For a part of a group, return that part of each member that takes commands there."""
+        group = self._devices.owner(path)
+        if group is None:
+            return []
+        name = next(part.name for part in group.parts if part.path == path)
+        parts = (member.part(name) for member in self._devices.members_of(group))
+        return [part.point for part in parts if part is not None and part.point.command is not None]
+
+    def buttons_beside(self, key: Path) -> list[Path]:
+        """For a button of a remote, return its other buttons."""
+        remote = self._devices.owner(key)
+        if remote is None or self.point(key).kind_name != "button":
+            return []
+        buttons = (part for part in remote.parts if part.point.kind_name == "button" and part.point.command is None)
+        return [button.path for button in buttons if button.path != key]
+
+    def is_bare_trigger(self, path: Path) -> bool:
+        """Return True for the relay of a door that has no contact, and so cannot be told to open or close."""
+        door = self._devices.owner(path)
+        if door is None or door.main is None or door.wiring is not None:
+            return False
+        return door.main.path == path and door.main.name == TRIGGER
 
     def takes_states(self, point: Point) -> bool:
         """Return True for a point in everyday use that can be set, and is not an action such as a press."""

@@ -9,11 +9,12 @@ from functools import partial
 from itertools import takewhile
 from typing import Any, Final
 
+from kvagents.rules import gestures
 from kvagents.rules.edges import reached_edges
 from kvagents.rules.facts import INPUT_CODES, NOT_SET, Explained, Facts, Undecided, Unknown
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import CAUSE, Earlier, Edge, Rule, Send, Write
-from kvagents.rules.running import SUSPENSION, Running, Trigger, Trouble
+from kvagents.rules.running import SUSPENSION, GestureStart, Running, Trigger, Trouble
 from kvagents.rules.state import Heard, PendingSteps, State
 from kvagents.rules.steps import Steps
 from kvnode.client import ABSENT
@@ -417,6 +418,9 @@ class Evaluator:
         self._steps.remember(running, now)
         if running.rule.repeat_s:
             running.state.repeat = PendingSteps("do", (), now + timedelta(seconds=running.rule.repeat_s), given)
+        if running.rule.gesture is not None:
+            signs = gestures.signs_of_others(running.rule.gesture, self._facts, self._outputs)
+            running.gesture_start = GestureStart(now, signs)
 
     def _repeat(self, running: Running, now: datetime) -> None:
         """Run ``do`` again when that is due. It waits while the condition is in doubt, or a run is in progress."""
@@ -439,6 +443,9 @@ class Evaluator:
     def _repeats_on(self, running: Running, repeat: PendingSteps, now: datetime) -> bool:
         """Check ``until`` of a rule with ``when`` or ``at``. A long outage ends its repetitions, too."""
         rule, state = running.rule, running.state
+        if gestures.is_over(running, self._facts, self._outputs, now):
+            running.gesture_start = None
+            return False
         if rule.is_state or rule.until is None:
             return rule.is_state and bool(rule.repeat_s)
         running.watch_clock(now)

@@ -135,6 +135,10 @@ class Facts:
         """Forget the past of a value that no rule follows any longer."""
         self._records.pop(path, None)
 
+    def last_event(self, path: Path) -> Fact:
+        """Return the last event of a point that has events."""
+        return self._events.get(path, MISSING)
+
     def aggregates(self, path: Path) -> Iterator[Aggregate]:
         """Yield the aggregates that include `path`."""
         return (aggregate for aggregate, members in self._members.items() if path in members)
@@ -209,13 +213,16 @@ class Facts:
         *,
         is_action: bool = False,
         events_since: Mapping[str, datetime] | None = None,
+        instead: Mapping[str, Fact] | None = None,
     ) -> Any:
         """Evaluate an expression. `given` has ``value`` and ``old`` of the trigger. Raises :class:`Unknown`.
 
         In an action, a device that the rule sets and that has no value yet counts as having taken its last command.
-        The inputs that are named in `events_since` show only the events from that time on.
+        The inputs that are named in `events_since` show only the events from that time on. `instead` replaces inputs.
         """
         facts = self.of_names(rule, sorted(expression.used), now)
+        if instead:
+            facts.update(instead)
         for name, since in (events_since or {}).items():
             facts[name] = self._since(rule.inputs[name], facts[name], since)
         if is_action:

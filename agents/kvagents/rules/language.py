@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -16,6 +17,7 @@ from kvagents.framework.planning.moments import Moment, Span, split_days
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
 from kvagents.rules.actions import Actions
 from kvagents.rules.every import Every, read_schedule
+from kvagents.rules.gestures import read_gesture
 from kvagents.rules.names import Names, as_list
 from kvagents.rules.rule import DEFAULT_LATE_S, SUN_NAMES, TIME_NAMES, Aggregate, Edge, Rule, Step, Write
 from kvagents.rules.rule import Send as Send
@@ -109,7 +111,8 @@ class _Reader:
         if is_safety:
             self._check_safety(rule)
         self._check_place(rule)
-        return rule
+        gesture = read_gesture(rule, self._names)
+        return rule if gesture is None else replace(rule, gesture=gesture)
 
     def _check_cause(self) -> None:
         found = [key for key in CAUSES if key in self._own]

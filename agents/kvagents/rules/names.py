@@ -75,10 +75,19 @@ class Names:
         if (problem := Problem(self._path / key, message, code=code)) not in self.problems:
             self.problems.append(problem)
 
+    def warn(self, key: str, message: str) -> None:
+        """Note something that is valid, but probably not what was meant."""
+        self.warnings.append(Problem(self._path / key, message, code=MISFIT, is_warning=True))
+
     def note(self, key: str, path: Path) -> None:
         """Note that the attribute `key` reads or sets a value, in case nothing declares it."""
         if not self.catalogue.exists(path):
             self.undeclared.setdefault(path, key)
+
+    def follow(self, path: Path) -> None:
+        """Make an input of a value that the rule depends on without naming it."""
+        if path not in self.inputs.values():
+            self.inputs[str(path)] = path
 
     def unused(self) -> tuple[str, ...]:
         """Return the names in ``use`` that have not been resolved so far."""

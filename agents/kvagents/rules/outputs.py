@@ -150,12 +150,12 @@ class Outputs:
         return None if chosen_at is None else chosen_at + timedelta(seconds=bid.rule.hands_s)
 
     def _chosen_at(self, bid: Bid) -> datetime | None:
-        commands = [write.command for write in bid.rule.devices[bid.write.device]]
-        times = [
-            self.listeners.chosen_at(command) if command in self.listeners else self._manual_at.get(command)
-            for command in commands
-        ]
+        times = [self.chosen_at(write.command) for write in bid.rule.devices[bid.write.device]]
         return max(filter(None, times), default=None)
+
+    def chosen_at(self, command: Path) -> datetime | None:
+        """Return when a person last chose a value for the output that takes these commands."""
+        return self.listeners.chosen_at(command) if command in self.listeners else self._manual_at.get(command)
 
     # -- the value below the loans -----------------------------------------------------------------------------
 

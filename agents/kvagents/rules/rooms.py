@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from kvnode.core.path import Path
 from kvnode.data._devices import Device, Part
 from kvnode.data._devices.lookup import shown_part
+from kvnode.data._devices.types import opening_of
 from kvnode.data.kinds import device_types, kinds
 from kvnode.data.text.spelling import did_you_mean
 
@@ -26,12 +27,6 @@ _KINDS: Final = {
 """The names that find other kinds than their own."""
 _COLLECTIVE: Final = ("motion", "presence", "window", "door", "leak", "smoke")
 """These find all such sensors, even if one of them has that name."""
-_OPENINGS: Final = {
-    "window": re.compile(r"\bwindows?\b|fenster"),
-    "door": re.compile(r"\b(door|gate)s?\b|tür|tuer|tor\b"),
-    "": re.compile(r"\b(fridge|freezer|cupboard|cabinet|drawer|mailbox|letterbox)\b|schrank|briefkasten"),
-}
-"""Contact sensors do not say what they are fixed to, so their names decide."""
 
 
 class Match(NamedTuple):
@@ -109,8 +104,8 @@ class Room:
             if part.point.kind_name in wanted and part.role.is_everyday
             if device.type.name != "person" and (part.point.command is None or not device.is_entrance)
         ]
-        if name in _OPENINGS:
-            return [match for match in matches if _opening_of(match.device) in (name, None)]
+        if name in ("window", "door"):
+            return [match for match in matches if opening_of(match.device) in (name, None)]
         if all(match.part.point.kind and match.part.point.kind.type == "boolean" for match in matches):
             return matches
         return [match for match in matches if match.part is match.device.main] or matches  # a thermometer comes first
@@ -131,14 +126,6 @@ class Room:
 def _wholes(devices: Sequence[Device]) -> list[Match]:
     parts = ((device, shown_part(device)) for device in devices)
     return [Match(device, part, is_whole=True) for device, part in parts if part is not None]
-
-
-def _opening_of(device: Device) -> str | None:
-    """Return what a contact is fixed to: a window, a door, something else (empty), or None if nothing says so."""
-    if device.is_entrance:
-        return "door"
-    words = _slug(f"{device.name} {device.path[-1]}").replace("_", " ")
-    return next((opening for opening in ("", "window", "door") if _OPENINGS[opening].search(words)), None)
 
 
 def _slug(text: str) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Problem
 from kvagents.framework.planning.expression import Expression
@@ -72,6 +72,22 @@ class Earlier:
     switch: Path | None = None
 
 
+class Lamp(NamedTuple):
+    """The brightness of a lamp, and its switch if it has one."""
+
+    level: Path
+    switch: Path | None
+
+
+class Dimming(NamedTuple):
+    """A brightness that follows from the present one, for which its expression has these `names`."""
+
+    names: tuple[str, ...]
+    lamp: Lamp
+    group: tuple[Lamp, ...] = ()
+    """If the names stand for a group, all its lamps."""
+
+
 @dataclass(frozen=True, slots=True)
 class Write:
     """Set the value at `path` by writing to `command`. An expression is evaluated when its step runs."""
@@ -85,11 +101,27 @@ class Write:
     is_action: bool = False
     """True for a command that is not a state, such as a press. It cannot be undone."""
     domain: Domain = ANYTHING
+    dimming: Dimming | None = None
 
     def needs_cause(self, value: Any) -> bool:
         """Return True for a value that must not follow later: one that moves a door, or a press."""
         is_press = self.is_action and self.habits.name == MAIN and value is True
         return is_press or self.habits.needs_cause(value)
+
+
+class Gesture(NamedTuple):
+    """The `steps` that a rule repeats while one of its `keys` is held, and the other keys of that remote."""
+
+    steps: tuple[Write, ...]
+    keys: tuple[Path, ...]
+    other_keys: tuple[Path, ...]
+    awaits_release: bool
+
+    @property
+    def switches(self) -> list[Path]:
+        """The switches of the lamps that it dims."""
+        lamps = (step.dimming.lamp for step in self.steps if step.dimming is not None)
+        return [lamp.switch for lamp in lamps if lamp.switch is not None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -210,6 +242,7 @@ class Rule:
     """The fields that an event must have to trigger the rule."""
     computes: bool = False
     repeat_s: float = 0.0
+    gesture: Gesture | None = None
     domains: Mapping[Path | Aggregate, Domain] = field(default_factory=dict)
     """The domains of its inputs."""
     weeks: Mapping[Path, Domain] = field(default_factory=dict)

@@ -46,6 +46,13 @@ class Trigger(NamedTuple):
     """The time since the slot of a week has begun."""
 
 
+class GestureStart(NamedTuple):
+    """The time at which a gesture began, and the signs of what others had done by then."""
+
+    time: datetime
+    signs: frozenset[tuple[Path, Any]]
+
+
 @dataclass(slots=True, eq=False)
 class Running:
     """A rule in the engine. Only `state` survives a restart."""
@@ -67,6 +74,7 @@ class Running:
     clock_at: datetime | None = None
     """When to reevaluate an expression that uses the clock or the sun."""
     repeat_at: datetime | None = None
+    gesture_start: GestureStart | None = None
     inputs_at: datetime | None = None
     """When time alone next changes one of its inputs."""
     edge_at: datetime | None = None

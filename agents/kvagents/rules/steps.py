@@ -16,11 +16,11 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.toolbox.inbox import asks
-from kvagents.rules import asking
+from kvagents.rules import asking, dimming
 from kvagents.rules.acts import Act, Acts
-from kvagents.rules.facts import Facts, Unknown
+from kvagents.rules.facts import Fact, Facts, Unknown
 from kvagents.rules.outputs import Outputs
-from kvagents.rules.rule import Earlier, Rule, Send, Step, Write, restored_by
+from kvagents.rules.rule import Dimming, Earlier, Rule, Send, Step, Write, restored_by
 from kvagents.rules.running import Running, Trouble
 from kvagents.rules.state import MAX_RUNS, PendingSteps, Want
 from kvagents.rules.values import filled
@@ -293,6 +293,8 @@ class Steps:
     def _carry_out(self, running: Running, act: Write | Send, due: datetime, now: datetime) -> None:
         if isinstance(act.value, Earlier) and not self._is_restored(running, act.path, act.value):
             return
+        if isinstance(act, Write) and act.dimming is not None and not self._dims(running, act, act.dimming, now):
+            return
         value = self._value(running, act, now)
         run = running.state.runs[0]
         if isinstance(act, Send):
@@ -306,6 +308,19 @@ class Steps:
             if running.steps and act.path not in running.before:
                 running.before[act.path] = self._outputs.unborrowed(running, act, now)
             self._want(running, act, value, due, now)
+
+    def _dims(self, running: Running, write: Write, step: Dimming, now: datetime) -> bool:
+        """Return False if a step of a brightness leaves its lamp alone. Raises Unknown and Misfit."""
+
+        def step_from(level: Any) -> Any:
+            instead = dict.fromkeys(step.names, Fact(level))
+            return self._facts.evaluate(running.rule, write.value, now, running.given, is_action=True, instead=instead)
+
+        if step.group and self._facts[write.path].trouble:
+            return False  # one lamp that is lost must not stop the others
+        if step.lamp.switch is not None and running.state.runs[0].wrote.get(step.lamp.switch) is True:
+            return True
+        return dimming.is_wanted(step, self._value(running, write, now), step_from, self._facts)
 
     def _want(self, running: Running, write: Write, value: Any, due: datetime, now: datetime) -> None:
         """Record the value of a step. That for a door keeps the time at which it was `due`, if that is long ago."""
@@ -353,7 +368,10 @@ class Steps:
         """Compute the value of an action. Raises Unknown and Misfit."""
 
         def evaluate(expression: Expression) -> Any:
-            return self._facts.evaluate(running.rule, expression, now, running.given, is_action=True)
+            instead = None
+            if isinstance(act, Write) and act.dimming is not None and act.dimming.group:
+                instead = dict.fromkeys(act.dimming.names, self._facts[act.path])
+            return self._facts.evaluate(running.rule, expression, now, running.given, is_action=True, instead=instead)
 
         if isinstance(act.value, Earlier):
             if running.state.earlier.get(act.path) is None:

@@ -235,5 +235,6 @@ def _remote_rules(sender: Device, lamp: Device) -> Iterator[tuple[str, dict[str,
         hold, release = key_for(_GESTURES[does]), key_for(_RELEASES[does])
         if level is not None and hold and release and release["if"] == "value":
             names = {"level": str(level.path), "released": release["when"]}
-            repeat = {"repeat": "400 ms", "until": f"released or {limit}"}
+            until = "released" if lamp.members else f"released or {limit}"  # the lamps of a group get there one by one
+            repeat = {"repeat": "400 ms", "until": until}
             yield does, {"use": names, **hold, **repeat, "do": {"level": {"expr": step}}}
