@@ -255,7 +255,8 @@ def _cover(settings: _Settings) -> Iterator[Part]:
     direction, position = settings.inverted("invert_updown"), settings.inverted("invert_position")
     if settings.given.keys().isdisjoint(_pair("position")):
         times = {way: number(settings.given, f"travelling_time_{way}", _TRAVEL_S) for way in ("down", "up")}
-        travel = _present(times | {"stop": settings.address(stop)})
+        step = settings.address("move_short_address") if stop == "stop_address" else None
+        travel = _present(times | {"stop": settings.address(stop), "step": step})
         yield from settings.part("position", "move_long_address", "", "cover", "5.001", travel=travel, **direction)
     else:
         yield from settings.part("position", *_pair("position"), "cover", "5.001", **position)

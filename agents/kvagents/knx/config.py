@@ -90,11 +90,12 @@ class Bus:
 
 @dataclass(frozen=True, slots=True)
 class Travel:
-    """The times in which a blind goes all the way, and the address that stops it."""
+    """The times in which a blind goes all the way, the address that stops it, and that of a short press."""
 
     down_s: float
     up_s: float
     stop: int | None
+    step: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -321,7 +322,8 @@ def _read_travel(own: Mapping[str, Any], meaning: str | None, *, has_input: bool
         raise AttributeProblem("travel", "needs a value of the kind cover")
     with attribute_errors("travel"):
         stop = address_number(str(given["stop"])) if "stop" in given else None
-    return Travel(given["down"], given.get("up", given["down"]), stop)
+        step = address_number(str(given["step"])) if "step" in given else None
+    return Travel(given["down"], given.get("up", given["down"]), step if stop is None else stop, step)
 
 
 def _read_shift(own: Mapping[str, Any], *, is_reported: bool) -> Shift | None:

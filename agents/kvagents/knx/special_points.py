@@ -11,7 +11,7 @@ from typing import Any, Final
 import anyio
 from xknx.dpt.payload import DPTArray, DPTBinary
 
-from kvagents.framework import Failed, Feed, Link, is_number, value_at
+from kvagents.framework import Failed, Feed, Link, is_number
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.toolbox.checks import within
 from kvagents.knx.bus import Heard, KnxConnection
@@ -19,9 +19,14 @@ from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, Payload, address_text
 from kvagents.knx.point import ANSWER_S, ServedPoint
 from kvnode.client import KvError
+from kvnode.data.sources import Quality
+from kvnode.data.system.wakeup import Wakeup
 
 _STEPS: Final = Datapoint("6.010")
 _KELVIN: Final = Datapoint("9.002")
+_ON_TIME_S: Final = 0.5
+"""A blind whose stop has gone out within this time is where it was sent."""
+_UNKNOWN: Final = "its position is unknown until it has opened or closed fully"
 
 
 class _Alarm:
@@ -125,11 +130,17 @@ class _Move:
         way = (now - self.began) * self.percent_per_s
         if self.start is None:
             return self.goal if way >= 100 else None
-        return min(self.start + way, self.goal) if self.goal > self.start else max(self.start - way, self.goal)
+        if 0 <= way - abs(self.goal - self.start) <= _ON_TIME_S * self.percent_per_s:
+            return self.goal
+        is_down = self.goal == 0 or self.goal < self.start
+        return max(self.start - way, 0) if is_down else min(self.start + way, 100)
 
 
 class TimedBlind:
-    """A blind that takes only up, down and stop. Its position follows from the time for which it has moved."""
+    """A blind that takes only up, down and stop. Its position follows from the time for which it has moved.
+
+    While it moves, the position in the tree is a lease. A run that finds one knows that a move was interrupted.
+    """
 
     def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection) -> None:
         assert point.travel is not None
@@ -145,29 +156,37 @@ class TimedBlind:
         self._position: float | None = None
         self._move: _Move | None = None
         self._arrival: Final = _Alarm()
+        self._has_started: Final = Wakeup()
 
     async def run(self) -> None:
         """Serve the blind until cancelled."""
         with suppress(KvError):
-            stored = await value_at(self._link.kv, self._dest)
-            self._position = stored if is_number(stored) else None
+            stored = await self._link.kv.get(self._dest)
+            if stored.lease is not None:
+                self._rest_at(None)
+            elif is_number(stored.value):
+                self._position = stored.value
         end = self._bus.on(None, self._hear)  # also what the blind's other parts send
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._arrive)
+                tasks.start_soon(self._note_moves)
                 self._link.up()
                 if self._point.output is not None:
                     patience_s = max(self._travel.down_s, self._travel.up_s) + ANSWER_S
                     await drive(self._link, self._point.output, self._set, patience_s=patience_s)
         finally:
             end()
+            if self._move is not None and self._link.is_needed:
+                self._feed.withdraw()
+            self._link.reporter.trust(self._point.path)
 
     def _hear(self, heard: Heard) -> None:
         if not isinstance(heard.payload, DPTBinary) or heard.is_answer:
             return
         if heard.address == self._point.address:
             self._head_for(0 if self._direction.decode(heard.payload) else 100)
-        elif heard.address == self._travel.stop and self._move is not None:
+        elif heard.address in (self._travel.stop, self._travel.step) and self._move is not None:
             self._rest_at(self._present())
         else:
             return
@@ -183,21 +202,36 @@ class TimedBlind:
         speed = 100 / (self._travel.down_s if is_down else self._travel.up_s)
         self._move = _Move(start, goal, anyio.current_time(), speed)
         self._arrival.set((100 if start is None else abs(goal - start)) / speed)
+        self._has_started.set()
+
+    async def _note_moves(self) -> None:
+        while True:
+            await self._has_started.wait()
+            self._has_started.clear()
+            if self._position is not None:
+                await self._feed.expire(round(self._position), max(self._travel.down_s, self._travel.up_s) + ANSWER_S)
+                if self._move is None:  # it has stopped meanwhile
+                    self._rest_at(self._position)
 
     def _rest_at(self, position: float | None) -> None:
         self._position, self._move = position, None
         self._arrival.set()
-        if position is not None:
+        if position is None:
+            self._feed.withdraw()
+            self._link.reporter.doubt(self._point.path, Quality.MISSING, _UNKNOWN)
+        else:
             self._feed.tell(round(position))
+            self._link.reporter.trust(self._point.path)
 
     async def _arrive(self) -> None:
         while True:
             await self._arrival.wait()
             if (move := self._move) is None:
                 continue
-            self._rest_at(move.goal)
             if 0 < move.goal < 100 and self._travel.stop is not None:
-                await self._bus.write(self._travel.stop, DPTBinary(1))
+                await self._bus.write(self._travel.stop, DPTBinary(1))  # it rests once this is heard
+            else:
+                self._rest_at(move.goal)
 
     async def _set(self, value: Any) -> Any:
         goal, start = round(within(value, 0, 100)), self._present()

@@ -213,11 +213,11 @@ async def test_a_read_request_that_the_bus_does_not_confirm_is_reported_and_repe
         assert wire.sent == [GroupValueRead()]
 
 
-async def test_a_central_address_does_not_end_the_hold_of_a_member(wire: Wire) -> None:
+async def test_a_central_address_with_a_foreign_member_puts_a_held_one_back(wire: Wire) -> None:
     lamp = {"address": "1/0/1", "state_address": "1/1/1", "kind": "light", "dest": "home.lamp", "src": True}
     central = {"address": "0/0/1", "kind": "light", "state": "home.all", "src": True}
     entries = {"agent.knx.t": {"routing": True}, "agent.knx.t.lamp": lamp | {"read": False}, "agent.knx.t.all": central}
-    async with running(kv := VirtualNode(entries | {"@.about.home.all": {"members": ["home.lamp"]}})):
+    async with running(kv := VirtualNode(entries | {"@.about.home.all": {"members": ["home.lamp", "home.far"]}})):
         await wire.say("1/1/1", write("1.001", True))
         kv.put("home.lamp.set", True, author="eva [hold 7200]")
         await anyio.sleep(10)

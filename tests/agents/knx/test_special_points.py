@@ -9,6 +9,8 @@ import pytest
 from xknx.dpt.payload import DPTArray, DPTBinary
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
+from kvagents.framework import Failed
+from kvagents.knx.bus import KnxConnection
 from tests.agents.knx.test_points import Wire, command, point, running, wire, write
 from tests.support.virtual_node import VirtualNode, anyio_backend
 
@@ -85,6 +87,33 @@ async def test_a_blind_without_a_position_is_stopped_after_its_time(wire: Wire):
         await wire.say("1/0/2", STOP)
         await anyio.sleep(120)
         assert (kv.at("v"), wire.sent, kv.errors()) == (50, [DOWN, UP, STOP], [])
+
+
+async def test_a_short_press_at_the_wall_stops_a_blind_too(wire: Wire):
+    async with running(kv := blind(stop="1/0/2", step="1/0/3")):
+        await command(kv, 0)
+        await anyio.sleep(21)
+        await wire.say("1/0/1", UP)
+        await anyio.sleep(9.9)
+        await wire.say("1/0/3", UP)
+        await anyio.sleep(60)
+        assert kv.at("v") == 25
+
+
+async def test_a_blind_whose_stop_cannot_be_sent_has_no_position(wire: Wire, monkeypatch: pytest.MonkeyPatch):
+    async def refuse(*_: Any) -> None:
+        raise Failed("not_confirmed", "the bus does not confirm telegrams")
+
+    async with running(kv := blind(stop="1/0/2")):
+        await command(kv, 0)
+        await anyio.sleep(21)
+        await command(kv, 25)
+        monkeypatch.setattr(KnxConnection, "write", refuse)
+        await anyio.sleep(120)
+        assert kv.at("v") is None
+        await wire.say("1/0/1", UP)
+        await anyio.sleep(41)
+        assert kv.at("v") == 100
 
 
 @pytest.mark.parametrize(("travel", "reason"), [({}, "only opens and closes"), ({"stop": "1/0/2"}, "not known yet")])
