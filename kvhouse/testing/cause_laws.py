@@ -128,6 +128,8 @@ def _ignored_requests(output: Demands) -> Iterator[str]:
             continue
         is_written = any(time <= write.time <= end and write.value == value for write in channel.writes)
         has_it = channel.role not in ("action", "pulse") and value in channel.between(time, end)
+        if (members := output.free_members(time)) is not None:
+            has_it = all(value in member.between(time, end) for member in members)
         if not (is_written or has_it or _is_reported(output, end)):
             yield f"{channel.path} was not set to {value} at {time:.1f} s, and no error names it"
 
@@ -166,8 +168,20 @@ def _wrong_states(output: Demands) -> Iterator[str]:
         if time > output.journal.end or any(begin <= time < until for begin, until in periods):
             continue
         required = output.required(time) or _after_a_lease(output, time)
-        if required and not any(_has(channel, value, time) for value in required):
+        if required and not any(_has(channel, value, time) or _members_got(output, value, time) for value in required):
             yield f"{channel.path} is {channel.at(time)} at {time:.1f} s instead of {required[0]}"
+
+
+def _members_got(group: Demands, value: Any, time: float) -> bool:
+    """Return True if a group's last write went to its free members instead, with this value."""
+    if group.channel.role != "group":
+        return False
+    members = [member.channel for member in group.beside("relay")]
+    writes = [
+        write for member in members for write in member.writes if member in (group.free_members(write.time) or ())
+    ]
+    last = max((write for write in (*writes, *group.channel.writes) if write.time <= time), default=None)
+    return last is not None and last in writes and last.value == value
 
 
 def _after_a_lease(output: Demands, time: float) -> list[Any]:

@@ -48,6 +48,18 @@ def causes_of(output: Demands) -> Iterator[Cause]:
         yield from _of_change_at_device(output, move)
     yield from _of_fail_safe(output)
     yield from _of_outdated_hosts(output)
+    if output.channel.role == "relay":
+        yield from _of_groups(output)
+
+
+def _of_groups(member: Demands) -> Iterator[Cause]:
+    """While another member is held, the cause of a write to a group is one for each free member instead."""
+    for group in member.beside("group"):
+        siblings = member.beside("relay")
+        holds = [(hold.time, other.hold_is_over_by(hold)) for other in siblings for hold in other.holds]
+        for cause in causes_of(group):
+            if any(begin <= cause.until and cause.time < end for begin, end in holds):
+                yield cause._replace(alternatives=tuple(group.wanted(cause.time)) if cause.value is WANTED else ())
 
 
 def _expiring(route: Route, time: float, age_s: float) -> float:

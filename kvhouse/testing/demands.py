@@ -66,6 +66,7 @@ class Demands:
         self.hosts: Final = frozenset(journal.hosts_of.get(channel.device, ()))
         paths = {twin.path for twin in _listeners(journal, self.main)}
         self.commands: Final = [command for command in journal.commands if command.path in paths]
+        self.holds: Final = [command for command in self.commands if command.form == "hold"]
         self.rules: Final = [self._wire(rule) for rule in journal.rules if rule.output in paths]
         self.locks: Final = [wired for wired in self.rules if wired.rule.form == "locked"]
         self.states: Final = [wired for wired in self.rules if wired.value is not None and wired not in self.locks]
@@ -89,6 +90,19 @@ class Demands:
         """Return True for a write that must not come late, or twice."""
         return self.channel.role in ("action", "door") or (self.channel.role == "pulse" and bool(value))
 
+    def beside(self, role: str) -> list[Demands]:
+        """Return the other outputs of a role on its device, below the same path: a group's members, or the reverse."""
+        parent = self.channel.path.rpartition(".")[0]
+        own = (channel for channel in self.journal.channels.values() if channel.device == self.channel.device)
+        others = (channel for channel in own if channel.role == role and channel is not self.channel)
+        return [Demands(self.journal, channel) for channel in others if channel.path.rpartition(".")[0] == parent]
+
+    def free_members(self, time: float) -> list[Channel] | None:
+        """For a group with a member that may be held, return the others. They get its commands in its place."""
+        members = self.beside("relay") if self.channel.role == "group" else []
+        free = [member.channel for member in members if not member.possible_holds(time)]
+        return free if len(free) < len(members) else None
+
     # -- holds -----------------------------------------------------------------------------------------------------
 
     def hold_is_over_by(self, hold: Command) -> float:
@@ -102,8 +116,7 @@ class Demands:
 
     def possible_holds(self, time: float) -> list[Command]:
         """Return the holds that may be in force."""
-        holds = (command for command in self.commands if command.form == "hold")
-        return [hold for hold in holds if hold.time <= time < self.hold_is_over_by(hold)]
+        return [hold for hold in self.holds if hold.time <= time < self.hold_is_over_by(hold)]
 
     def sure_hold(self, time: float) -> Command | None:
         """Return the hold that was acknowledged, and that nothing can have ended."""

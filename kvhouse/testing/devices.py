@@ -67,6 +67,10 @@ class Device(Program):
         """Return the entry that binds a channel to its path."""
         raise NotImplementedError
 
+    def entries(self, path: str, channel: Channel) -> dict[str, Any]:
+        """Return all entries of a channel, whose own one is at `path`."""
+        return {path: self.entry(channel) | channel.attributes}
+
     def wire(self, path: str, role: Role, attributes: Mapping[str, Any]) -> Channel:
         """Add a channel. Raises ValueError."""
         if role not in self.roles or len(self.channels) == CHANNELS:

@@ -16,6 +16,7 @@ from kvhouse.errors import Invalid
 from kvhouse.folder import merge
 from kvhouse.grants import wanted_grants
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
 
 Kinds = Mapping[str, Callable[[], AgentKind[Any]]]
 
@@ -50,4 +51,5 @@ def derived_rights(agents: Collection[Path], entries: Mapping[Path, Any]) -> dic
     host = flow_text({"house": {str(Path(root[1:])): {} for root in agents}})
     house = compile_house(merge({"house.yaml": f"hosts: {host}\n{section_text('entries', own)}"}))
     tolerated = {root: dict[str, Any]() for root in agents} | own  # mistakes in these entries are only warnings
+    tolerated |= {path: value for path, value in entries.items() if path.is_below(ABOUT)}
     return wanted_grants(check(house, tolerated, is_complete=False))

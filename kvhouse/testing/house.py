@@ -223,7 +223,7 @@ class House:
         found = self.device(device)
         self.channels[path] = channel = found.wire(path, role, attributes or {})
         entry = Path(("agent", found.kind, device, "_".join(map(str, Path.parse(path)))))
-        await self.load({str(entry): found.entry(channel) | channel.attributes}, self.host_of[device])
+        await self.load(found.entries(str(entry), channel), self.host_of[device])
         return channel
 
     async def add(self, program: Program) -> None:
@@ -263,7 +263,7 @@ class House:
             self._entries.update(entries)
             for path in gone:
                 del self._entries[path]
-            if any(path[:3] in self._agents for path in (*entries, *gone)):
+            if any(path[:3] in self._agents or path.is_below(ABOUT) for path in (*entries, *gone)):
                 self._derive_rights()
             await kv.batch([*(Put(path, value) for path, value in entries.items()), *map(Del, sorted(gone, key=str))])
 

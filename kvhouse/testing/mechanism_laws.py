@@ -49,7 +49,7 @@ def one_judge_of_hands(journal: Journal) -> Iterator[str]:
 
 
 def own_effects_end_no_hold(journal: Journal) -> Iterator[str]:
-    """A hold outlasts the travel of its blind. A held member of a group is put back at once."""
+    """A hold outlasts the travel of its blind. A held member does not follow its group, even for a moment."""
     for hold in journal.commands:
         output = journal.channels.get(hold.path)
         if hold.form != "hold" or output is None or output.role not in ("blind", "relay"):
@@ -64,7 +64,7 @@ def own_effects_end_no_hold(journal: Journal) -> Iterator[str]:
                 continue
             if move.cause == "agent" and output.role == "blind":
                 yield f"{output.path} was held at {hold.time:.1f} s, and sent to {move.value} at {move.time:.1f} s"
-            elif move.cause == "group" and hold.value not in output.between(move.time, move.time + REACTION_S):
+            elif move.cause == "group":
                 yield f"{output.path} was held at {hold.time:.1f} s, and its group moved it at {move.time:.1f} s"
 
 

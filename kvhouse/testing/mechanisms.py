@@ -51,6 +51,12 @@ class Mechanisms:
                 self._device.record(member, value, "group")
                 self._report(member, value)
 
+    def after_pulse(self, door: Channel) -> Any:
+        """Return where a pulse of its relay sends a door. One that moves is stopped."""
+        if door in self._runs:
+            return door.value
+        return 0 if door.value else 100
+
     def update_groups(self, member: Channel) -> None:
         """Report the groups whose state a member has changed."""
         for group in self._device.channels:
@@ -68,9 +74,16 @@ class Mechanisms:
 
     async def _run_motor(self, channel: Channel, target: int) -> None:
         run = self._runs[channel] = object()
+        try:
+            await self._travel(channel, target, run)
+        finally:
+            if self._runs.get(channel) is run:
+                self._runs.pop(channel)
+
+    async def _travel(self, channel: Channel, target: int, run: object) -> None:
         while channel.value != target:
             await anyio.sleep(STEP_S)
-            if self._runs[channel] is not run:
+            if self._runs.get(channel) is not run:
                 return
             is_closing_door = channel.role == "door" and target < channel.value <= OBSTACLE
             if is_closing_door and self._device.habit == "jams":

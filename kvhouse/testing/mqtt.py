@@ -94,6 +94,21 @@ class Mqtt(Device):
             return read | write | {"kind": mechanisms.KINDS[channel.role]}
         return read if channel.role == "contact" else read | write
 
+    def entries(self, path: str, channel: Channel) -> dict[str, Any]:
+        """A door with ``contacts`` is a relay and that many contacts, beside the position that its agent derives."""
+        if "contacts" not in channel.attributes:
+            return super().entries(path, channel)
+        door = channel.path.removesuffix(".position")
+        topic = f"{self.name}/{channel.number}"
+        relay = {"command_topic": f"{topic}/set", "src": True, "state": f"{door}.relay", "kind": "switch"}
+        entries: dict[str, Any] = {path: relay | {"available": self._online}}
+        contacts = [("shut", "value > 0"), ("wide", "value < 100")][: channel.attributes["contacts"]]
+        for name, is_open in contacts:
+            read = {"topic": topic, "available": self._online, "dest": f"{door}.{name}"}
+            entries[f"{path}_{name}"] = read | {"expr": is_open}
+            entries[f"@.about.{door}.{name}"] = {"kind": "open"}
+        return entries | {f"@.about.{door}": {"type": "door", "contacts": [f"{door}.{name}" for name, _ in contacts]}}
+
     def wire(self, path: str, role: Role, attributes: Mapping[str, Any]) -> Channel:
         """Add a channel, and publish its state."""
         channel = super().wire(path, role, attributes)
@@ -129,6 +144,10 @@ class Mqtt(Device):
 
     async def _obey(self, channel: Channel, value: Any) -> None:
         kind = channel.attributes.get("kind")
+        if "contacts" in channel.attributes:
+            if not value:
+                return
+            value = self._mechanisms.after_pulse(channel)
         if channel.role == "pulse":
             await self._mechanisms.obey(channel, value, "agent")
             return

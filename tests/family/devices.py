@@ -178,6 +178,9 @@ class Knx:
     def press_wall_switch(self, is_on: bool) -> None:
         self._send("groupswrite", self.SWITCH, is_on)
 
+    def report(self, address: str, is_on: bool) -> None:
+        self._send("groupswrite", address, is_on)
+
     def lose_power(self) -> None:
         self._is_on = False
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+from collections.abc import Callable
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
@@ -42,6 +43,7 @@ class Family:
         self._files = self.admin.card / "house"
         self.knx, self.garage, self.phone = Knx(folder), Garage(folder), Phone()
         self._stack = ExitStack()
+        self._added: list[Callable[[], Truth]] = []
 
     def move_in(self) -> None:
         self._start_hosts()
@@ -80,6 +82,14 @@ class Family:
         (self._files / name).write_text(text)
         self.kv("apply", self._files, "--yes")
 
+    def rename(self, old: str, new: str) -> None:
+        self.kv("rename", old, new, "--dir", self._files, "--yes")
+
+    def add_device(self, truth: Callable[[], Truth]) -> None:
+        """Let all further checks cover a device that a story has built."""
+        self._added.append(truth)
+        self._oracle.add(truth())
+
     def _are_rules_ready(self) -> bool:
         names = yaml.safe_load((FILES / "rules.yaml").read_text())["rules"]
         listed = self.kv("rules", "list")
@@ -101,4 +111,4 @@ class Family:
             os.kill(client.get(f"@.status.agent.{kind}.house").value["pid"], number)
 
     def truths(self) -> list[Truth]:
-        return [*self.zigbee.truths(), *self.knx.truths(), *self.garage.truths()]
+        return [*self.zigbee.truths(), *self.knx.truths(), *self.garage.truths(), *(truth() for truth in self._added)]

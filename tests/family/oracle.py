@@ -33,6 +33,9 @@ class Oracle:
         self._wanted = {truth.name: truth.value for truth in truths()}
         """Each device stays as it is until a story says otherwise."""
 
+    def add(self, truth: Truth) -> None:
+        self._wanted[truth.name] = truth.value
+
     def check(self, changes: Mapping[str, Any] | None = None, *, cause: str | None = None) -> None:
         """Wait until the devices have made these `changes` and no others, and every view shows them.
 

@@ -69,6 +69,13 @@ def test_the_recipes_for_six_wishes(hosts: int, tmp_path: Path) -> None:
 
 
 @pytest.mark.proof
+@pytest.mark.parametrize("hosts", [pytest.param(1, marks=IN_THE_FAMILYS_HOUSE)])
+def test_a_gate_of_a_relay_and_a_contact(hosts: int) -> None:
+    done = live(hosts, "yard_gate")
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.proof
 @pytest.mark.parametrize(
     "story", [pytest.param(name, marks=IN_THE_FAMILYS_HOUSE) for name in ("no_terminal", "home_screen")]
 )

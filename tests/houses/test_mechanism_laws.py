@@ -11,6 +11,7 @@ from tests.houses.test_planted_bugs import DRIVING, Bug, plant, returns
 
 CLASSIFICATION = f"{DRIVING}.classification"
 DEVICES = f"{DRIVING}.followed_devices.FollowedDevices"
+OPENS_A_WAY = f"{DRIVING}.followed_devices.opens_a_way"
 BUGS = {
     "dimming is a hand on the switch": Bug(
         40, "one_judge_of_hands", {f"{CLASSIFICATION}._follows_another_part": returns(False)}
@@ -22,8 +23,8 @@ BUGS = {
         0, "own_effects_end_no_hold", {f"{CLASSIFICATION}._on_its_travel": returns(None)}
     ),
     "a group has no members": Bug(68, "own_effects_end_no_hold", {f"{DEVICES}.relatives": returns(None)}),
-    "a door is a blind": Bug(6, "stopped_doors_stay", {f"{DEVICES}.opens_a_way": returns(False)}),
-    "a silent gate has lost its command": Bug(18, "writes_have_causes", {f"{DEVICES}.opens_a_way": returns(False)}),
+    "a door is a blind": Bug(6, "stopped_doors_stay", {OPENS_A_WAY: returns(False)}),
+    "a silent gate has lost its command": Bug(18, "writes_have_causes", {OPENS_A_WAY: returns(False)}),
     "a tilt goes out at once": Bug(1, "tilts_wait", {f"{DRIVING}.delivery._travel_ends": returns(0.0)}),
 }
 

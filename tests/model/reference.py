@@ -90,7 +90,8 @@ class Output:
             self.actual = after(self.device, self.actual, value)
 
     def send(self, value: Any) -> None:
-        self.sent.append(value)
+        if not (self.device.contacts and self.has(value)):  # a pulse would send the door away
+            self.sent.append(value)
         self.move(value)
         if not self.has_danger:
             self.rest = self.actual
@@ -430,8 +431,8 @@ class Model:
             self._choose()
 
     def _on_group(self, value: Any) -> None:
-        self.output.move(value)
         if not self.output.is_held:
+            self.output.move(value)
             self._choose()
 
     def _on_release(self) -> None:

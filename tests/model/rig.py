@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from kvagents.framework.driving.commands import Command, Record
+from kvagents.framework.driving.door_state import DoorState
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import Delivery, Part, Save, SharedWrite, Traits, Write
 from kvagents.framework.driving.target import Cause, Target
@@ -32,6 +33,7 @@ WEEK = "mon-sun " + ", ".join(f"{hour:02}:00 {hour % 2}" for hour in range(HOURS
 RADIO_S = 0.1
 HALF_WAY_S = 8.0
 DEAF_S = 59.0
+TRAVEL_S = 35.0
 MOST_STEPS = 5000
 
 
@@ -118,6 +120,8 @@ class Rig:
         point = self._point_for(value)
         command = Command(value, self.wall, f"group {self.now}", "eva", Mark(), is_automatic=False)
         write = SharedWrite(point.traits, Delivery(Target(value, Cause.COMMAND), value, Cause.COMMAND, command))
+        if self.machine.resists(write):
+            return
         self._tell(point, DeviceMachine.group_writes, write)
         self._move(point, value)
         self._tell(point, DeviceMachine.group_has_written, write)
@@ -262,6 +266,7 @@ class Rig:
 
     def _start_agent(self, *, was_down: bool = False) -> None:
         self.machine = DeviceMachine(float)
+        self.door = DoorState(TRAVEL_S, self.device.contacts)
         self.machine.tick(self.now, self.wall)
         for point in self.points.values():
             point.part = self.machine.start(point.traits.src, point.traits, point.record, was_down=was_down)
@@ -283,10 +288,28 @@ class Rig:
         if not self.has_power:
             self._tell(point, DeviceMachine.refused, Failed("offline", "the device is offline"), False)
             return
+        if self.device.contacts:
+            self._pulse(point, task.values[point.part])
+            return
         if self.now >= self.deaf_until:
             self.writes.append(task.values[point.part])
             self._move(point, task.values[point.part])
         self._tell(point, DeviceMachine.accepted, None)
+
+    def _pulse(self, point: Point, goal: int) -> None:
+        """The motor knows no goal: it goes to its other end."""
+        self.door.end_travel(self.now)
+        try:
+            needs_pulse = self.door.needs_pulse(goal)
+        except Failed as error:
+            self._tell(point, DeviceMachine.refused, error, False)
+            return
+        if needs_pulse:
+            assert not self.moves, "a pulse has stopped the door"
+            self.door.pulsed(self.now)
+            self.writes.append(100 - point.value)
+            self._move(point, 100 - point.value)
+        self._tell(point, DeviceMachine.accepted, self.door.position)
 
     # -- the device --------------------------------------------------------------------------------------------------
 
@@ -318,8 +341,12 @@ class Rig:
 
     def _report(self, point: Point) -> None:
         if self.machine is not None and self.has_power:
-            self._tell(point, DeviceMachine.reported, point.value, 0.0)
-            self._put(point.path, point.value)
+            value = point.value
+            if self.device.contacts:
+                self.door.sense([value > 0, value < 100][: self.device.contacts], self.now)
+                value = self.door.position
+            self._tell(point, DeviceMachine.reported, value, 0.0)
+            self._put(point.path, value)
 
     # -- comparing ---------------------------------------------------------------------------------------------------
 
@@ -346,7 +373,8 @@ def _point(device: Device, name: str, kind: str, value: Any) -> Point:
     """Describe a part as the MQTT agent does for a device with a state topic and an availability topic."""
     path = Path.parse(f"{OUTPUT}.{name}" if name else OUTPUT)
     answer_s = 0.0 if kind == "cover" else 3.0
-    habits = Habits(name, kind, answer_s, PATIENCE_S.get(kind, answer_s), opens_a_way=device.is_entrance)
+    patience_s = TRAVEL_S if device.contacts else PATIENCE_S.get(kind, answer_s)
+    habits = Habits(name, kind, answer_s, patience_s, opens_a_way=device.is_entrance)
     rules = OutputRules(fail_safe=NOTHING if device.fail_safe is None else device.fail_safe, restore=device.restore)
     return Point(path, Traits(path / ("set",), rules, habits, is_read=True, tells_absence=True), value)
 

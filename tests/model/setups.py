@@ -33,6 +33,8 @@ class Device(NamedTuple):
     is_entrance: bool = False
     fail_safe: Any = None
     restore: bool = False
+    contacts: int = 0
+    """The number of contacts, for a door that a relay moves."""
 
     def part_for(self, value: Any) -> str:
         return "brightness" if self.has_level and not isinstance(value, bool) else ""
@@ -48,6 +50,7 @@ class Device(NamedTuple):
 _ON_OFF = ((True, False), (False, True), (True, False))
 _SETPOINT = Device("setpoint", 21, 5, (25,), ((8, 9), (17, 18), (12, 13)), after_power_cut=20)
 _LAMP = Device("light", False, False, (True, False), _ON_OFF, after_power_cut=False)
+_DOOR = Device("cover", 0, 0, (100, 0), ((100, 0), (0, 100), (100, 0)), is_entrance=True)
 DEVICES = {
     "setpoint": _SETPOINT,
     "valve": _SETPOINT._replace(fail_safe=3),
@@ -55,7 +58,9 @@ DEVICES = {
     "lamp": _LAMP,
     "dimmer": _LAMP._replace(has_level=True, by_hand=(False, 40), by_rules=((60, False), (False, True), (20, 80))),
     "levels": _LAMP._replace(has_level=True, by_hand=(False, 40), by_rules=((60, False), (20, 80), (True, False))),
-    "door": Device("cover", 0, 0, (100, 0), ((100, 0), (0, 100), (100, 0)), is_entrance=True),
+    "door": _DOOR,
+    "one_contact": _DOOR._replace(contacts=1),
+    "two_contacts": _DOOR._replace(contacts=2),
     "gate": Device("switch", False, False, (False,), ((True, False),) * 3, is_entrance=True),
     "lock": Device("lock", True, True, (True, False), ((False, True), (True, False), (False, True))),
 }

@@ -127,23 +127,22 @@ def den() -> VirtualNode:
     return house(lights, dict.fromkeys(("z/left", "z/right", "z/all"), "OFF"))
 
 
-async def test_a_held_member_is_put_back_and_nobody_is_taken_for_a_person() -> None:
+async def test_a_held_member_is_left_out_and_nobody_is_taken_for_a_person() -> None:
     tree = den()
     async with running(Mqtt(), tree):
         tree.put("home.left.light.set", False, author=HOLD)
         await says(tree, left="OFF")
         tree.put("home.all.light.set", True, author=WISH)
         await anyio.sleep(0.1)
-        assert (sent(tree, "all"), sent(tree, "left")) == (["ON"], ["OFF", "OFF"])
-        await says(tree, all="ON", left="ON", right="ON")
-        await says(tree, left="OFF")
+        assert sent(tree, "left") == ["OFF"]
+        await says(tree, all="ON", right="ON")
         await anyio.sleep(100)
         left, right, group = (record(tree, f"home.{name}.light") for name in ("left", "right", "all"))
         assert (left["by"], left["hold"] > 0, right["choice"], group["choice"]) == ("eva", True, None, None)
         assert (group["last"]["outcome"], sent(tree, "all"), sent(tree, "right"), tree.errors()) == (
-            "done",
-            ["ON"],
+            "adjusted",
             [],
+            ["ON"],
             [],
         )
         await says(tree, left="ON")
@@ -160,7 +159,7 @@ async def test_a_group_does_not_fight_a_member_that_is_held_on() -> None:
         await anyio.sleep(0.1)
         await says(tree, left="ON", all="ON")
         await anyio.sleep(1000)
-        assert (sent(tree, "all"), sent(tree, "left"), tree.errors()) == (["OFF"], ["ON", "ON"], [])
+        assert (sent(tree, "all"), sent(tree, "left"), tree.errors()) == ([], ["ON"], [])
         assert record(tree, "home.all.light")["choice"] is None
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from tests.failover.lan import until
 from tests.family.family import Family
 
 
@@ -19,8 +18,8 @@ def story(home: Family) -> None:
     home.check({"Shelf lamp": False, "Bedroom blind": 20}, cause="home.garage.door")
     received = len(home.zigbee["Shelf lamp"].received)
     home.zigbee["Living remote"].send("genOnOff", "on")
-    until(lambda: len(home.zigbee["Shelf lamp"].received) > received, "a command for the held lamp")
     home.check({"Sofa lamp": True}, cause="home.garage.door")
+    assert len(home.zigbee["Shelf lamp"].received) == received
     holds = home.kv("holds")
     assert "home.shelf_lamp" in holds
     assert "home.bedroom_blind" in holds

@@ -1,0 +1,103 @@
+"""A door of a relay and contacts on each bus, with its contact on another agent."""
+
+from __future__ import annotations
+
+import pytest
+
+from kvhouse.testing import play
+
+pytestmark = pytest.mark.slow
+
+
+def house(bus: str, steps: str, relay: str = "") -> str:
+    return f"""
+        hosts pi
+        device drive {bus} on pi
+        device board gpio on pi
+        relay home.west.relay on drive {{kind: switch, {relay}}}
+        contact home.reed on board {{kind: open}}
+        entry @.about.home.west {{type: door, contacts: [home.reed], travel: 10 s}}
+        within 15 s expect home.west.position is fresh
+        {steps}
+    """
+
+
+def pulses(text: str) -> int:
+    return [write.value for write in play(text).channels["home.west.relay"].writes].count(True)
+
+
+@pytest.mark.parametrize(("bus", "relay"), [("gpio", "mode: oneshot, t_on: 0.5"), ("modbus", ""), ("knx", "")])
+def test_it_is_pulsed_once_and_only_from_the_other_end(bus: str, relay: str) -> None:
+    steps = """
+        set home.west closed
+        expect outcome of home.west is done
+        set home.west 100
+        expect real home.west.relay = false
+        turn home.reed true
+        within 2 s expect outcome of home.west is done
+        set home.west 0
+        expect outcome of home.west is failed
+        run 10 s
+        set home.west open
+        expect no errors
+        set home.west 0
+        within 12 s expect error stopped at BUS.drive
+        turn home.reed false
+        within 2 s expect no errors
+        stop gpio/board@pi
+        set home.west 100
+        expect outcome of home.west is failed
+        expect home.west.position is lost
+    """
+    assert pulses(house(bus, steps.replace("BUS", bus), relay)) == 2
+
+
+def test_a_safety_rule_covers_the_relay_and_waits_for_a_moving_door() -> None:
+    steps = """
+        set home.storm true
+        entry agent.rules.house.storm {while: home.storm, level: safety, do: {home.west: closed}}
+        agent rules house on pi
+        run 3 s
+        set home.west true
+        expect outcome of home.west.relay is overruled
+        turn home.reed true
+        run 9 s
+        expect home.west.movement = opening
+        within 15 s expect home.west.movement = closing
+        turn home.reed false
+        within 2 s expect no errors
+    """
+    assert pulses(house("gpio", steps)) == 1
+
+
+def test_a_relay_that_was_on_when_its_agent_died_is_released() -> None:
+    steps = """
+        entry home.west.position.set 100
+        expect real home.west.relay = true
+        kill modbus/drive@pi
+        start modbus/drive@pi
+        within 30 s expect real home.west.relay = false
+    """
+    assert pulses(house("modbus", steps)) == 1
+
+
+def test_without_its_type_it_is_a_relay_again() -> None:
+    steps = """
+        set @.about.home.west {name: West}
+        within 2 s expect home.west.position is missing
+        set home.west.relay true
+        run 5 s
+        expect real home.west.relay = true
+        expect no errors
+    """
+    assert pulses(house("gpio", steps)) == 1
+
+
+def test_a_oneshot_does_not_take_a_position_for_seconds() -> None:
+    steps = """
+        set @.about.home.west {type: door}
+        run 2 s
+        set home.west 100
+        expect outcome of home.west is failed
+    """
+    assert pulses(house("gpio", steps, "mode: oneshot, t_on: 0.5")) == 0
