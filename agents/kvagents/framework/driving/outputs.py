@@ -98,6 +98,8 @@ class Outputs:
         """The inputs of outputs, their last readings, and the reasons why devices are known to be away."""
         self.cached: Final[set[Path]] = set()
         """The outputs whose last reading did not come from the device itself."""
+        self.moving_doors: Final[set[Path]] = set()
+        """The outputs whose present write moves a door. No queue on its way may keep it."""
         self.derived: Final[dict[Path, Any]] = {}
         """The readings of groups that follow from their members. They are shown in place of those from the bus."""
         self.holds: Final = FollowedHolds()
