@@ -29,8 +29,10 @@ from typing import Any
 
 ROOT = Path(__file__).parents[2]
 LIST = ROOT / "tests/fixtures/releases/offered.txt"
-WHOLE = ("kvnode.client", "kvnode.data")
+WHOLE = ("kvnode.client",)
 """Every public name in these packages is offered."""
+DATA = "kvnode.data"
+"""Up to 0.5.0, so was every one in this package. A newer one is offered if its list or the manual mentions it."""
 HOUSE = "kvhouse.testing"
 """All that this package exports is offered."""
 FRAMEWORK = "kvagents.framework"
@@ -163,6 +165,8 @@ def _texts(checkout: Path) -> Iterator[str]:
         text = file.read_text(encoding="utf-8")
         yield "\n".join(re.findall(r"```.*?```", text, re.DOTALL)) if "internals" in file.parts else text
     yield f"{FRAMEWORK} {import_module(FRAMEWORK).__doc__}"
+    for module, row in re.findall(r"^(\w+) +(``.*)", import_module(DATA).__doc__ or "", re.MULTILINE):
+        yield from (f"{DATA}.{module}.{name}" for name in re.findall(r"``(\w+)``", row))
 
 
 def _is_module(name: str) -> bool:

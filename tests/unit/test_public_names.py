@@ -42,6 +42,13 @@ def test_the_check_notices_what_is_gone() -> None:
     assert offered.missing([*gone, "name kvnode.client:Client.set(path,value)", "option kv set --raw"]) == gone
 
 
+@pytest.mark.proof
+def test_a_new_name_of_the_data_package_is_offered_only_if_it_is_listed() -> None:
+    names = offered.python_names(offered.ROOT)
+    assert "name kvnode.data.devices:devices_of(points)" in names
+    assert not [name for name in names if "wiring_of" in name]
+
+
 def test_a_moved_module_is_the_same_under_both_names() -> None:
     assert import_module("kvagents.framework.context") is import_module("kvagents.framework.link")
     assert kvagents.framework.binding is import_module("kvagents.framework.planning.attributes")
