@@ -84,7 +84,7 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
         if has_failed and all(
             fault.kind not in ("radio", "slow") for fault in output.route.between(command.time, until)
         ):
-            until = min(until, output.journal.answered_at.get(command, math.inf))
+            until = min(until, output.journal.answered_at.get(command.time, math.inf))
         if is_confirmed(output, command) or has_failed:
             until = min(until, command.time + ANSWER_S)
         yield Cause(command.form, command.time, min(until, _overtaken_at(output, command)), command.value)

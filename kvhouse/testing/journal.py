@@ -107,7 +107,7 @@ class Journal:
     """The outcome of each output's last command, at the end."""
     answers: list[tuple[Command, str]] = field(default_factory=list)
     """The outcome that a person got for a command."""
-    answered_at: dict[Command, float] = field(default_factory=dict)
+    answered_at: dict[float, float] = field(default_factory=dict)
     dials: dict[str, int] = field(default_factory=dict)
     end: float = 0.0
     hosts_of: dict[str, list[str]] = field(default_factory=dict)

@@ -367,7 +367,7 @@ class _Player:
             command = self.journal.commands[-1]
             result = await kv.command(path, value, ttl=ttl)
             self.journal.answers.append((command, str(result.outcome)))
-            self.journal.answered_at[command] = self._house.age_s
+            self.journal.answered_at[command.time] = self._house.age_s
 
     @_step("hold NAME TEXT for TIME[ on NAME]")
     async def _hold(self, path: str, text: str, length: str, host: str | None) -> None:
