@@ -23,9 +23,9 @@ from kvhouse.errors import Invalid
 from kvhouse.options import check_options
 from kvhouse.placing import hosts_of
 from kvnode.core.path import Path, Pattern
-from kvnode.data._devices import Device, find_devices
 from kvnode.data.about import ABOUT
 from kvnode.data.applied import PROVIDED, RECORD
+from kvnode.data.device_model import Device, find_devices
 from kvnode.data.holds import far_rules
 from kvnode.data.kinds import kinds
 from kvnode.data.literals import FORMULA, UNMATCHED, word_of

@@ -26,11 +26,11 @@ from kvhouse.model import Origin
 from kvhouse.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
-from kvnode.data._devices import PartRole
-from kvnode.data._devices.doors import DOOR, MAX_CONTACTS
 from kvnode.data._lead import PREFERRED
 from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
+from kvnode.data.device_model import PartRole
+from kvnode.data.device_model.doors import DOOR, MAX_CONTACTS
 from kvnode.data.kinds import KindError, device_types, kinds
 from kvnode.data.kinds import kind as find_kind
 from kvnode.data.literals import Domain, Misfit, word_of

@@ -10,9 +10,9 @@ from kvagents.framework.planning.hints import path_hint
 from kvagents.framework.planning.use import ADOPTS
 from kvagents.framework.running.survey import Survey
 from kvnode.core.path import Path
-from kvnode.data._devices import Device, Devices, find_devices
-from kvnode.data._devices.doors import DOOR
 from kvnode.data.about import ABOUT, About
+from kvnode.data.device_model import Device, Devices, find_devices
+from kvnode.data.device_model.doors import DOOR
 from kvnode.data.points import Points
 from kvnode.data.sources import ACTION, SOURCES, Source
 

@@ -21,10 +21,10 @@ from kvhouse.tree import SETTINGS
 from kvnode.client import Client, connect
 from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
-from kvnode.data._devices import find_devices
 from kvnode.data._dialling import BROKERS, NODES, LocalClient, hosts_by_address, local_clients
 from kvnode.data._health import Gateway
 from kvnode.data.applied import RECORD
+from kvnode.data.device_model import find_devices
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES, Source
 

@@ -31,7 +31,7 @@ from kvhouse.importing.report import Outcome, report_text
 from kvhouse.importing.source import Source
 from kvhouse.importing.writing import File
 from kvnode.core.path import Path
-from kvnode.data._devices.functions import FUNCTIONS
+from kvnode.data.device_model.functions import FUNCTIONS
 
 REPORT: Final = "import-report.txt"
 _SECTIONS: Final = {"knx": "KNX", "modbus": "Modbus", "mqtt": "MQTT"}

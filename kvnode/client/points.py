@@ -11,9 +11,9 @@ import anyio
 
 from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot
-from kvnode.data._devices.doors import POSITION, RELAY_KINDS, names_an_end
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
+from kvnode.data.device_model.doors import POSITION, RELAY_KINDS, names_an_end
 from kvnode.data.errors import ERRORS
 from kvnode.data.holds import HOLDS, Decision
 from kvnode.data.kinds import device_types

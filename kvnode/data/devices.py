@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 
 from kvnode.core.path import Path
 
-from ._devices.functions import named_parts, typed_paths
+from .device_model.functions import named_parts, typed_paths
 from .kinds import DeviceType
 from .points import Point
 

@@ -19,11 +19,11 @@ from typing import Any, Final, TypeVar
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.text.spelling import did_you_mean
 
-from ._devices.lookup import DeviceLookup
 from ._point import Limits as Limits
 from ._point import Point as Point
 from ._point import describe as describe
 from .about import ABOUT, About
+from .device_model.lookup import DeviceLookup
 from .errors import ERRORS, ErrorRecord
 from .kinds import DeviceType
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of

@@ -20,10 +20,10 @@ from contextlib import suppress
 from typing import Final
 
 from kvnode.core.path import Path, PathError
-from kvnode.data._devices import Device, Devices, PartRole
-from kvnode.data._devices.finding import devices_among
-from kvnode.data._devices.model import room_key
-from kvnode.data._devices.roles import is_reported, role_of
+from kvnode.data.device_model import Device, Devices, PartRole
+from kvnode.data.device_model.finding import devices_among
+from kvnode.data.device_model.model import room_key
+from kvnode.data.device_model.roles import is_reported, role_of
 from kvnode.data.points import Points
 
 from .rights import Rights, Visit

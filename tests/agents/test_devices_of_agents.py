@@ -10,7 +10,7 @@ from kvagents.framework.running.survey import survey
 from kvagents.hass.adopted.entries import Entity
 from kvagents.hass.adopted.parts import EntityState
 from kvnode.core.path import Path
-from kvnode.data._devices import Devices, find_devices
+from kvnode.data.device_model import Devices, find_devices
 from kvnode.data.sources import SOURCES
 from tests.agents.esphome.test_mapping import PORCH, points
 from tests.agents.hass.test_adopted import KITCHEN, ROOT, adopted, plug

@@ -20,7 +20,7 @@ from kvhouse.folder import merge
 from kvhouse.grants import rights_from, wanted_grants
 from kvhouse.tree import Tree
 from kvnode.core.path import Path, Pattern
-from kvnode.data._devices import find_devices
+from kvnode.data.device_model import find_devices
 from kvnode.data.points import Points
 
 P = Path.parse

@@ -29,10 +29,10 @@ from kvagents.web.remembered import Remembered
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
-from kvnode.data._devices import find_devices
 from kvnode.data._health import HostHealth
 from kvnode.data._lead import CHOSEN, PREFERRED
 from kvnode.data.applied import hashes_in
+from kvnode.data.device_model import find_devices
 from kvnode.data.holds import ENDED, Decision, Intent, Mark, SafetyHold
 from kvnode.data.hosts import Standing
 from kvnode.data.points import Points

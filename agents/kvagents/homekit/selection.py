@@ -19,7 +19,7 @@ from unicodedata import category
 from kvagents.homekit import services
 from kvagents.homekit.services import PRESS, SENSORS, Service, Trait
 from kvnode.core.path import Path, Pattern
-from kvnode.data._devices import Device, Part, PartRole, find_devices
+from kvnode.data.device_model import Device, Part, PartRole, find_devices
 from kvnode.data.points import Point, Points
 
 MOST: Final = 149  # HomeKit takes 150 accessories from a bridge, which is one of them

@@ -19,7 +19,7 @@ from kvagents.rules.values import expressions_in, read_value
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
-from kvnode.data._devices.doors import names_an_end
+from kvnode.data.device_model.doors import names_an_end
 from kvnode.data.literals import UNMATCHED, Domain, Misfit, word_of
 from kvnode.data.points import Point
 from kvnode.data.sources import ACTION

@@ -17,12 +17,12 @@ from kvagents.rules.rooms import Room, listed
 from kvagents.rules.rule import Lamp
 from kvnode.core.path import ROOT, Element, Path, Pattern
 from kvnode.data._channels import CHANNELS
-from kvnode.data._devices import Devices, find_devices
-from kvnode.data._devices.doors import TRIGGER
-from kvnode.data._devices.functions import FUNCTIONS
-from kvnode.data._devices.roles import role_of
 from kvnode.data.about import ABOUT
 from kvnode.data.applied import RECORD, provided_in
+from kvnode.data.device_model import Devices, find_devices
+from kvnode.data.device_model.doors import TRIGGER
+from kvnode.data.device_model.functions import FUNCTIONS
+from kvnode.data.device_model.roles import role_of
 from kvnode.data.kinds import device_types, kind
 from kvnode.data.points import Point, Points
 from kvnode.data.sources import ACTION, SOURCES

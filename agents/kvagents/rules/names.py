@@ -18,9 +18,9 @@ from kvagents.rules.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.rooms import HOME, Match
 from kvagents.rules.rule import AGGREGATES, ANSWER, CAUSE, FIELD, MAX_MEMBERS, OWN_NAMES, UNANSWERED, Aggregate
 from kvnode.core.path import Path
-from kvnode.data._devices.lookup import commanded_part
 from kvnode.data._times_of_day import time_text
 from kvnode.data._weeks import WEEK
+from kvnode.data.device_model.lookup import commanded_part
 from kvnode.data.kinds import COUNTER
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 

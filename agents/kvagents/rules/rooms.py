@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from kvnode.core.path import Path
-from kvnode.data._devices import Device, Part
-from kvnode.data._devices.lookup import shown_part
-from kvnode.data._devices.types import opening_of
+from kvnode.data.device_model import Device, Part
+from kvnode.data.device_model.lookup import shown_part
+from kvnode.data.device_model.types import opening_of
 from kvnode.data.kinds import device_types, kinds
 from kvnode.data.text.spelling import did_you_mean
 

@@ -24,7 +24,7 @@ from kvagents.series.sampling import TimedValue
 from kvagents.series.union import MS
 from kvnode.client import Change
 from kvnode.core.path import Path, PathError
-from kvnode.data._devices.roles import role_of
+from kvnode.data.device_model.roles import role_of
 from kvnode.data.holds import DEVICE, ENDED, HOLDS, Intent, Mark, SafetyHold, is_automatic
 from kvnode.data.outcomes import unmarked
 from kvnode.data.points import Point

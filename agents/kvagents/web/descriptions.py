@@ -6,10 +6,10 @@ from typing import Any, Final
 
 from kvagents.web.icons import icon_of
 from kvnode.core.path import Path
-from kvnode.data._devices import Device, Devices, Part
-from kvnode.data._devices.finding import devices_among
-from kvnode.data._devices.roles import is_reported
 from kvnode.data.about import About
+from kvnode.data.device_model import Device, Devices, Part
+from kvnode.data.device_model.finding import devices_among
+from kvnode.data.device_model.roles import is_reported
 from kvnode.data.points import Points
 from kvnode.data.text.value_text import to_data
 

@@ -13,7 +13,7 @@ from kvagents.web.index import Index
 from kvagents.web.problem import Problem
 from kvnode.client import Client, Uptodate
 from kvnode.core.path import Path
-from kvnode.data._devices import Device, find_devices
+from kvnode.data.device_model import Device, find_devices
 
 
 class DeviceFeed(Feed):

@@ -15,9 +15,9 @@ from kvagents.web.feeds import MAX_ROWS, stream_row
 from kvagents.web.outline import Outline
 from kvnode.client import MISSING, Change, Client, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.data._devices import find_devices
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
+from kvnode.data.device_model import find_devices
 from kvnode.data.points import TYPES, Points
 from kvnode.data.sources import SOURCES, STATUS
 

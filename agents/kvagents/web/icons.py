@@ -9,8 +9,8 @@ from io import BytesIO
 from typing import Final
 from zipfile import ZipFile
 
-from kvnode.data._devices import Device
-from kvnode.data._devices.types import words_of
+from kvnode.data.device_model import Device
+from kvnode.data.device_model.types import words_of
 
 _APPLIANCES: Final = {
     "snowflake": r"freezer|gefrier|tiefkühl",

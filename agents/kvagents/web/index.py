@@ -14,8 +14,8 @@ from kvagents.web.outline import RULES_STATUS, Outline
 from kvagents.web.problem import Problem, problem_of
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.data._devices import Devices, find_devices
 from kvnode.data.clock import SYSTEM
+from kvnode.data.device_model import Devices, find_devices
 from kvnode.data.points import SUBTREES, TYPES, Points
 
 LINGER_S: Final = 60.0

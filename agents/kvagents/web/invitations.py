@@ -11,10 +11,10 @@ from urllib.parse import quote, urlsplit
 from kvnode.cli.errors import usage
 from kvnode.cli.rows import check_names
 from kvnode.client.points import load_subtree
-from kvnode.data._devices import find_devices
 from kvnode.data._dialling import ADDRESS
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
+from kvnode.data.device_model import find_devices
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES, STATUS, state_of
 from kvnode.data.text.spelling import did_you_mean

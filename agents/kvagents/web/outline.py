@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
-from kvnode.data._devices import Device, Devices
+from kvnode.data.device_model import Device, Devices
 from kvnode.data.quality import AgentStatus
 from kvnode.data.sources import STATUS, state_of
 

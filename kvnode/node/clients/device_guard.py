@@ -12,9 +12,9 @@ from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
 from kvnode.core.tree import Tree
-from kvnode.data._devices import Device, Part, PartRole, find_devices
-from kvnode.data._devices.roles import is_reported
 from kvnode.data.about import ABOUT, About
+from kvnode.data.device_model import Device, Part, PartRole, find_devices
+from kvnode.data.device_model.roles import is_reported
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES
 from kvnode.security.household import BRANCH_DEPTH, refusal

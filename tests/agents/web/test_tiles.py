@@ -13,7 +13,7 @@ from kvagents.web.descriptions import device_row
 from kvagents.web.icons import OFFERED, icon_of, picture
 from kvagents.web.outline import Outline
 from kvnode.core.path import Path
-from kvnode.data._devices import find_devices
+from kvnode.data.device_model import find_devices
 from kvnode.data.points import Points
 from kvnode.data.text.value_text import parse_json
 from kvnode.security.rights import Visit, visit_of

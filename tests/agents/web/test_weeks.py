@@ -8,7 +8,7 @@ from kvagents.rules.outline import scratch_of, weeks_of
 from kvagents.web.outline import Outline
 from kvagents.web.week_rows import week_row
 from kvnode.core.path import Path
-from kvnode.data._devices import find_devices
+from kvnode.data.device_model import find_devices
 from kvnode.data.points import Points
 from kvnode.data.text.times import aware_time
 from kvnode.data.text.value_text import parse_json

@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvnode.core.path import Path
-from kvnode.data._devices import Devices, find_devices
 from kvnode.data.about import ABOUT
+from kvnode.data.device_model import Devices, find_devices
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES, PartOf, Source
 

@@ -19,10 +19,10 @@ from kvagents.framework.tree.follower import Hear
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
-from kvnode.data._devices.doors import DOOR, RELAY_KINDS
-from kvnode.data._devices.finding import devices_among
-from kvnode.data._devices.model import Device, Devices, DoorWiring
 from kvnode.data.about import ABOUT, About
+from kvnode.data.device_model.doors import DOOR, RELAY_KINDS
+from kvnode.data.device_model.finding import devices_among
+from kvnode.data.device_model.model import Device, Devices, DoorWiring
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES, Source
 

@@ -12,9 +12,9 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.fade import FADE, Fade
 from kvagents.framework.planning.spellings import as_colour, spelled_like
 from kvnode.core.path import Path
-from kvnode.data._devices.functions import coupled_type
-from kvnode.data._devices.model import Device
-from kvnode.data._devices.roles import PartRole
+from kvnode.data.device_model.functions import coupled_type
+from kvnode.data.device_model.model import Device
+from kvnode.data.device_model.roles import PartRole
 from kvnode.data.outcomes import Outcome, Result
 from kvnode.data.sources import PartOf
 

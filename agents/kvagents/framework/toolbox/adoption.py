@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data._devices.functions import FUNCTIONS
+from kvnode.data.device_model.functions import FUNCTIONS
 from kvnode.data.sources import PartOf
 
 if TYPE_CHECKING:

@@ -26,9 +26,9 @@ from kvagents.hass.adopted.parts import (
 )
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
-from kvnode.data._devices.functions import FUNCTIONS
 from kvnode.data.about import ABOUT
 from kvnode.data.device_classes import BINARY_KINDS, meaning_of
+from kvnode.data.device_model.functions import FUNCTIONS
 from kvnode.data.kinds import kind
 
 _RENEWED: Final = ("area_id", "device_id", "device_class", "members")

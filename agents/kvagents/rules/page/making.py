@@ -14,9 +14,9 @@ from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put
 from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
-from kvnode.data._devices import Device, Devices, Part, find_devices
 from kvnode.data._weeks import WEEK, week_text
 from kvnode.data.about import ABOUT
+from kvnode.data.device_model import Device, Devices, Part, find_devices
 from kvnode.data.kinds import kind
 from kvnode.data.literals import Domain, Misfit, week_of
 from kvnode.data.points import Points
