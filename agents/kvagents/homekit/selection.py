@@ -19,7 +19,7 @@ from unicodedata import category
 from kvagents.homekit import services
 from kvagents.homekit.services import PRESS, SENSORS, Service, Trait
 from kvnode.core.path import Path, Pattern
-from kvnode.data._devices import Device, Part, PartRole, find_devices
+from kvnode.data.device_model import Device, Part, PartRole, find_devices
 from kvnode.data.points import Point, Points
 
 MOST: Final = 149  # HomeKit takes 150 accessories from a bridge, which is one of them
@@ -172,8 +172,12 @@ def _functions(points: Points, device: Device, doors: Collection[Path]) -> Itera
     parts = {name: part.point for name, part in typed.items()}
     paths = {device.path, *(point.path for point in parts.values())}
     paths |= {point.path.parent for point in parts.values() if point.path != device.path}
-    if (service := _compound(device.type.name, parts, is_door=not paths.isdisjoint(doors))) is not None:
-        used = {point.path for point in service.points} | {
+    if device.wiring is not None:
+        used.add(device.wiring.relay)  # as a lock or a switch, it would also close an open door
+        paths -= set(device.wiring.contacts)
+    is_door = device.wiring is not None or not paths.isdisjoint(doors)
+    if (service := _compound(device.type.name, parts, is_door=is_door)) is not None:
+        used |= {point.path for point in service.points} | {
             typed[name].path for name in ("move", "stop") if name in typed
         }
         part = device.main if device.main is not None and device.main.path in used else by_path[service.main.path]

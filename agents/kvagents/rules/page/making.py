@@ -14,9 +14,9 @@ from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put
 from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
-from kvnode.data._devices import Device, Devices, Part, find_devices
 from kvnode.data._weeks import WEEK, week_text
 from kvnode.data.about import ABOUT
+from kvnode.data.device_model import Device, Devices, Part, find_devices
 from kvnode.data.kinds import kind
 from kvnode.data.literals import Domain, Misfit, week_of
 from kvnode.data.points import Points
@@ -235,5 +235,6 @@ def _remote_rules(sender: Device, lamp: Device) -> Iterator[tuple[str, dict[str,
         hold, release = key_for(_GESTURES[does]), key_for(_RELEASES[does])
         if level is not None and hold and release and release["if"] == "value":
             names = {"level": str(level.path), "released": release["when"]}
-            repeat = {"repeat": "400 ms", "until": f"released or {limit}"}
+            until = "released" if lamp.members else f"released or {limit}"  # the lamps of a group get there one by one
+            repeat = {"repeat": "400 ms", "until": until}
             yield does, {"use": names, **hold, **repeat, "do": {"level": {"expr": step}}}
