@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from kvagents.framework.past import Past
 from kvagents.framework.running.survey import Survey, survey
 from kvagents.rules.replay import Replay, ReplayLine
+from kvagents.rules.replay_feed import feed_past
 from kvagents.rules.rule import Rule
 from kvhouse.applying import ApplyPlan
 from kvhouse.checks import RULES
@@ -76,13 +75,12 @@ async def replay(link: CommandSession, plan: ApplyPlan, since_s: float) -> Repla
     end = datetime.now(UTC)
     start = end - timedelta(seconds=since_s)
     before, after = (Replay(_involved(rules, changed, outputs), start) for rules in (old, new))
-    if patterns := sorted({*before.patterns, *after.patterns}):
-        with Progress(int(since_s)) as progress:
-            async with aclosing(Past(link.client).changes(patterns, min(before.begins, after.begins), end)) as changes:
-                async for change in changes:
-                    before.feed(change)
-                    after.feed(change)
-                    progress.show("replaying", max(int((change.time - start).total_seconds()), 0))
+    with Progress(int(since_s)) as progress:
+
+        def reached(time: datetime) -> None:
+            progress.show("replaying", max(int((time - start).total_seconds()), 0))
+
+        await feed_past(link.client, [before, after], end, reached)
     was, will = (_acts(one.finish(end)) for one in (before, after))
     differences = [("-", was[key]) for key in was if key not in will]
     differences += [("+", will[key]) for key in will if key not in was]

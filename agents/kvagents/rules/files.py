@@ -20,7 +20,7 @@ from kvnode.data.text.yaml_text import load_all
 MAX_BYTES: Final = 4 << 20
 
 
-def read_document(data: bytes, name: str) -> Any:
+def read_document(data: bytes, name: str, *, may_be_empty: bool = False) -> Any:
     """Parse YAML or JSON. Raises :class:`Failed`, with `name` in the message."""
     if len(data) > MAX_BYTES:
         raise Failed("too_large", f"{name} is larger than {MAX_BYTES >> 20} MiB")
@@ -32,6 +32,8 @@ def read_document(data: bytes, name: str) -> Any:
     except (ValueError, RecursionError) as error:
         hint = "; it contains no-break spaces, which YAML does not treat as spaces" if b"\xc2\xa0" in data else ""
         raise Failed("bad_file", f"{name}: {error}{hint}") from None
+    if not documents and may_be_empty:
+        return None
     if not documents:
         raise Failed("bad_file", f"{name} is empty")
     if len(documents) > 1:

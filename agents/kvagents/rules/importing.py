@@ -54,10 +54,10 @@ def _contents(file: str) -> tuple[bytes, str]:
         raise click.ClickException(f"{name}: {error.strerror}") from None
 
 
-def read_file(file: str) -> Any:
+def read_file(file: str, *, may_be_empty: bool = False) -> Any:
     """Parse a file, or standard input for ``-``. Raises ClickException."""
     with failures_as(click.ClickException):
-        return read_document(*_contents(file))
+        return read_document(*_contents(file), may_be_empty=may_be_empty)
 
 
 def _read_input(file: str) -> Any:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections import Counter, deque
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.past import PastChange
+from kvagents.rules.comparison import Comparison, Expectation, Observation
 from kvagents.rules.rule import Aggregate, Rule
 from kvagents.rules.virtual import VirtualHouse
 from kvnode.core.path import Path, Pattern
@@ -47,14 +48,20 @@ class Replay:
         }
         self._recorded: Final[dict[Path, Any]] = {}
         self._initial: dict[Path, Any] | None = None
-        self._happened: Final[list[ReplayLine]] = []
+        self._happened: Final[list[Observation]] = []
+        self._first: Final[dict[Path, datetime]] = {}
+        self._skipped: Final[set[Path]] = set()
 
     @property
     def patterns(self) -> list[str]:
         """The inputs and outputs of the rules."""
         return sorted(_pattern(one).text for one in self._inputs | self._outputs)
 
-    def feed(self, change: PastChange) -> None:
+    def skip(self, path: Path) -> None:
+        """Note that a path has changed in ways that were not recorded."""
+        self._skipped.add(path)
+
+    def feed(self, change: PastChange, *, is_event: bool = False, is_quiet: bool = False) -> None:
         """The next recorded change. A value of None is a gap in the record."""
         is_initial = change.time <= self.begins
         if not is_initial:
@@ -62,33 +69,54 @@ class Replay:
         path, value = change.path, change.value
         if value is not None:
             if not is_initial and path in self._outputs and self._recorded.get(path) != value:
-                self._happened.append(ReplayLine(change.time, path, value, None, True))
+                self._happened.append(Observation(change.time, path, value))
             self._recorded[path] = value
+            self._first.setdefault(path, change.time)
         if path not in self._simulated or self._house.value(path) is None:
-            self._house.tell(path, value, trouble="stale" if value is None else "", written=change.time)
+            trouble = "stale" if value is None else ""
+            self._house.tell(path, value, trouble=trouble, is_event=is_event, is_quiet=is_quiet, written=change.time)
 
     def finish(self, end: datetime) -> list[ReplayLine]:
         """Simulated and recorded changes in order of time, with matching pairs merged."""
         self._run_until(end)
-        recorded: dict[Path, deque[ReplayLine]] = {}
-        for line in self._happened:
-            recorded.setdefault(line.path, deque()).append(line)
-        lines = []
-        for line in self._would():
-            queue = deque() if line.is_event else recorded.get(line.path, deque())
-            while queue and queue[0].time < line.time and not _is_same(queue[0], line):
-                lines.append(queue.popleft())
-            happened = bool(queue) and _is_same(queue[0], line)
-            if happened:
-                queue.popleft()
-            lines.append(replace(line, happened=happened))
-        lines += [line for queue in recorded.values() for line in queue]
+        habits = {write.path: write.habits for rule in self._rules for write in rule.writes}
+        would = list(self._would())
+        expected = [
+            (line, Expectation(line.time, line.path, line.value, SAME_WITHIN, habits[line.path].is_close))
+            for line in would
+            if not line.is_event
+        ]
+        _pair([*(expectation for _, expectation in expected), *self._happened])
+        lines = [replace(line, happened=expectation.answer is not None) for line, expectation in expected]
+        lines += [line for line in would if line.is_event]
+        lines += [ReplayLine(one.time, one.path, one.value, None, True) for one in self._happened if not one.is_paired]
         return sorted((line for line in lines if line.time >= self._start), key=lambda line: line.time)
 
     def not_recorded(self) -> list[str]:
         """The inputs that neither the record nor another rule supplied."""
-        known = {*self._recorded, *(done.path for done in self._house.done)}
-        return sorted(str(one) for one in self._inputs - known if not any(map(_pattern(one).matches, known)))
+        return sorted(map(str, self._lacking()))
+
+    def unknown_outputs(self) -> set[Path]:
+        """The outputs that depend on an input which was not recorded, also by way of another rule."""
+        unknown = self._lacking()
+        outputs: set[Path] = set()
+        while True:
+            affected = [rule for rule in self._rules if not unknown.isdisjoint((*rule.inputs.values(), *rule.triggers))]
+            reached = {act.path for rule in affected for step in (*rule.do, *rule.otherwise) for act in step.acts}
+            if reached == outputs:
+                return outputs & self._outputs
+            outputs = reached
+            unknown |= outputs
+
+    def recorded_since(self) -> dict[Path, datetime]:
+        """The inputs whose record begins after the start, each with that time."""
+        return {path: time for path, time in self._first.items() if path in self._inputs and time > self._start}
+
+    def _lacking(self) -> set[Path | Aggregate]:
+        supplied = {done.path for done in self._house.done}
+        known, skipped = {*self._recorded, *supplied}, self._skipped - supplied
+        lacking = {one for one in self._inputs - known if not any(map(_pattern(one).matches, known))}
+        return lacking | {one for one in self._inputs if isinstance(one, Aggregate) and any(map(one.matches, skipped))}
 
     def _run_until(self, time: datetime) -> None:
         if self._initial is None:
@@ -113,8 +141,13 @@ def changes_per_day(lines: Sequence[ReplayLine], length: timedelta) -> dict[Path
     return {path: (would[path] / days, happened[path] / days) for path in would + happened}
 
 
-def _is_same(recorded: ReplayLine, simulated: ReplayLine) -> bool:
-    return abs(recorded.time - simulated.time) <= SAME_WITHIN and recorded.value == simulated.value
+def _pair(items: Iterable[Expectation | Observation]) -> None:
+    comparison = Comparison()
+    for item in sorted(items, key=lambda item: item.time):
+        if isinstance(item, Expectation):
+            comparison.expect(item)
+        else:
+            comparison.observe(item)
 
 
 def _pattern(one: Path | Aggregate) -> Pattern:

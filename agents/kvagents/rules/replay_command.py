@@ -5,27 +5,30 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Sequence
-from contextlib import aclosing
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from pathlib import Path as FilePath
 from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework import Config, Failed
+from kvagents.framework import Config, Failed, Plan
 from kvagents.framework.cli.console import Console, DurationParam, command, failures_as, parameters
-from kvagents.framework.past import Past
 from kvagents.framework.tree.reads import entries_below
 from kvagents.rules.catalogue import surroundings
 from kvagents.rules.checks import IGNORED, problems_of, read_plan
 from kvagents.rules.files import entries_of, merged
 from kvagents.rules.home_assistant import automations_in
 from kvagents.rules.importing import NAME, read_file
+from kvagents.rules.language import is_rule
 from kvagents.rules.overview import RULES, find, read_rules
 from kvagents.rules.replay import Replay, ReplayLine, changes_per_day
+from kvagents.rules.replay_feed import feed_past
 from kvagents.rules.rule import Rule
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.literals import UNMATCHED
+from kvnode.data.sources import LEVEL, SOURCES, Source
 from kvnode.data.text.value_text import to_data
 
 MAX_SINCE_S: Final = 3660 * 86_400
@@ -35,19 +38,64 @@ def _is_file(target: str) -> bool:
     return target == "-" or os.sep in target or target.lower().endswith((".yaml", ".yml", ".json"))
 
 
-async def _rules(client: Client, target: str, agent: str) -> list[Rule]:
+def _house_files(target: str, entries: dict[Path, Any]) -> list[FilePath]:
+    """Return the files with rules and settings, if `target` is the folder of a house and not the name of a rule."""
+    if any(len(path) > 3 and path[-1] == target for path in entries):
+        return []
+    return [file for file in sorted(FilePath(target).glob("[!.]*.y*ml")) if file.stem != "secrets"]
+
+
+def _is_house(document: Any) -> bool:
+    return isinstance(document, dict) and isinstance(document.get("rules"), dict) and not is_rule(document["rules"])
+
+
+def _rules_of_house(documents: Sequence[Any]) -> dict[str, Any]:
+    """Return the rules in the files of a house, with its zone and the attributes of its rules agent."""
+    rules: dict[str, Any] = {}
+    for document in documents:
+        if isinstance(document, dict) and "zone" in document:
+            rules.setdefault("zone", document["zone"])
+        match document:
+            case {"agents": {"rules": dict(attributes)}}:
+                rules |= attributes
+        if _is_house(document):
+            rules |= document["rules"]
+    return rules
+
+
+def _plan_as_if_writable(root: Path, entries: dict[Path, Any], tree: dict[Path, Any]) -> Plan[Rule]:
+    """Plan the rules as if the read-only points that they set took commands. A replay sends none."""
+    sources = {entry: Source.from_value(value) for entry, value in tree.items() if entry.is_below(SOURCES)}
+    read_only = {Path(entry[len(SOURCES) :]): source for entry, source in sources.items() if source and not source.set}
+    while True:
+        plan = read_plan(Config(root, entries, tree))
+        subjects = {problem.message.partition(" is a reading")[0] for problem in plan.problems}
+        refused = [path for path in read_only if str(path) in subjects]
+        if not refused:
+            return plan
+        for path in refused:
+            click.echo(f"kv: warning: {path} takes no commands yet", err=True)
+            tree = tree | {SOURCES / path: replace(read_only.pop(path), set=path / ("set",), accepts=LEVEL).value()}
+
+
+async def _rules(client: Client, target: str | None, agent: str) -> list[Rule]:
     """The rules to test, together with those that set the same values. Raises Failed."""
+    old = await entries_below(client, RULES / (agent,))
     new: dict[Path, Any]
-    if _is_file(target):
+    if target is None:
+        new = old
+    elif files := _house_files(target, old):
+        new = entries_of(_rules_of_house([read_file(str(file), may_be_empty=True) for file in files]), agent, target)
+    elif _is_file(target):
         document = read_file(target)
         if automations_in(document) is not None:
             raise Failed("bad_file", f"translate the automations first: kv rules import {target} --print > rules.yaml")
-        new = entries_of(document, agent, target)
+        new = entries_of(_rules_of_house([document]) if _is_house(document) else document, agent, target)
     else:
         found = find(await read_rules(client), target)
         agent, new = str(found.path[2]), {found.path: {**found.entry, "enabled": True}}
-    old = await entries_below(client, RULES / (agent,))
-    plan = read_plan(Config(RULES / (agent,), merged(old, new), await surroundings(client)))
+        old = await entries_below(client, RULES / (agent,))
+    plan = _plan_as_if_writable(RULES / (agent,), merged(old, new), await surroundings(client))
     for problem in dict.fromkeys(problem for path in new for problem in problems_of(plan, path)):
         if not problem.is_warning and problem.code not in (UNMATCHED, IGNORED):
             raise Failed(problem.code, str(problem))
@@ -61,13 +109,13 @@ async def _rules(client: Client, target: str, agent: str) -> list[Rule]:
 
 
 @command("test", examples=("kv rules test hall", "kv rules test rules.yaml --since 30d --until 7d"))
-@click.argument("target", metavar="RULE|FILE")
+@click.argument("target", metavar="[RULE|FILE|DIR]", required=False)
 @click.option("--since", type=DurationParam(), default="7d", show_default=True, help="Start this long ago.")
 @click.option("--until", type=DurationParam(), default="0", help="Stop this long ago (default: now).")
 @parameters(NAME)
-async def test(console: Console, target: str, name: str, since: float, until: float) -> None:
-    """Replay recorded history through a rule, or through the rules in a file, and show what they would have done beside
-    what happened. Nothing is written.
+async def test(console: Console, target: str | None, name: str, since: float, until: float) -> None:
+    """Replay recorded history through a rule, the rules of a file or a house, or all rules, and show what they would
+    have done beside what happened. Nothing is written.
     """
     if not until + 1 <= since <= MAX_SINCE_S:
         raise click.UsageError("--since must be earlier than --until, and at most ten years ago")
@@ -78,31 +126,44 @@ async def test(console: Console, target: str, name: str, since: float, until: fl
             with session.limit():
                 replay = Replay(await _rules(session.client, target, name), start)
             with console.progress(int(since - until)) as progress:
-                async with aclosing(Past(session.client).changes(replay.patterns, replay.begins, end)) as changes:
-                    async for change in changes:
-                        replay.feed(change)
-                        progress.show("replaying", max(int((change.time - start).total_seconds()), 0))
-    _report(console, replay.finish(end), end - start, replay.not_recorded())
+
+                def reached(time: datetime) -> None:
+                    progress.show("replaying", max(int((time - start).total_seconds()), 0))
+
+                await feed_past(session.client, [replay], end, reached)
+    _report(console, replay, replay.finish(end), end - start)
 
 
-def _report(console: Console, lines: Sequence[ReplayLine], length: timedelta, missing: Sequence[str]) -> None:
+def _report(console: Console, replay: Replay, lines: Sequence[ReplayLine], length: timedelta) -> None:
+    missing, unknown = replay.not_recorded(), replay.unknown_outputs()
+    late = {str(path): time for path, time in replay.recorded_since().items()}
     rates = changes_per_day(lines, length)
     if console.format != "human":
         keys = ("time", "value", "rule", "happened", "is_event")
         changes = [{"path": str(line.path), **{key: getattr(line, key) for key in keys}} for line in lines]
-        per_day = {str(path): {"would": would, "happened": did} for path, (would, did) in rates.items()}
-        console.answer({"changes": changes, "per_day": per_day, "not_recorded": list(missing)}, "")
+        per_day = {
+            str(path): {"would": None if path in unknown else would, "happened": did}
+            for path, (would, did) in rates.items()
+        }
+        console.answer({"changes": changes, "per_day": per_day, "not_recorded": missing, "recorded_since": late}, "")
         return
-    rows = [(_cells(line), None) for line in lines]
-    console.show(("TIME", "PATH", "WOULD", "HAPPENED", "RULE"), rows, empty="nothing would have happened")
+    rows = [(_cells(line, is_unknown=line.path in unknown), None) for line in lines]
+    empty = "nothing can be replayed" if missing else "nothing would have happened"
+    console.show(("TIME", "PATH", "WOULD", "HAPPENED", "RULE"), rows, empty=empty)
     for path, (would, did) in rates.items():
-        click.echo(f"{path}: would change {would:.1f} times a day, did change {did:.1f} times a day")
+        estimate = "cannot be replayed" if path in unknown else f"would change {would:.1f} times a day"
+        click.echo(f"{path}: {estimate}, did change {did:.1f} times a day")
+    for name, time in late.items():
+        click.echo(f"{name} is known only since {time.astimezone():%Y-%m-%d %H:%M}")
     if missing:
-        click.echo(f"not recorded: {', '.join(missing)}; the series agent records values, but not events")
+        click.echo(
+            f"not recorded: {', '.join(missing)}; the series agent records values, but not presses or events, which a trial compares"
+        )
 
 
-def _cells(line: ReplayLine) -> tuple[str, ...]:
+def _cells(line: ReplayLine, *, is_unknown: bool) -> tuple[str, ...]:
     value = json.dumps(to_data(line.value), ensure_ascii=False)
     happened = "(event)" if line.is_event else value if line.happened else "-"
     time = f"{line.time.astimezone():%Y-%m-%d %H:%M:%S}"
-    return time, str(line.path), value if line.rule else "-", happened, line.rule or "-"
+    nothing = "?" if is_unknown else "-"
+    return time, str(line.path), value if line.rule else nothing, happened, line.rule or "-"

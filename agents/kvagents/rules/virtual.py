@@ -67,11 +67,12 @@ class VirtualHouse:
         author: str = "people",
         trouble: str = "",
         is_event: bool = False,
+        is_quiet: bool = False,
         written: datetime | None = None,
     ) -> None:
         """Set a value, and run the rules. It may have been `written` before now."""
         self._values[path] = fact = Fact(value, written or self.now, author, trouble)
-        self.engine.hear(path, fact, self.now, is_event=is_event)
+        self.engine.hear(path, fact, self.now, is_event=is_event, is_quiet=is_quiet)
         self._step()
 
     def send(self, path: Path, value: Any) -> None:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.past import wire
-from kvagents.framework.past.from_node import meaning_of, paths_of, recorded
+from kvagents.framework.past.from_node import history_patterns, meaning_of, paths_of, recorded
 from kvagents.framework.past.points import MOST, Points, points_of
 from kvagents.framework.past.track import HOUR, SECOND, By, Span, edges_of, micros, summarized, with_held
 from kvagents.framework.tree.questions import ask
@@ -164,6 +164,13 @@ class Past:
         found = await self._recorded(texts)
         unmatched = [text for text in texts if not any(map(Pattern(text).matches, found))]
         return sorted({*found, *await paths_of(self._kv, unmatched)}, key=lambda path: path.key)
+
+    async def unrecorded(self, patterns: Paths) -> set[Path]:
+        """The matching paths that have no history. :meth:`changes` yields only their last write."""
+        texts = _texts(patterns)
+        kept = await history_patterns(self._kv)
+        others = set(await paths_of(self._kv, texts)) - await self._recorded(texts)
+        return {path for path in others if not any(pattern.matches(path) for pattern in kept)}
 
     async def agents(self) -> list[str]:
         """The running instances, as ``KIND/NAME/HOST``, in the order in which they are asked."""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from kvagents.framework.past.track import SECOND, Track, micros
-from kvagents.framework.tree.reads import value_at
+from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import ABSENT, Client
-from kvnode.core.path import Path
+from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.about import ABOUT, About
 from kvnode.data.kinds import kinds
 from kvnode.data.sources import SOURCES, Source
@@ -43,6 +44,16 @@ def as_recorded(value: Any) -> Any:
     if isinstance(value, (int, float)):
         return value if abs(value) < LARGEST else None
     return value if isinstance(value, str) else None
+
+
+async def history_patterns(kv: Client) -> list[Pattern]:
+    """The patterns whose earlier versions the node keeps. Raises KvError."""
+    patterns = []
+    for rule in (await values_below(kv, Path(("@", "history")))).values():
+        if isinstance(rule, dict) and isinstance(rule.get("pattern"), str):
+            with suppress(PathError):
+                patterns.append(Pattern(rule["pattern"]))
+    return patterns
 
 
 async def paths_of(kv: Client, patterns: list[str]) -> list[Path]:

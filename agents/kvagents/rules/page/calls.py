@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from contextlib import aclosing
 from datetime import timedelta
 from typing import Any, Final
 
-import anyio.lowlevel
-
 from kvagents.framework import AttributeProblem, Config, Failed
-from kvagents.framework.past import Past
 from kvagents.rules.catalogue import declarations
 from kvagents.rules.names import Names
 from kvagents.rules.overview import RULES
 from kvagents.rules.page.checking import check, form, read_draft
 from kvagents.rules.page.making import remote, scene, week
 from kvagents.rules.replay import Replay
+from kvagents.rules.replay_feed import feed_past
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
@@ -37,10 +34,7 @@ async def replay(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         raise Failed("bad_request", "the rule is empty")
     end = SYSTEM.now()
     run = Replay([plan.bindings[path]], end - WEEK)
-    async with aclosing(Past(client).changes(run.patterns, run.begins, end)) as changes:
-        async for change in changes:
-            run.feed(change)
-            await anyio.lowlevel.checkpoint()  # other pages share this event loop
+    await feed_past(client, [run], end)
     lines = [line for line in run.finish(end) if line.rule is not None]
     shown = [{"time": line.time, "path": str(line.path), "value": line.value} for line in lines[-MAX_LINES:]]
     orders = [
