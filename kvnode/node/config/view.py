@@ -27,5 +27,5 @@ def expand_view(name: str, texts: Sequence[str]) -> tuple[Pattern, ...] | None:
     if agents:
         values = [text for text in own if not text.startswith(("agent.", "@."))]
         added += [f"{place}.{agent}" for agent in agents for place in _PER_AGENT]
-        added += ["@.buses.#", *(f"{place}.{text}" for text in values for place in _PER_VALUE)]
+        added += ["@.buses.#", "@.trial.#", *(f"{place}.{text}" for text in values for place in _PER_VALUE)]
     return tuple(Pattern(text) for text in dict.fromkeys([*own, *added]))

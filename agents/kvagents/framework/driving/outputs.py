@@ -19,6 +19,7 @@ from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_turns import DeviceTurns
 from kvagents.framework.driving.followed_devices import FollowedDevices
 from kvagents.framework.driving.followed_holds import FollowedHolds
+from kvagents.framework.driving.followed_trial import FollowedTrial
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.habits import MAIN, place_of
@@ -98,6 +99,7 @@ class Outputs:
         """The inputs of outputs, their last readings, and the reasons why devices are known to be away."""
         self.cached: Final[set[Path]] = set()
         """The outputs whose last reading did not come from the device itself."""
+        self.trial: Final = FollowedTrial()
         self.holds: Final = FollowedHolds()
         self.devices: Final = FollowedDevices()
 
@@ -220,6 +222,16 @@ class Outputs:
         self._machines.setdefault(("device", device), machine)
         self._driven[output.path] = output.src, device, machine
         return machine
+
+    def names(self, output: Output) -> tuple[Path | None, ...]:
+        """Return the paths by which an output can be handed over in a trial."""
+        input = self.inputs.get(output.path)
+        return output.path, output.src, output.state if input is None else input.dest
+
+    def let_go(self, output: Output) -> None:
+        """Forget who decides about an output, and its record."""
+        if output.path in self._driven:
+            self._forget([output.path])
 
     def keep_below(self, bindings: Iterable[Path]) -> None:
         """Forget outputs that are not configured below any of these paths."""

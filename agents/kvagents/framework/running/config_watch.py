@@ -14,6 +14,7 @@ from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reads import oldest_first, reading_at
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Unavailable, Uptodate
 from kvnode.core.path import ROOT, Path, Pattern
+from kvnode.data._trial import TRIAL, HouseTrial
 
 QUIET_S: Final = 0.05
 """Changes within this time are applied together."""
@@ -27,9 +28,11 @@ class Configuration:
     def __init__(self, kv: Client, root: Path, reads: Sequence[str] = ()) -> None:
         self._kv: Final = kv
         self._root: Final = root
-        self._parts: Final[dict[str | None, dict[Path, Change] | None]] = dict.fromkeys([None, *reads])
+        self._parts: Final[dict[str | None, dict[Path, Change] | None]] = dict.fromkeys([None, f"{TRIAL}.#", *reads])
         """The entries by pattern, with the agent's own under None. A value is None until its snapshot is complete."""
         self._changed = anyio.Event()
+        self.trial = HouseTrial()
+        """The state of the trial that goes with the last result of :meth:`changed`."""
 
     async def follow(self, insist: Callable[[Callable[[], Awaitable[None]]], Coroutine[Any, Any, None]]) -> None:
         """Follow the configuration until cancelled. `insist` retries after a disconnect."""
@@ -43,8 +46,9 @@ class Configuration:
             await self._changed.wait()
             await anyio.sleep(QUIET_S)
             self._changed = anyio.Event()
-            own, *others = self._parts.values()
-            if own is not None and None not in others:
+            own, trial, *others = self._parts.values()
+            if own is not None and trial is not None and None not in others:
+                self.trial = HouseTrial.of({path: item.value for path, item in trial.items()})
                 tree = {path: item.value for other in others if other is not None for path, item in other.items()}
                 written = {path: item.time for path, item in own.items()}
                 return Config(self._root, oldest_first(own.values()), tree, written)

@@ -57,7 +57,8 @@ class Relay:
 
     async def _follow_ports(self, configuration: Configuration) -> None:
         while True:
-            bindings = planned(self._kind, await configuration.changed()).plan.bindings.values()
+            config = await configuration.changed()
+            bindings = planned(self._kind, config, configuration.trial).plan.bindings.values()
             specs = [found.spec for found in map(self._kind.connection, bindings) if found is not None]
             self._listeners = {spec for spec in specs if isinstance(spec, Address) and spec.host in _WILDCARDS}
             self._changed.set()

@@ -3,17 +3,31 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import Final
+from datetime import timedelta
+from hashlib import sha256
+from typing import Any, Final
 
 import msgspec
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.toolbox.inbox import KEPT, Answer, Question, answer_event, answer_path, asked_at
+from kvagents.framework.link import Link
+from kvagents.framework.toolbox.inbox import (
+    KEPT,
+    MAX_TEXT,
+    MAX_TITLE,
+    Answer,
+    Question,
+    answer_event,
+    answer_path,
+    asked_at,
+    entry_of,
+)
 from kvagents.framework.tree.reads import reading_at
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Client
 from kvnode.core.path import Path
 
 ATTEMPTS: Final = 3
+UNSENT_FOR: Final = timedelta(days=1)
 EXPIRED: Final = "This question has expired."
 
 
@@ -58,3 +72,12 @@ async def answer_question(kv: Client, entry: Path, answer: Answer) -> None:
         await kv.send(answer_path(asked_at(entry)), answer_event(question, answer))
         return
     raise Closed(None)
+
+
+def keep_unsent(link: Link, path: Path, message: Any, author: str) -> None:
+    """Queue a message that a trial holds back for the inbox. It replaces its author's last one at that path."""
+    fields = message if isinstance(message, dict) else {"message": message}
+    title = f"Trial, not sent: {fields.get('title') or path}"
+    now = link.wall()
+    unsent = Question(str(fields.get("message", ""))[:MAX_TEXT], (), now, now + UNSENT_FOR, title[:MAX_TITLE])
+    link.tell(entry_of(path, sha256(author.encode()).hexdigest()[:32]), unsent.value())

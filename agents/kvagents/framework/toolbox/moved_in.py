@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from kvnode.client import Client
 
 HOME: Final = Path(("home",))
+CALLED: Final = HOME / ("hass", "event", "called")
+"""In a trial, Home Assistant's own calls of a service are events at ``DOMAIN.SERVICE`` below this path."""
 STATE: Final = "state"
 MAIN_BELOW: Final = {"cover": "position", "climate": "mode"}
 """The domains whose state is a part of their device."""
@@ -33,6 +35,7 @@ _DEVICE_DOMAINS: Final = frozenset({
     "siren", "switch", "text", "valve", "water_heater",
 })  # fmt: skip
 """The domains whose paths a device can take over from Home Assistant."""
+REPORT: Final = "import-report.txt"
 UNCONNECTED: Final = "unconnected.yaml"
 """The file of a house that lists such paths."""
 READS: Final = ("agent.rules.#", "@.sources.#", "@.about.#")
