@@ -20,6 +20,7 @@ from kvhouse.checks import RULES, Checked, check
 from kvhouse.compiling import House, compile_house
 from kvhouse.folder import merge, read_texts
 from kvhouse.tree import HISTORY, Tree, rows_below
+from kvhouse.trial.planning import ended_entries
 from kvhouse.watcher import is_by_its_agent
 from kvnode.cli.admin import Admin, is_admin, load_admin, without_key_advice
 from kvnode.cli.errors import CliError, Exit, usage
@@ -355,6 +356,7 @@ async def _batch(link: CommandSession, writes: Sequence[Put | Del]) -> None:
 async def apply(link: CommandSession, plan: ApplyPlan, *, again: bool = False) -> None:
     """Carry out a plan. See :func:`entry_writes` for `again`. Raises CliError."""
     writes = [*entry_writes(plan, again=again), *map(Del, left_behind(plan))]
+    writes += map(Del, await ended_entries(link, plan))
     must_sign = plan.regranted or (plan.tree.lacks_servers and is_admin())
     await write(link, writes, plan.rights if must_sign else None)
     for path, about in plan.checked.house.entries.items():

@@ -19,7 +19,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.errors import Invalid, Where
-from kvhouse.folder import ADDRESS, BACKUP, ZONE, Item, Sections
+from kvhouse.folder import ADDRESS, BACKUP, ON_TRIAL, ZONE, Item, Sections
 from kvhouse.model import Host as Host
 from kvhouse.model import House as House
 from kvhouse.model import Origin
@@ -28,6 +28,7 @@ from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data._devices import PartRole
 from kvnode.data._lead import PREFERRED
+from kvnode.data._trial import TRIAL
 from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
 from kvnode.data.kinds import KindError, device_types, kinds
@@ -129,6 +130,7 @@ class _Compiler:
             self._add_zone()
             self._add_address()
             self._add_backup()
+            self._add_trial()
             self._place_agents()
         if self._problems:
             raise Invalid(self._problems)
@@ -277,6 +279,16 @@ class _Compiler:
             self._house.backup = False
         else:
             self._problems.append(item.where.says("expected the full path of a folder, such as /mnt/usb, or false"))
+
+    def _add_trial(self) -> None:
+        item = self._sections.settings.get(ON_TRIAL)
+        if item is None:
+            return
+        if word_of(item.value) is None:
+            self._problems.append(item.where.says("expected true or false"))
+        elif word_of(item.value):
+            self._house.entries[TRIAL] = True
+            self._house.origins[TRIAL] = Origin(item)
 
     def _add_zone(self) -> None:
         zone = self._sections.settings.get(ZONE)

@@ -19,7 +19,8 @@ SECTIONS: Final = ("hosts", "agents", "values", "rules", "entries")
 ZONE: Final = "zone"
 ADDRESS: Final = "address"
 BACKUP: Final = "backup"
-SETTINGS: Final = (ZONE, ADDRESS, BACKUP)
+ON_TRIAL: Final = "trial"
+SETTINGS: Final = (ZONE, ADDRESS, BACKUP, ON_TRIAL)
 SECRETS: Final = "secrets.yaml"
 _SUFFIXES: Final = (".yaml", ".yml")
 

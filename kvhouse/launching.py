@@ -136,6 +136,7 @@ def _agent(program: Description) -> Launch:
         from kvhouse.standin import simulated
 
         kind = simulated(kind)
+        kind.heeds_trial = False
     try:
         return agent_launch(kind, program.name, [texts["node"]], texts.get("log-level", "info"), texts)
     except ValueError as error:

@@ -16,7 +16,9 @@ from kvnode.core.path import Path
 from kvnode.data.applied import RECORD, hashes_in
 from kvnode.data.sources import STATUS
 
-SETTINGS: Final = tuple(map(Path.parse, ("agent", "web.board", "@.about", "@.history", "@.policy", "@.types")))
+SETTINGS: Final = tuple(
+    map(Path.parse, ("agent", "web.board", "@.about", "@.history", "@.policy", "@.trial", "@.types"))
+)
 """The subtrees that hold configuration."""
 HISTORY: Final = {
     Path(("@", "history", f"house-{name}")): {"pattern": pattern, "versions": 10}

@@ -9,6 +9,7 @@ import { attempt, drawQuestion, drawToasts, icon, say } from "./parts.js";
 import { split } from "./paths.js";
 import { openQuestions, recentQuestions } from "./questions.js";
 import { may, session } from "./session.js";
+import { TRIAL, drawTrialNotice } from "./trial.js";
 import { acknowledgement, clock, openErrors } from "./values.js";
 import { classMap, html, nothing, render } from "./vendor/lit.js";
 import { language, t } from "./words.js";
@@ -146,7 +147,7 @@ function draw() {
         <main tabindex="0" data-page=${place.name} class=${classMap({ whole: !!page?.isWhole, behind: !live.isCurrent && !!(live.node || live.since) })}>
           ${failure ? html`<p class="notice bad" role="alert">${failure}</p>` : nothing}
           ${live.since ? html`<p class="notice bad offline" role="alert">${t("No connection since {time}. Values may be out of date. Reconnecting …", { time: clock(live.since) })}</p>` : nothing}
-          ${failingStores()} ${drift()}
+          ${drawTrialNotice()} ${failingStores()} ${drift()}
           ${content()}
         </main>
       </div>
@@ -348,7 +349,7 @@ window.addEventListener("edited", compareWithFiles);
 document.documentElement.lang = language;
 showTheme();
 guardSliders();
-live.watch({ patterns: [FIRST_BOARD, ROOM_ORDER] });
+live.watch({ patterns: [FIRST_BOARD, ROOM_ORDER, TRIAL] });
 await look();
 if (invitation()) await join();
 if (!session.login) {

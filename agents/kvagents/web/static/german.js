@@ -290,6 +290,13 @@ export const GERMAN = {
   "Hosts": "Rechner", "Find hosts": "Rechner suchen", "Name, address or MAC": "Name, Adresse oder MAC", "Found {count} of {all}": "{count} von {all} gefunden", "Area": "Ort", "Groups": "Gruppen", "seen": "gesehen",
   "No hosts yet": "Noch keine Rechner", "These commands add some:": "Diese Befehle legen welche an:", "was written on two nodes at once. Run": "wurde auf zwei Knoten zugleich geschrieben. Das prüft",
   "Nets": "Netze", "Net": "Netz", "Prefixes": "Präfixe", "DHCP pool": "DHCP-Bereich", "Assigned": "Vergeben", "Unknown devices": "Unbekannte Geräte", "Seen by": "Gesehen von",
+  // The trial
+  "Trial": "Probebetrieb", "There is no trial.": "Es läuft kein Probebetrieb.", "See the report": "Zum Bericht", "Untested": "Nicht erprobt", "Handed over": "Übergeben",
+  "This is a trial: kvnode switches only what has been handed over.": "Probebetrieb: kvnode schaltet nur, was übergeben wurde.",
+  "Agreed 1 time of {total}": "In 1 von {total} Fällen gleich", "Agreed {agreed} times of {total}": "In {agreed} von {total} Fällen gleich",
+  "The house: {house}. kvnode: {would}.": "Das Haus: {house}. kvnode: {would}.", "no change": "keine Änderung", "To let a rule act, run:": "So wird eine Regel übergeben:",
+  "Runs that could not be compared: {count}": "Läufe ohne Vergleich: {count}", "Other changes of its devices: {count}": "Andere Änderungen ihrer Geräte: {count}",
+  "Control loops, such as heating and energy, cannot be compared.": "Regelkreise wie Heizung und Energie lassen sich nicht vergleichen.",
   // Apple Home
   "Apple Home": "Apple Home", "Asking the bridge …": "Frage die Bridge …",
   "In the Home app, choose Add Accessory. Scan the picture, or type this code:": "In der Home-App „Gerät hinzufügen“ wählen, dann das Bild scannen oder diesen Code eingeben:",

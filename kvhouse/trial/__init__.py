@@ -1,0 +1,1 @@
+"""The trial of a house: what a plan says about it, and the hand-over."""
