@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+from kvagents.framework.toolbox.moved_in import REPORT as REPORT
 from kvagents.framework.toolbox.moved_in import UNCONNECTED
 from kvagents.rules.home_assistant.definitions import HELPERS, sections
 from kvagents.rules.home_assistant.entities import EntityPoint
@@ -33,7 +34,6 @@ from kvhouse.importing.writing import File
 from kvnode.core.path import Path
 from kvnode.data._devices.functions import FUNCTIONS
 
-REPORT: Final = "import-report.txt"
 _SECTIONS: Final = {"knx": "KNX", "modbus": "Modbus", "mqtt": "MQTT"}
 _TAKEN: Final = {*_SECTIONS, *HELPERS, "homeassistant", "automation", "scene", "script", "group", "esphome", "person"}
 _ALLOW: Final = "allow it for hass in house.yaml, and import the automation with kv rules import"

@@ -49,6 +49,8 @@ _OTHERS: Final = [
     "partial",
     "sources",
     "status",
+    "trial",
+    "tried",
     "types",
 ]
 

@@ -51,6 +51,10 @@ class Cal(AgentKind[Calendar]):
         """All calendars are local."""
         return _LocalCal()
 
+    def in_trial(self, path: Path, spec: Calendar) -> Calendar:
+        """Read the calendars, and upload nothing."""
+        return spec
+
     async def run(self, path: Path, spec: Calendar, link: Link) -> None:
         """Run one calendar."""
         await Runner(link, spec).run()

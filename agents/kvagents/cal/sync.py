@@ -103,7 +103,8 @@ class Sync:
             if self._collection is None:
                 self._collection = await CalDavAccount(http, url, self._calendar.user).open(self._calendar.name)
             self._sources = await self._collection.pull()
-            uploaded = await self._push(self._collection)
+            if not self._link.in_trial():
+                uploaded = await self._push(self._collection)
         while not await self._tree.write(self._changes(uploaded)):
             await self._tree.wait()
 

@@ -27,6 +27,7 @@ from kvagents.framework import (
     Role,
     Tie,
     Use,
+    Withheld,
     checker_for,
     network_bus,
     path_text,
@@ -101,6 +102,14 @@ class Dbus(AgentKind[Binding]):
     def tie_of(self, spec: Binding) -> Tie:
         """A bus without a host name is this machine's."""
         return super().tie_of(spec) if spec.address.host else Tie.HOST
+
+    def in_trial(self, path: Path, spec: Binding) -> Binding | Withheld:
+        """Read items and properties."""
+        if isinstance(spec, ExportedDevice):
+            return Withheld("a GX device would act on the values that it publishes")
+        if isinstance(spec, Member) and spec.role == "call" and spec.output is None:
+            return Withheld("it calls a method, which may change something")
+        return spec
 
     async def run(self, path: Path, spec: Binding, link: Link) -> None:
         """Check the binding against ``--allow``, and run it."""

@@ -7,6 +7,7 @@ from copy import copy
 from typing import Self, TypeVar
 
 from kvagents.framework import AgentKind, Role, Tie
+from kvnode.core.path import Path
 
 Spec = TypeVar("Spec")
 
@@ -23,6 +24,10 @@ class EnergyKind(AgentKind[Spec]):
         simulated = copy(self)
         simulated.is_simulated = True
         return simulated
+
+    def in_trial(self, path: Path, spec: Spec) -> Spec:
+        """Run as usual, since the agents of the devices hold the commands back."""
+        return spec
 
     def max_ages(self, configured: Mapping[str, float]) -> Mapping[str, float]:
         """The limits on the age of readings that are in force."""

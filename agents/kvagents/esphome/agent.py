@@ -44,6 +44,10 @@ class Esphome(AgentKind[Board | Search]):
         """Leave out what the boards have said about themselves."""
         return {path: entry for path, entry in entries.items() if KNOWN not in path}
 
+    def in_trial(self, path: Path, spec: Board | Search) -> Board | Search:
+        """Read the boards, and leave it to the old controller to tell them the time."""
+        return spec
+
     async def run(self, path: Path, spec: Board | Search, link: Link) -> None:
         """Serve one board, or the search."""
         if isinstance(spec, Board):
@@ -64,5 +68,5 @@ async def _serve(path: Path, board: Board, link: Link) -> NoReturn:
 
     with link.answering(f"key {path}", take_key):
         while True:
-            with anyio.CancelScope() as connection:
+            with anyio.CancelScope() as connection, link.outputs.trial.until_changed(path):
                 await BoardConnection(board, link).run()

@@ -64,7 +64,7 @@ class BoardConnection:
             keepalive=KEEPALIVE_S,
             zeroconf_instance=mdns() if board.attributes.get("discovery", True) else None,
             timezone=board.attributes.get("zone"),
-            provide_time=self._gives_time,
+            provide_time=self._gives_time and not link.in_trial(),
         )
         self._feeds: Final = [(one.name, one.input, Feed(link, one.input)) for one in board.channels if one.input]
         self._outputs: Final = [(one, one.output) for one in board.channels if one.output]

@@ -20,6 +20,7 @@ from kvagents.framework import (
     Plan,
     Role,
     Tie,
+    Withheld,
     checker_for,
     path_text,
     plan_bindings,
@@ -82,6 +83,10 @@ class Gpio(AgentKind[Pin]):
         if not takes_commands:
             raise AttributeProblem("mode", "an output needs set: true beside its kind")
         return "state"
+
+    def in_trial(self, path: Path, spec: Pin) -> Withheld:
+        """Request no line: that alone sets its level or its bias."""
+        return Withheld("only one program can have a GPIO line")
 
     async def run(self, path: Path, spec: Pin, link: Link) -> None:
         """Request the line and run it in its configured mode."""

@@ -23,6 +23,7 @@ from kvagents.framework import (
     Role,
     Tie,
     Use,
+    Withheld,
     first_error,
     reading_at,
 )
@@ -127,6 +128,12 @@ class Hass(AgentKind[Binding]):
             yield Use(path, READS, Pattern.below(adopted.CALLS))
             yield Use(path, WRITES, Pattern.below(adopted.EVENTS))
             yield from (Use(path, READS, adopted.NOTIFY / (name,)) for name in spec.notify)
+
+    def in_trial(self, path: Path, spec: Binding) -> Binding | Withheld:
+        """Follow the adopted entities, and call no service."""
+        if isinstance(spec, Spec):
+            return Withheld("it publishes the values to Home Assistant")
+        return spec
 
     async def run(self, path: Path, spec: Binding, link: Link) -> None:
         """Run one binding."""

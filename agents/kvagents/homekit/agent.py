@@ -14,7 +14,20 @@ from typing import Any, ClassVar, Final
 import anyio
 
 from kvagents import framework
-from kvagents.framework import READS, AgentKind, Config, Inputs, Link, Plan, Problem, Role, Tie, Use, WatchItem
+from kvagents.framework import (
+    READS,
+    AgentKind,
+    Config,
+    Inputs,
+    Link,
+    Plan,
+    Problem,
+    Role,
+    Tie,
+    Use,
+    WatchItem,
+    Withheld,
+)
 from kvagents.homekit.bridge import IDENTITIES, Driver
 from kvagents.homekit.selection import MOST, Spec, Thing, select
 from kvnode.client import Change, parse_address
@@ -69,6 +82,10 @@ class HomeKit(AgentKind[Spec]):
     def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
         """The values that it shows."""
         yield from (Use(path, READS, pattern) for pattern in (*spec.patterns, *map(Pattern.below, spec.doors)))
+
+    def in_trial(self, path: Path, spec: Spec) -> Withheld:
+        """Announce no bridge."""
+        return Withheld("it publishes the devices to Apple Home")
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Serve the phones. The bridge starts again whenever its identity is replaced or deleted."""

@@ -15,6 +15,7 @@ from kvagents.framework import (
     Plan,
     Role,
     Tie,
+    Withheld,
     checker_for,
 )
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
@@ -56,6 +57,12 @@ class Http(AgentKind[Resource]):
                 if value.current is not None:
                     readings[value.current] = forecast.at(now)
         return readings
+
+    def in_trial(self, path: Path, spec: Resource) -> Resource | Withheld:
+        """Make only GET requests."""
+        if spec.request.body:
+            return Withheld("a POST request may change something")
+        return spec
 
     async def run(self, path: Path, spec: Resource, link: Link) -> None:
         """Poll one resource."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, nullcontext
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path as FilePath
 from typing import Any, ClassVar, Final
@@ -54,6 +54,7 @@ class Spec:
     interval_s: float
     neighbours: bool
     root: Path = ROOT
+    feeds_dnsmasq: bool = True
 
 
 class _View:
@@ -222,13 +223,18 @@ class Inv(AgentKind[Spec | Person]):
         """Provide an empty household."""
         return nullcontext(Household())
 
+    def in_trial(self, path: Path, spec: Spec | Person) -> Spec | Person:
+        """Look who is at home, and leave dnsmasq alone."""
+        return replace(spec, feeds_dnsmasq=False) if isinstance(spec, Spec) else spec
+
     async def run(self, path: Path, spec: Spec | Person, link: Link) -> None:
         """Run a person, or the agent's own parts side by side, so that a missing lease file stops nothing else."""
         household: Household = link.shared
         if isinstance(spec, Person):
             await household.run(spec, link)
             return
-        view, feeds = _View(), "dnsmasq" in link.machine.options
+        view = _View()
+        feeds = spec.feeds_dnsmasq and "dnsmasq" in link.machine.options
         link.begin(path / (part,) for part in ("check", "seen", *(("dnsmasq", "reload") if feeds else ())))
         unsubscribe = link.subscribe(INV, view.hear, below=True)
         try:

@@ -23,6 +23,7 @@ from kvagents.framework import (
     Terms,
     Tie,
     Use,
+    Withheld,
     checker_for,
     plan_bindings,
 )
@@ -71,6 +72,10 @@ class Job(AgentKind[Spec]):
             yield Use(path, READS, spec.when, is_needed=True)
         if spec.result is not None:
             yield Use(path, WRITES, spec.result, below=True)
+
+    def in_trial(self, path: Path, spec: Spec) -> Withheld:
+        """Run no program."""
+        return Withheld("a program can do anything")
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Run one job whenever it is due. Unless it runs on each host, this host must hold its claim."""

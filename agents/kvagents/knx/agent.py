@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
 from typing import Any, ClassVar
 
 from kvagents.framework import (
@@ -79,6 +80,10 @@ class Knx(AgentKind[Binding]):
         """Write the telegrams of one group address to the tree."""
         assert isinstance(spec, KnxPoint)
         return ServedPoint(spec, link, link.shared).begin()
+
+    def in_trial(self, path: Path, spec: Binding) -> Binding:
+        """Leave read requests to the old controller."""
+        return replace(spec, respond=False) if isinstance(spec, KnxPoint) else spec
 
     async def run(self, path: Path, spec: Binding, link: Link) -> None:
         """Serve one group address, keep the log, or exchange single telegrams."""

@@ -17,6 +17,8 @@ from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import EVENT, SEND, TelegramExchange
 from kvagents.knx.datapoints import Datapoint, Payload, address_number, address_text, type_number
 from kvnode.client import EventItem, KvError
+from kvnode.data._trial import HELD_BACK
+from kvnode.data.errors import Severity
 
 MAX_WAITING: Final = 1000
 """The most telegrams that may wait, in each direction."""
@@ -109,6 +111,9 @@ class Exchange:
 
     async def _send(self, request: Any) -> None:
         place = self._link.path / "sends"
+        if self._link.in_trial(SEND):
+            self._link.failed(place, "trial", HELD_BACK.message, Severity.WARNING)
+            return
         try:
             if not isinstance(request, dict):
                 raise ValueError(f"expected a map such as {{address: 1/2/3, payload: 1}}, not {shown(request)}")

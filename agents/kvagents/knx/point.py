@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
 import anyio
 
 from kvagents.framework import ConversionError, Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.driving.held_back import show_state
 from kvagents.framework.planning.habits import PATIENCE_S
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
@@ -112,6 +114,9 @@ class ServedPoint:
         if heard.payload is not None and not heard.is_answer:
             for entry in (self._point.path, *self._point.siblings):
                 self._link.outputs.operated(entry)
+            if self._feed is None and self._point.output is not None:
+                with suppress(ValueError, Failed):
+                    show_state(self._link, self._point.output, self._point.datapoint.decode(heard.payload))
 
     @property
     def _is_button(self) -> bool:

@@ -19,6 +19,7 @@ from kvagents.framework import (
     Plan,
     Role,
     Tie,
+    Withheld,
     attribute_errors,
     checker_for,
     local_bus,
@@ -88,6 +89,12 @@ class Meter(AgentKind[MeterSpec]):
         """The line, which only one agent can read."""
         address = spec.line.address
         return local_bus(spec.line.device) if address is None else network_bus(address.host, address.port)
+
+    def in_trial(self, path: Path, spec: MeterSpec) -> MeterSpec | Withheld:
+        """Listen to network adapters."""
+        if spec.line.address is None:
+            return Withheld("only one program can read a serial port")
+        return spec
 
     async def run(self, path: Path, spec: MeterSpec, link: Link) -> None:
         """Read the meter until cancelled."""

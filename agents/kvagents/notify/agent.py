@@ -40,6 +40,7 @@ from kvagents.framework.toolbox.inbox_writes import open_question
 from kvagents.notify.answers import Answers
 from kvagents.notify.config import Channel, Ntfy, PushService, read_channel
 from kvagents.notify.delivery import check_allowed, deliver
+from kvagents.notify.inbox_only import fill_inbox
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
 from kvagents.notify.outbox import Outbox, Parcel
 from kvagents.notify.questions import Questions, entry_for
@@ -96,10 +97,18 @@ class Notify(AgentKind[Channel]):
         """Provide a bot. It contacts Telegram only while a question is open."""
         return nullcontext(Bot())
 
+    def in_trial(self, path: Path, spec: Channel) -> Channel:
+        """Put the messages into the inbox."""
+        return spec
+
     async def run(self, path: Path, spec: Channel, link: Link) -> None:
         """Serve one channel."""
-        async with binding_state(link, STATES / path[2:]) as state, HttpClient(link.machine) as http:
-            await _Sender(spec, link, state, http).run()
+        while True:
+            with link.outputs.trial.until_changed(path) as is_held_back:
+                if is_held_back:
+                    await fill_inbox(spec, link)
+                async with binding_state(link, STATES / path[2:]) as state, HttpClient(link.machine) as http:
+                    await _Sender(spec, link, state, http).run()
 
 
 def _sender_of(event: EventItem) -> str:

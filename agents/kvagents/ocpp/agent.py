@@ -20,6 +20,7 @@ from kvagents.framework import (
     Plan,
     Role,
     Tie,
+    Withheld,
     checker_for,
     network_bus,
     path_text,
@@ -74,6 +75,10 @@ class Ocpp(AgentKind[Charger]):
         """Start the server."""
         assert isinstance(connection.spec, Address)
         return serve(connection.spec, machine.options.get("certfile"), machine.options.get("keyfile"))
+
+    def in_trial(self, path: Path, spec: Charger) -> Withheld:
+        """Accept no wallbox."""
+        return Withheld("a wallbox talks OCPP to only one server")
 
     async def run(self, path: Path, spec: Charger, link: Link) -> None:
         """Serve one wallbox until it hangs up."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
 from functools import partial
 from typing import ClassVar
 
@@ -78,6 +79,10 @@ class OneWire(AgentKind[Reads]):
         """Poll an owserver. Raises :class:`~.bus.ServerError` when it is gone."""
         assert isinstance(connection.spec, Polled)
         return Owserver.polling(connection.spec)
+
+    def in_trial(self, path: Path, spec: Reads) -> Reads:
+        """Read the devices, and leave their settings and latches as they are."""
+        return replace(spec, may_write=False)
 
     async def run(self, path: Path, spec: Reads, link: Link) -> None:
         """Read devices, and set those that have outputs."""

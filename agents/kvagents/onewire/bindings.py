@@ -30,6 +30,7 @@ class Reads:
     polled: Polled
     devices: tuple[DevicePlan, ...] = ()
     found: ServerPlan | None = None
+    may_write: bool = True
 
 
 def bindings(servers: Mapping[Path, ServerPlan], entries: Iterable[Path]) -> dict[Path, Reads]:

@@ -6,7 +6,7 @@ import logging
 import random
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final, Self
 
@@ -104,6 +104,8 @@ class Owserver:
             return None
 
     def _add(self, plan: DevicePlan, reads: Reads, link: Link) -> None:
+        if not reads.may_write:
+            plan = replace(plan, settings=replace(plan.settings, precision=None, low=None, high=None, set_alarm=None))
         given = plan.input
         self._readers[plan.key] = _Reader(reads, link, plan, None if given is None else Feed(link, given))
         self._poller.add(plan)
@@ -158,7 +160,9 @@ class Owserver:
             elif reading is not None and reader is not None:
                 reader.link.works(reader.plan.path)
         for rom, bus in alarmed.items():
-            await _end_alarm(rom, bus, session)
+            readers = [reader for key, reader in self._readers.items() if key[0] == rom] or self._readers.values()
+            if readers and all(reader.reads.may_write for reader in readers):
+                await _end_alarm(rom, bus, session)
         return found
 
     def _report(self, failure: Failure) -> None:

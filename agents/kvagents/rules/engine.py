@@ -260,9 +260,11 @@ class Engine:
                     running.mark_dirty(chain if is_following else ())
                     self._dirty[dependent] = None
 
-    def hear_event(self, path: Path, value: Any, now: datetime, author: str = "") -> None:
+    def hear_event(
+        self, path: Path, value: Any, now: datetime, author: str = "", *, only_on_trial: bool = False
+    ) -> None:
         """Trigger the rules that wait for events at `path`."""
-        self._trigger(path, Trigger(value, None), now, author)
+        self._trigger(path, Trigger(value, None), now, author, only_on_trial=only_on_trial)
 
     def hear_missed(self, rule: Path, seen: Mapping[Path, Any], now: datetime) -> None:
         """Trigger one rule for each value of its ``when`` that differs from the last one that another host has seen."""
@@ -295,7 +297,9 @@ class Engine:
             if entry in (running.given.get(QUESTION), running.given.get(TWIN)):
                 self._dirty[path] = None
 
-    def _trigger(self, path: Path, trigger: Trigger, now: datetime, author: str) -> None:
+    def _trigger(
+        self, path: Path, trigger: Trigger, now: datetime, author: str, *, only_on_trial: bool = False
+    ) -> None:
         chain = self._outputs.chains.leading_to(path, now, trigger.value)
         trigger = trigger._replace(path=path, is_foreign=not chain and author.startswith(AUTHOR))
         dependents = (self._rules[dependent] for dependent in self._dependents.get(path, ()))
@@ -304,6 +308,8 @@ class Engine:
             for one in dependents
             if path in one.rule.when.values() and path not in one.rule.weeks and one.rule.matches(trigger.value)
         ]
+        if only_on_trial:
+            rules = [running for running in rules if running.rule.is_on_trial]
         for running in (one for one in rules if one.rule.takes_first):
             running.state.heard.setdefault(path, Heard(trigger.value, now))
         if rules:

@@ -96,6 +96,8 @@ class Facts:
         self._records: Final[dict[Path, dict[str, Record]]] = {}
         """The recent past of each path that has been asked for, by the key of its period."""
         self.own_writes: Final = OwnWrites()
+        self.before_race: Callable[[Rule, Path], Any] = lambda rule, path: None
+        """Gives a rule on trial the value of its output from before the old controller's reaction, if any."""
         self.explained: Final[set[Path]] = set()
         """The computed values that have no result for an :class:`Explained` cause."""
         self.first_date = datetime.fromtimestamp(SET_SINCE_S, UTC)
@@ -186,6 +188,8 @@ class Facts:
 
     def _seen_by(self, rule: Rule, what: Path | Aggregate) -> Fact:
         """Prefer what rules have just written, except for the rule's cause, which only the node may change."""
+        if rule.is_on_trial and isinstance(what, Path) and (before := self.before_race(rule, what)) is not None:
+            return replace(self[what], value=before)
         written = self.own_writes.get(rule, what) if isinstance(what, Path) else None
         if written is None or what in rule.triggers:
             return self[what]

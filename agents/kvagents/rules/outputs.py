@@ -164,6 +164,9 @@ class Outputs:
         for other in self.writers(write.device):
             if other is not running and other.keeps_note_of(write.path):
                 return other.state.earlier[write.path]
+        if running.rule.is_on_trial and write.command != write.path:
+            before = self._facts.before_race(running.rule, write.path)
+            return self._facts[write.path].value if before is None else before
         wishes = [
             bid for bid in self.in_force(write.device, now) if self.listeners.will_grant(bid.write, bid.want, now)
         ]

@@ -206,6 +206,8 @@ class Rule:
     place: Place = NOWHERE
     is_safety: bool = False
     """If True, ``do`` places safety holds."""
+    is_on_trial: bool = False
+    """If True, its commands and events reach nothing; see :mod:`.trial.shadow`."""
     match: Mapping[str, Any] = field(default_factory=dict)
     """The fields that an event must have to trigger the rule."""
     computes: bool = False

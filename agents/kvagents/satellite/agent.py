@@ -19,6 +19,7 @@ from kvagents.framework import (
     Plan,
     Role,
     Tie,
+    Withheld,
     checker_for,
     path_text,
 )
@@ -66,6 +67,10 @@ class Satellite(AgentKind[Board]):
         if "listen" not in machine.options:
             raise Failed("listen", "boards on TCP need an agent that listens; start it with --listen 0.0.0.0")
         return listening(machine.options["listen"])
+
+    def in_trial(self, path: Path, spec: Board) -> Withheld:
+        """Leave the boards alone."""
+        return Withheld("a board sets its outputs as soon as it gets its configuration")
 
     async def run(self, path: Path, spec: Board, link: Link) -> None:
         """Keep a board connected."""

@@ -29,6 +29,7 @@ from kvagents.framework import (
     Role,
     Tie,
     Use,
+    Withheld,
     network_bus,
 )
 from kvagents.framework.past.track import DAY, SECOND
@@ -128,6 +129,12 @@ class Series(AgentKind[Target]):
         local = copy(self)
         local._has_servers = False
         return local
+
+    def in_trial(self, path: Path, spec: Target) -> Target | Withheld:
+        """Record only in the embedded store."""
+        if spec.server is not None:
+            return Withheld("it writes to another server")
+        return spec
 
     async def run(self, path: Path, spec: Target, link: Link) -> None:
         """Serve one store."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from contextlib import AbstractAsyncContextManager
+from dataclasses import replace
 from functools import partial
 from typing import ClassVar
 
@@ -80,7 +81,11 @@ class Wago(AgentKind[WagoPoint]):
         """Connect to a controller."""
         host = connection.spec
         assert isinstance(host, ControllerConfig)
-        return connect(str(host.address), poll_s=host.poll_s, ping_s=host.ping_s)
+        return connect(str(host.address), poll_s=host.poll_s if host.may_write else None, ping_s=host.ping_s)
+
+    def in_trial(self, path: Path, spec: WagoPoint) -> WagoPoint:
+        """Leave the sampling rate alone, which all clients of a controller share."""
+        return replace(spec, host=replace(spec.host, may_write=False))
 
     async def run(self, path: Path, spec: WagoPoint, link: Link) -> None:
         """Serve one channel."""

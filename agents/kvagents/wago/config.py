@@ -22,6 +22,7 @@ class ControllerConfig:
     address: Address
     poll_s: float
     ping_s: float
+    may_write: bool = True
 
 
 Host = ControllerConfig  # its former name

@@ -53,7 +53,9 @@ class Switch:
                 forgets = job.mode == "write"
                 await drive(self._link, job.output, self._apply, read=self._read, resume=resume, forgets=forgets)
         finally:
-            if job.mode == "pulse" and not self._link.is_configured:  # or it would pulse forever
+            if (
+                job.mode == "pulse" and point.host.may_write and not self._link.is_configured
+            ):  # or it would pulse forever
                 with anyio.move_on_after(LAST_ACT_S, shield=True), suppress(Failed):
                     await self._controller.write(point.channel, point.active_low)
 

@@ -12,8 +12,12 @@ from anyio.streams.memory import MemoryObjectSendStream
 
 from kvagents.framework import Failed, Feed, Link, Lost, WatchItem, shown
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.driving.held_back import show_state
 from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.toolbox.inbox_writes import keep_unsent
+from kvagents.framework.toolbox.moved_in import CALLED
 from kvagents.hass.adopted.config import CALLS, EVENTS, NOTIFY, TRIGGERS, Adopted, ServiceCalls, is_allowed
+from kvagents.hass.adopted.helpers import MirroredHelper
 from kvagents.hass.adopted.parts import (
     UNAVAILABLE,
     UNCHANGED,
@@ -28,6 +32,8 @@ from kvagents.hass.adopted.parts import (
 from kvagents.hass.adopted.states import EntityWatch, States
 from kvnode.client import EventItem, KvError
 from kvnode.core.path import Path
+from kvnode.data._trial import HELD_BACK
+from kvnode.data.errors import Severity
 from kvnode.data.text.value_text import to_data
 
 MAX_WAITING: Final = 100
@@ -53,7 +59,9 @@ class AdoptedPoint:
         """Run until cancelled."""
         if self._spec.input is not None and self._spec.input.details.category is not None:
             self._link.reporter.may_stay_empty(self._spec.input.dest)
-        with self._states.watching(self._watch):
+        with self._states.watching(self._watch), ExitStack() as stack:
+            if self._feed is None and self._part.kind in ("button", "move"):
+                stack.enter_context(self._states.overhearing(self._overhear))
             if self._spec.output is None:
                 await anyio.sleep_forever()
             else:
@@ -68,6 +76,18 @@ class AdoptedPoint:
                     tells_absence=True,
                     sends_once=self._states.is_silent(self._watch),
                 )
+
+    def _overhear(self, service: str, data: Mapping[str, Any]) -> None:
+        """Show an action that Home Assistant has taken itself, so that a trial can compare it."""
+        state, named = self._states.state_of(self._watch), data.get("entity_id")
+        is_named = self._watch.entity in (named if isinstance(named, list) else [named])
+        if not is_named or state is None or self._part.call is None or self._spec.output is None:
+            return
+        for value in (True, False):
+            if service == f"{self._spec.domain}.{self._part.call(value, state)[0]}":
+                with suppress(Failed):
+                    show_state(self._link, self._spec.output, value)
+                return
 
     def _reachable(self, state: EntityState | None) -> EntityState:
         if state is None:
@@ -155,11 +175,13 @@ class ServiceBridge:
 
             def hear(item: WatchItem) -> None:
                 if isinstance(item, EventItem) and len(item.path) == len(CALLS) + 2:
-                    tasks.start_soon(self._call, f"{item.path[-2]}.{item.path[-1]}", item.value, item.author)
+                    tasks.start_soon(self._call, f"{item.path[-2]}.{item.path[-1]}", item.value, item)
 
             def hear_message(item: WatchItem) -> None:
-                if isinstance(item, EventItem):
-                    tasks.start_soon(self._call, f"notify.{item.path[-1]}", _notification(item.value), item.author)
+                if isinstance(item, EventItem) and self._link.in_trial(item.path):
+                    keep_unsent(self._link, item.path, item.value, item.author)
+                elif isinstance(item, EventItem):
+                    tasks.start_soon(self._call, f"notify.{item.path[-1]}", _notification(item.value), item)
 
             with ExitStack() as stack:
                 for name in self._spec.notify:
@@ -169,10 +191,31 @@ class ServiceBridge:
                     await self._states.forward(event_type, partial(self._enqueue, queue, EVENTS / (event_type,)))
                 for name, trigger in self._spec.triggers.items():
                     await self._forward_trigger(name, trigger, partial(self._enqueue, queue, TRIGGERS / (name,)))
+                tasks.start_soon(self._serve_trial, queue)
                 self._link.facts(allows=list(self._allowed))
                 self._link.up()
                 async for path, data in events:
                     await self._send(path, data)
+
+    async def _serve_trial(self, queue: MemoryObjectSendStream[tuple[Path, Any]]) -> None:
+        """During a trial, mirror the helpers, and report Home Assistant's own calls of the services that rules may call."""
+
+        def overhear(service: str, data: Mapping[str, Any]) -> None:
+            if is_allowed(service, self._allowed):
+                public = {key: value for key, value in data.items() if key != "code"}
+                self._enqueue(queue, CALLED / tuple(service.split(".")), public)
+
+        while True:
+            with self._link.outputs.trial.until_changed() as is_trial:
+                if not is_trial:
+                    await anyio.sleep_forever()
+                with self._reported_at(self._link.path / ("calls",)):
+                    await self._states.follow_calls()
+                with self._states.overhearing(overhear):
+                    async with anyio.create_task_group() as tasks:
+                        for entity, path in self._spec.helpers.items():
+                            tasks.start_soon(MirroredHelper(entity, path, self._link).run)
+                        await anyio.sleep_forever()
 
     async def _forward_trigger(self, name: str, trigger: Mapping[str, Any], hear: Callable[[Any], None]) -> None:
         """A device that has been removed costs only its own triggers."""
@@ -191,7 +234,10 @@ class ServiceBridge:
         else:
             self._link.works(place)
 
-    async def _call(self, service: str, data: Any, author: str) -> None:
+    async def _call(self, service: str, data: Any, event: EventItem) -> None:
+        if self._link.in_trial(event.path):
+            self._link.failed(self._link.path / (service,), "trial", HELD_BACK.message, Severity.WARNING)
+            return
         with self._reported_at(self._link.path / (service,)):
             if not is_allowed(service, self._allowed):
                 raise Failed("not_allowed", f"{service} is not allowed; run the agent with --allow {service}")
@@ -199,7 +245,7 @@ class ServiceBridge:
                 raise Failed("bad_value", f"{service} takes a map, not {shown(data)}")
             if not self._calls.available_tokens:
                 raise Failed("too_many", f"{service} is not called: {MAX_WAITING} calls are in progress")
-            async with self._calls, self._turn(author):
+            async with self._calls, self._turn(event.author):
                 await self._states.api.call(service, to_data(self._with_present_names(data)))
 
     @asynccontextmanager

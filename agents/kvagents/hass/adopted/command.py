@@ -14,9 +14,9 @@ from kvagents.framework.cli.console import Console, PathParam, command, failures
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.framework.cli.storing import store
 from kvagents.framework.toolbox.adoption import element_of
-from kvagents.framework.toolbox.moved_in import UNCONNECTED, load_awaited
+from kvagents.framework.toolbox.moved_in import REPORT, UNCONNECTED, entity_path, load_awaited
 from kvagents.hass.adopted.api import Api, Login, connected, login_for
-from kvagents.hass.adopted.config import ADOPTED, TRIGGERS, read_plan
+from kvagents.hass.adopted.config import ADOPTED, MIRRORED, TRIGGERS, read_plan
 from kvagents.hass.adopted.entries import Adoption, Entity, choose, entities_of, is_named, trigger_entries
 from kvagents.hass.adopted.gaps import Gaps, read_house, token_in_house, without_channels
 from kvagents.hass.adopted.parts import EntityState
@@ -91,7 +91,7 @@ async def _in_tree(console: Console, root: Path, below: Path) -> _House:
     return _House(entries, taken, gaps)
 
 
-def _login(url: str, agent: str, secrets: str | None, into: FilePath | None) -> Login:
+def find_login(url: str, agent: str, secrets: str | None, into: FilePath | None) -> Login:
     """Find the token with the agent, or else in the house's folder. Raises Failed."""
     try:
         return login_for(url, Machine(default_data("hass", agent), FilePath(secrets) if secrets else None))
@@ -142,7 +142,7 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
     """
     root = ROOT / ("hass", agent, ADOPTED)
     fills_gaps = not (given["entity"] or given["area"] or given["device"] or given["event"])
-    is_offline = fills_gaps and into is not None and (into / UNCONNECTED).is_file()
+    is_offline = fills_gaps and into is not None and _is_imported(into)
     if into is not None and is_offline:
         with failures_as(click.ClickException):
             files = read_house(into)
@@ -154,12 +154,13 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
         raise click.UsageError("name entities, or use --area or --device; '*' takes all entities")
     server = _server(root, old.get(root), given["url"], {*given["event"], *gaps.events})
     with failures_as(click.ClickException):
-        found = await _ask(_login(server["url"], agent, given["secrets"], into), given["device"], gaps)
+        found = await _ask(find_login(server["url"], agent, given["secrets"], into), given["device"], gaps)
         chosen = choose(found.entities, given["area"], found.devices, given["entity"])
     if triggers := trigger_entries(found.triggers, server.get("triggers", {}), gaps.triggers):
         server["triggers"] = triggers
     if found.notify:
         server["notify"] = sorted({*server.get("notify", ()), *found.notify})
+    server |= _imported_helpers(found.entities, old, gaps) if is_offline else {}
     own = {path: old[path] for path in old if path.is_below(root)}
     adoption = Adoption(root, below, found.degrees, own, house.taken, gaps.entities)
     if fills_gaps:
@@ -180,6 +181,17 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
     points = counted(len(adoption.paths), "entity", "entities")
     skipped = sum(row["skipped"] is not None for row in rows)
     click.echo(f"{'would adopt' if dry_run else 'adopted'} {points}; {skipped} skipped", err=True)
+
+
+def _is_imported(folder: FilePath) -> bool:
+    return (folder / UNCONNECTED).is_file() or (folder / REPORT).is_file()
+
+
+def _imported_helpers(entities: Sequence[Entity], entries: Collection[Path], gaps: Gaps) -> dict[str, Any]:
+    """Return the attribute for the helpers of which the house has a copy."""
+    names = [entity.name for entity in entities if entity.domain in MIRRORED and entity.name not in gaps.entities]
+    helpers = {name: str(entity_path(name)) for name in names if ABOUT / entity_path(name) in entries}
+    return {"helpers": helpers} if helpers else {}
 
 
 def _rows(

@@ -45,6 +45,16 @@ TRIGGERS: Final = EVENTS / ("device",)
 """A device trigger sends an event at its name below this path."""
 NOTIFY: Final = Path(("home", "notify"))
 """A message at ``NAME`` below this path can go to the service ``notify.NAME``."""
+MIRRORED: Final = (
+    "counter",
+    "input_boolean",
+    "input_button",
+    "input_datetime",
+    "input_number",
+    "input_select",
+    "input_text",
+)
+"""The helpers whose copies follow Home Assistant during a trial."""
 _CLASSES: Final = {"scene": "scene", "lock": "lock", "valve": "valve", "person": "person", "device_tracker": "person"}
 """The domains that say more than any device class of theirs."""
 
@@ -83,6 +93,8 @@ class ServiceCalls:
     """The device triggers to forward, by name."""
     notify: tuple[str, ...] = ()
     """The notify services that deliver the messages at their names."""
+    helpers: Mapping[str, Path] = field(default_factory=dict)
+    """The copies of imported helpers, by entity."""
 
 
 def is_allowed(service: str, allowed: Iterable[str]) -> bool:
@@ -117,7 +129,11 @@ def _read(config: Config, path: Path) -> Adopted | ServiceCalls | None:
     server = Connection(config.root, config.own(config.root)["url"].rstrip("/"))
     if path == config.root:
         events, notify = (tuple(attributes.get(key, ())) for key in ("events", "notify"))
-        return ServiceCalls(server, events, attributes.get("triggers", {}), notify)
+        helpers = {entity: attribute_path("helpers", text) for entity, text in attributes.get("helpers", {}).items()}
+        for entity in helpers:
+            if entity.partition(".")[0] not in MIRRORED:
+                raise AttributeProblem("helpers", f"{entity} is not of one of these domains: {', '.join(MIRRORED)}")
+        return ServiceCalls(server, events, attributes.get("triggers", {}), notify, helpers)
     entity, name = attributes.get("entity", ""), attributes["part"]
     parts = PARTS.get(entity.partition(".")[0])
     if parts is None:

@@ -124,6 +124,11 @@ def _text(state: EntityState) -> str:
     return state.text
 
 
+def _time(state: EntityState) -> str:
+    """Read an ``input_datetime``. A time of day is written as in the tree."""
+    return state.text if state.attributes.get("has_date") else state.text.removesuffix(":00")
+
+
 def _attribute(name: str, otherwise: Any = None) -> Callable[[EntityState], Any]:
     return lambda state: otherwise if state.attributes.get(name) is None else _as_number(state.attributes[name])
 
@@ -191,6 +196,11 @@ def switch_light(features: Mapping[str, Any], state: EntityState) -> Call:
     return "turn_on", data
 
 
+def _set_time(value: Any, state: EntityState) -> Call:
+    key = "".join(part for part in ("date", "time") if state.attributes.get(f"has_{part}"))
+    return "set_datetime", {key: str(value)}
+
+
 def _move_cover(value: Any, state: EntityState) -> Call:
     position = _whole(value)
     if state.supports(SET_POSITION):
@@ -232,13 +242,14 @@ PARTS: Final[Mapping[str, Mapping[str, AdoptedPart]]] = {
     "sensor": {STATE: AdoptedPart(None, _sensor)},
     **{domain: {STATE: AdoptedPart(None, _ON)} for domain in ("binary_sensor", "calendar", "schedule", "update")},
     **dict.fromkeys(("switch", "input_boolean", "siren", "humidifier", "remote"), _SWITCH),
-    **dict.fromkeys(("number", "input_number"), _NUMBER),
+    **dict.fromkeys(("number", "input_number", "counter"), _NUMBER),
+    "input_datetime": {STATE: AdoptedPart("text", _time, _set_time)},
     **dict.fromkeys(("select", "input_select"), _SELECT),
     **dict.fromkeys(("text", "input_text"), _TEXT),
     **dict.fromkeys(("person", "device_tracker"), _PERSON),
     **dict.fromkeys(("button", "input_button"), _button("press")),
     **dict.fromkeys(("scene", "script"), _button("turn_on")),
-    **dict.fromkeys(("alarm_control_panel", "lawn_mower", "water_heater", "weather"), _STATUS),
+    **dict.fromkeys(("alarm_control_panel", "lawn_mower", "timer", "water_heater", "weather"), _STATUS),
     "zone": {STATE: AdoptedPart(None, lambda state: _as_number(state.text))},
     "media_player": {
         **_STATUS,

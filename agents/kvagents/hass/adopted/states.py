@@ -40,6 +40,8 @@ _MAY_LOSE: Final = (
 )
 """The integrations whose switches report their real state, over a link that can lose a command after the call."""
 
+HearCall = Callable[[str, Mapping[str, Any]], None]
+"""Gets a service and its data."""
 Hear = Callable[[EntityState | None, EntityState | None], None]
 """Gets the previous state if this is a change, and the present one if the entity exists."""
 
@@ -76,6 +78,8 @@ class States:
         self._gathered: dict[str, tuple[EntityState, EntityState]] = {}
         self._has_gathered = anyio.Event()
         self._events: Final[dict[str, Callable[[Any], None]]] = {}
+        self._call_listeners: Final[list[HearCall]] = []
+        self._follows_calls = False
 
     async def load(self) -> None:
         """Subscribe, and wait for all states. Raises Failed."""
@@ -110,6 +114,27 @@ class States:
     async def forward_trigger(self, trigger: Mapping[str, Any], hear: Callable[[Any], None]) -> None:
         """Like :meth:`forward`, for a device trigger. `hear` gets True."""
         await self._subscribe("subscribe_trigger", lambda event: hear(True), trigger=dict(trigger))
+
+    async def follow_calls(self) -> None:
+        """Have Home Assistant report the services that it calls, from now on. Raises Failed."""
+        if not self._follows_calls:
+            await self.api.ask("subscribe_events", self._called, event_type="call_service")
+            self._follows_calls = True
+
+    def _called(self, event: Mapping[str, Any]) -> None:
+        self._pass_on()
+        call = event["data"]
+        for hear in self._call_listeners:
+            hear(f"{call['domain']}.{call['service']}", call.get("service_data") or {})
+
+    @contextmanager
+    def overhearing(self, hear: HearCall) -> Iterator[None]:
+        """Pass the calls to `hear` until the block ends, as far as they are followed."""
+        self._call_listeners.append(hear)
+        try:
+            yield
+        finally:
+            self._call_listeners.remove(hear)
 
     async def _subscribe(self, request: str, hear: Callable[[Any], None], **fields: Any) -> None:
         def take(event: Any) -> None:

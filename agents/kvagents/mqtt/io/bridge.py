@@ -22,6 +22,7 @@ import anyio
 
 from kvagents.framework import Failed, Link, WatchItem, first_error, value_at
 from kvagents.framework.toolbox.tls import client_context
+from kvagents.mqtt.adoption import shelly
 from kvagents.mqtt.codec import Connect, Property, Publish, Subscription
 from kvagents.mqtt.codec.properties import PASSED_ON, property_bytes
 from kvagents.mqtt.config import Bridge, Exchange
@@ -37,6 +38,7 @@ from kvagents.mqtt.tree.records import AT_MOST_ONCE, event_message, event_value,
 from kvagents.mqtt.tree.view import RETAINED
 from kvnode.client import AckTimeout, Change, Del, EventItem, KvError, NotFound, Put, Uptodate
 from kvnode.core.path import Path
+from kvnode.data.hosts import agent_of
 
 log: Final = logging.getLogger(__name__)
 
@@ -63,7 +65,9 @@ async def run_bridge(path: Path, spec: Bridge, link: Link, events: OwnEvents) ->
     ends = [events.subscribe(link, top, bridge.hear, below=True) for top in tops]
     link.up()
     try:
-        await link.keep(path, bridge.serve)
+        while True:
+            with link.outputs.trial.until_changed(path):  # then the two sides are reconciled
+                await link.keep(path, bridge.serve)
     finally:
         bridge.leave()
         for end in ends:
@@ -131,14 +135,24 @@ class _Bridge:
         if not isinstance(item, (Change, EventItem)) or (topic := topic_of(item.path)) is None:
             return
         if isinstance(item, EventItem):
-            if item.author != self._author and (packet := self._packet(event_message(topic, item.value))):
+            may_leave = item.author != self._author and not self._is_held_back(item)
+            if may_leave and (packet := self._packet(event_message(topic, item.value))):
                 self._outbox.add_live(packet, is_once=AT_MOST_ONCE in item.author)
         elif any(exchange.to_there(topic) for exchange in self._spec.exchanges):
             if topic in self._here and self._here[topic].dot == item.dot:
                 return  # a repeated snapshot
             self._here[topic] = item
-            if not self._incomplete and (item.author != self._author or self._outbox.holds(topic)):
+            is_news = not self._incomplete and (item.author != self._author or self._outbox.holds(topic))
+            if is_news and not self._is_held_back(item):
                 self._queue(topic)
+
+    def _is_held_back(self, item: Change | EventItem) -> bool:
+        """Return True for a message that a trial keeps here. The agent's own have passed the trial already."""
+        if not self._link.in_trial(item.path):
+            return False
+        is_own = not item.author or agent_of(item.author) == self._link.reporter.book.subsystem
+        is_own_record = item.path.is_below(path_of(shelly.PREFIX))
+        return not is_own or is_own_record
 
     def _queue(self, topic: str) -> None:
         change = self._here[topic]
@@ -247,6 +261,9 @@ class _Bridge:
                 there[topic] = message
             elif topic is not None:
                 live.append(message)
+        if self._link.in_trial():
+            await self._take([*there.values(), *live])
+            return
         gone = self._pass_on_deletions(own | there)
         for topic in reconciled(self._here, there, seen, self._author, self._is_known_there):
             if topic not in gone:

@@ -1,0 +1,32 @@
+"""A channel during a trial: its messages go to the inbox, and no service is contacted."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+
+import anyio
+
+from kvagents.framework import Link, WatchItem
+from kvagents.framework.toolbox.inbox import asks, is_answer
+from kvagents.framework.toolbox.inbox_writes import keep_unsent
+from kvagents.notify.config import Channel
+from kvnode.client import EventItem
+from kvnode.core.path import Pattern
+
+
+async def fill_inbox(channel: Channel, link: Link) -> None:
+    """Run until cancelled."""
+    patterns = [Pattern(text) for text in channel.events]
+
+    def hear(item: WatchItem) -> None:
+        if not isinstance(item, EventItem) or not any(pattern.matches(item.path) for pattern in patterns):
+            return
+        is_in_inbox = asks(item.path, item.value) and "question" in item.value
+        if not is_in_inbox and not is_answer(item.path, item.value):
+            keep_unsent(link, item.path, item.value, item.author)
+
+    with ExitStack() as stack:
+        for top in {pattern.prefix for pattern in patterns}:
+            stack.callback(link.subscribe(top, hear, below=True))
+        link.up()
+        await anyio.sleep_forever()

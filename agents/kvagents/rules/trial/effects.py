@@ -1,0 +1,83 @@
+"""Says where the house shows the effect of a rule's action, and when two effects are the same. Pure."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import Any, Final
+
+from kvagents.framework.planning.fade import FADE
+from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S
+from kvagents.framework.toolbox.moved_in import CALLED, HOME
+from kvagents.rules.comparison import Expectation
+from kvagents.rules.rule import Rule, Send, Write
+from kvagents.rules.trial.shadow import real_path
+from kvnode.core.path import Path
+
+CALLS: Final = HOME / ("hass", "call")
+NOTIFY: Final = HOME / ("notify",)
+USUAL_S: Final = 10.0
+BY_THE_CLOCK_S: Final = 180.0
+"""Two controllers can differ by two minutes about the sunset."""
+
+
+def shown_at(act: Write | Send) -> Path:
+    """Return the path at which the same action of the old controller shows."""
+    if isinstance(act, Write):
+        return real_path(act.device) if act.habits.name == FADE else act.path
+    if act.path.is_below(CALLS):
+        return CALLED / act.path[len(CALLS) :]
+    if act.path[:-1] == NOTIFY:
+        return CALLED / ("notify", act.path[-1])
+    return act.path
+
+
+def device_of(act: Write | Send) -> Path:
+    """Return the path that the effects of an action have in common."""
+    return real_path(act.device) if isinstance(act, Write) else shown_at(act)
+
+
+def is_momentary(act: Write | Send) -> bool:
+    """Return True if an action leaves no state, so that each repetition counts."""
+    return isinstance(act, Send) or (act.is_action and act.habits.name != FADE)
+
+
+def patience(rule: Rule, act: Write | Send) -> timedelta:
+    """Return the time by which the house may be earlier or later."""
+    if rule.at or rule.during or rule.weeks:
+        return timedelta(seconds=BY_THE_CLOCK_S)
+    if isinstance(act, Send):
+        return timedelta(seconds=USUAL_S)
+    return timedelta(seconds=TRAVEL_S if act.habits.has_motor else PATIENCE_S.get(act.habits.kind or "", USUAL_S))
+
+
+def expectation_of(rule: Rule, act: Write | Send, value: Any, now: datetime) -> Expectation:
+    """Return what the house should show if the old controller does the same."""
+    path, within = shown_at(act), patience(rule, act)
+    if isinstance(act, Write) and act.habits.name == FADE:
+        return Expectation(now, path, act.habits.power(value), within)
+    if isinstance(act, Write) and path[0] != "mqtt":
+        return Expectation(now, path, value, within, act.habits.is_close)
+    if act.path.is_below(NOTIFY):
+        value = {"message": value.get("message") if isinstance(value, dict) else value}
+    return Expectation(now, path, value, within, _says)
+
+
+def _says(wanted: Any, found: Any) -> bool:
+    """Return True if a call or a message has the wanted content, however it is spelled."""
+    wanted, found = _plain(wanted), _plain(found)
+    if isinstance(wanted, dict) and isinstance(found, dict):
+        return all(_says(value, found.get(key)) for key, value in wanted.items())
+    return bool(wanted == found)
+
+
+def _plain(value: Any) -> Any:
+    if isinstance(value, list) and len(value) == 1:
+        value = value[0]
+    if isinstance(value, dict):
+        value = value.get("payload", value)
+    if isinstance(value, (str, bytes)):
+        with suppress(ValueError, RecursionError):
+            return json.loads(value)
+    return value

@@ -1,0 +1,93 @@
+"""The report of a trial, for the terminal and the page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any, Final
+
+from kvagents.framework.tree.reads import values_below
+from kvagents.rules.overview import RULES, RuleView, read_rules
+from kvagents.rules.trial.tally import Tally, tally_of
+from kvnode.client import Client
+from kvnode.core.path import Path
+from kvnode.data._trial import NOTICE, TRIAL, TRIED, HouseTrial, hand_overs_in
+from kvnode.data.literals import literal_text
+
+LOOPS: Final = "control loops (heat, ems, pid) cannot be compared: their next step depends on their last one"
+
+
+@dataclass(frozen=True, slots=True)
+class RuleResult:
+    """One rule in the report."""
+
+    view: RuleView
+    tally: Tally
+    is_handed_over: bool
+
+    def value(self) -> dict[str, Any]:
+        """Return the machine-readable form."""
+        view = self.view
+        facts = {"rule": view.name, "enabled": view.is_enabled, "problem": view.problem}
+        return facts | {"handed_over": self.is_handed_over} | self.tally.value()
+
+    def lines(self) -> Iterator[str]:
+        """Yield the verdict, and the differences below it."""
+        state = "handed over; " if self.is_handed_over else "" if self.view.is_enabled else "disabled; "
+        yield f"{self.view.name}: {state}{self.tally}"
+        if self.view.problem:
+            yield f"  error: {self.view.problem}"
+        for difference in self.tally.differences:
+            house = "did nothing" if difference.house is None else f"set {literal_text(difference.house)}"
+            would = "done nothing" if difference.would is None else f"set {literal_text(difference.would)}"
+            yield f"  {difference.time.astimezone():%Y-%m-%d %H:%M:%S}  {difference.cause}"
+            yield f"    {difference.path}: the house {house}, kvnode would have {would}"
+        if earlier := self.tally.differed - len(self.tally.differences):
+            yield f"  and {earlier} before these"
+
+
+@dataclass(frozen=True, slots=True)
+class TrialReport:
+    """The rules, those with differences first, and the other things that have been `handed_over`."""
+
+    is_on: bool
+    rules: list[RuleResult]
+    handed_over: list[Path]
+
+    def value(self) -> dict[str, Any]:
+        """Return the machine-readable form."""
+        rules = [rule.value() for rule in self.rules]
+        return {"trial": self.is_on, "rules": rules, "handed_over": list(map(str, self.handed_over))}
+
+    def lines(self) -> Iterator[str]:
+        """Yield the text for people."""
+        if not self.is_on:
+            yield "there is no trial; to start one, add trial: true to house.yaml and apply it"
+            return
+        yield NOTICE
+        for rule in self.rules:
+            yield from rule.lines()
+        for path in self.handed_over:
+            yield f"{path}: handed over"
+        yield LOOPS
+
+
+async def read_report(kv: Client) -> TrialReport:
+    """Read the report. Raises KvError."""
+    entries = await values_below(kv, TRIAL)
+    trial = HouseTrial.of(entries)
+    if not trial.is_on:
+        return TrialReport(False, [], [])
+    tallies = await values_below(kv, TRIED)
+    async with kv.tree(RULES) as rows:
+        written = {row.path: row.time async for row in rows}
+    results = []
+    for view in await read_rules(kv):
+        tally = Tally.from_value(tallies.get(tally_of(view.path)))
+        if tally.written != written.get(view.path):
+            tally = Tally()
+        if "compute" not in view.entry:
+            results.append(RuleResult(view, tally, not trial.holds_back(view.path)))
+    results.sort(key=lambda result: not result.tally.differed)
+    others = [hand_over.of for hand_over in hand_overs_in(entries).values() if not hand_over.of.is_below(RULES)]
+    return TrialReport(True, results, others)

@@ -1,0 +1,160 @@
+"""Hands things over and takes them back, in an order in which the two controllers never both act."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path as FilePath
+from typing import Any, Final, Self
+
+import anyio
+
+from kvagents.framework import Config, Failed, as_path
+from kvagents.framework.running.survey import Survey, by_agent, survey
+from kvagents.rules.catalogue import surroundings
+from kvagents.rules.checks import read_plan
+from kvagents.rules.rule import Rule
+from kvhouse.checks import RULES
+from kvhouse.commands.shared import ask_first
+from kvhouse.tree import read_tree, require_configuration, rows_below
+from kvhouse.trial import automations
+from kvhouse.trial.planning import by_reason, not_started
+from kvhouse.trial.subjects import Subjects, name_of
+from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.session import CommandSession
+from kvnode.client import Del, Put
+from kvnode.core.path import Path
+from kvnode.data._trial import TRIAL, HandOver, HouseTrial, hand_overs_in
+from kvnode.data.clock import SYSTEM
+from kvnode.data.sources import SOURCES, STATUS, state_of
+
+FOLLOW_S: Final = 30.0
+POLL_S: Final = 0.1
+
+
+@contextmanager
+def _asking_home_assistant(advice: str) -> Iterator[None]:
+    try:
+        yield
+    except Failed as error:
+        raise CliError(f"{error.message}; {advice}", Exit.REFUSED) from None
+
+
+@dataclass(frozen=True)
+class RunningTrial:
+    """A trial with the configuration of its house. Without a `folder`, Home Assistant is left alone."""
+
+    link: CommandSession
+    entries: dict[Path, Any]
+    survey: Survey
+    subjects: Subjects
+    folder: FilePath | None
+
+    @classmethod
+    async def read(cls, link: CommandSession, folder: FilePath | None) -> Self:
+        """Raises CliError if there is no trial."""
+        await require_configuration(link)
+        entries = (await read_tree(link)).values
+        if not HouseTrial.of(entries).is_on:
+            raise usage("there is no trial; to start one, add trial: true to house.yaml and apply it")
+        with link.limit():
+            tree = await surroundings(link.client)
+        rules: dict[Path, Rule] = {}
+        for root, own in by_agent(entries).items():
+            if root.is_below(RULES):
+                rules |= read_plan(Config(root, own, tree)).bindings
+        surveyed = survey(entries)
+        connections = automations.connections_in(entries).values()
+        mirrored = {as_path(path) for entry in connections for path in entry.get("helpers", {}).values()}
+        known = {Path(path[len(SOURCES) :]) for path in tree if path.is_below(SOURCES)} | mirrored
+        known |= {path for planned in surveyed.plans.values() for path in planned.plan.bindings}
+        return cls(link, entries, surveyed, Subjects(surveyed, rules, known, mirrored), folder)
+
+    async def hand_over(self, name: str, *, yes: bool) -> list[HandOver]:
+        """Ask, turn the automations off, and let first the devices and then the rules act. Raises CliError."""
+        wanted = self.subjects.hand_overs(self.subjects.find(name))
+        rules = [one.of for one in wanted if one.of.is_below(RULES)]
+        earlier = {one.of: one.automation for one in hand_overs_in(self.entries).values()}
+        places = {one.of: entry for entry, one in hand_overs_in(self.entries).items()}
+        with _asking_home_assistant("nothing was handed over; --leave-automations does without Home Assistant"):
+            login = automations.login_of(self.entries, self.folder) if rules and self.folder else None
+            running = {} if login is None else await automations.running_automations(login, rules)
+            wanted = [replace(one, automation=running.get(one.of) or earlier.get(one.of)) for one in wanted]
+            for line in self._consequences(wanted):
+                complain(line)
+            ask_first("hand over?", yes=yes)
+            if login is not None and running:
+                await automations.switch(login, list(running.values()), on=False)
+        devices_only = [replace(one, paths=one.paths[1:]) for one in wanted if one.of in rules and one.of not in places]
+        for step in filter(None, (devices_only, wanted)):
+            await self._write([Put(places.get(one.of, TRIAL / one.of), one.value()) for one in step])
+        return wanted
+
+    def _consequences(self, wanted: Sequence[HandOver]) -> Iterator[str]:
+        before = HouseTrial.of(self.entries)
+        after = replace(before, live=before.live.union(*(one.paths for one in wanted)))
+        if len(wanted) > 1:
+            yield "these rules share a script, a timer or a helper, so they go together"
+        for one in wanted:
+            if not one.of.is_below(RULES):
+                yield f"{one.of} will work as without a trial"
+                waiting = filter(after.holds_back, self.subjects.setting(one.of))
+                yield from (f"the rule {name_of(rule)} sets it, and stays on trial" for rule in waiting)
+                continue
+            yield f"{name_of(one.of)} will act, and takes along {', '.join(map(str, one.paths[1:]))}"
+            if one.automation is not None:
+                yield f"{one.automation} will be turned off in Home Assistant"
+            elif "__" not in str(one.of[-1]):  # an imported script or timer has no automation
+                yield f"turn off what {name_of(one.of)} replaces yourself, or both will act"
+        staying = not_started(self.survey, after)
+        starting = {path: why for path, why in not_started(self.survey, before).items() if path not in staying}
+        yield from (f"warning: this starts {line}" for line in by_reason(starting))
+
+    async def take_back(self, name: str, *, yes: bool) -> list[HandOver]:
+        """Ask, stop first the rules and then the devices, and turn the automations on. Raises CliError."""
+        present = hand_overs_in(self.entries)
+        subject = self.subjects.find(name, [one.of for one in present.values()])
+        touching = [one.of for one in present.values() if _overlaps(one, subject)]
+        group = {tied.of for of in touching for tied in self.subjects.hand_overs(of)}
+        ending = {entry: one for entry, one in present.items() if one.of in group}
+        if not ending:
+            raise CliError(f"{name_of(subject)} has not been handed over", Exit.NOT_FOUND)
+        turned_off = [one.automation for one in ending.values() if one.automation is not None]
+        with _asking_home_assistant("nothing was taken back; --leave-automations does without Home Assistant"):
+            login = automations.login_of(self.entries, self.folder) if turned_off and self.folder else None
+        complain(f"back on trial: {', '.join(name_of(one.of) for one in ending.values())}")
+        for automation in turned_off:
+            complain(f"{automation} {'stays off' if login is None else 'will be turned on'} in Home Assistant")
+        ask_first("take back?", yes=yes)
+        # A rule that stops in the middle of a run still needs its devices, to undo what it has begun.
+        await self._write([Put(entry, replace(one, paths=one.paths[1:]).value()) for entry, one in ending.items()])
+        await self._write([Del(entry) for entry in ending])
+        if login is not None:
+            with _asking_home_assistant(f"it was taken back, but turn on {', '.join(turned_off)} yourself"):
+                await automations.switch(login, turned_off, on=True)
+        return list(ending.values())
+
+    async def _write(self, writes: list[Put | Del]) -> None:
+        """Write hand-overs, and wait until the running agents follow them."""
+        with self.link.limit():
+            await self.link.client.batch(writes)
+        deadline = anyio.current_time() + FOLLOW_S
+        while behind := await self._agents_behind():
+            if anyio.current_time() > deadline:
+                complain(f"warning: no confirmation from {', '.join(behind)}; see kv agent list")
+                return
+            await anyio.sleep(POLL_S)
+
+    async def _agents_behind(self) -> list[str]:
+        trial = HouseTrial.of({path: row.value for path, row in (await rows_below(self.link, TRIAL)).items()})
+        behind = []
+        for path, row in (await rows_below(self.link, STATUS)).items():
+            is_running = state_of(row.value, SYSTEM.now()) == "running"
+            if is_running and row.value.get("trial") not in (None, trial.checksum):
+                behind.append("/".join(map(str, path[len(STATUS) :])))
+        return behind
+
+
+def _overlaps(hand_over: HandOver, subject: Path) -> bool:
+    return any(path.is_below(subject) or subject.is_below(path) for path in (hand_over.of, *hand_over.paths))
