@@ -45,6 +45,7 @@ async def init(
 
     With --from, the house is converted from Home Assistant's knx, modbus and mqtt sections, and its ESPHome boards,
     helpers, scenes and automations. import-report.txt says what works, and what is left to do. No node is needed.
+    Such a house starts as a trial, which switches nothing.
 
     Also writes a JSON Schema, which gives editors completion, and a .gitignore that keeps secrets out of git.
     """
@@ -64,7 +65,8 @@ async def init(
         report |= {"automations": found.outcome.counts(), "command": found.command}
         lines = [*(f"{what}: {count}" for what, count in found.counts.items()), str(found.outcome)]
         lines.append(f"read {folder / REPORT}: {len(found.to_do)} to do, {len(found.left)} left out")
-        lines.append(f"next: {found.command or f'kv up {folder} --simulate'}")
+        lines.append("the house starts as a trial, which switches nothing; kv trial report compares its rules")
+        lines.append(f"next: {found.command or f'kv up {folder}'}")
     elif not only_schema:
         starter = (files("kvhouse") / "starter.yaml").read_text(encoding="utf-8")
         texts = {"house.yaml": starter.replace("ZONE", zone or _local_zone())}

@@ -67,6 +67,8 @@ class Draft:
     secrets: dict[str, dict[str, Any]] = field(default_factory=dict)
     board_entities: dict[str, tuple[str, str, Mapping[str, Any]]] = field(default_factory=dict)
     """For each entity of an ESPHome board, the board's agent key and title, and its record in the registry."""
+    staying_hubs: dict[str, str] = field(default_factory=dict)
+    """The Modbus hubs that Home Assistant goes on owning, each with the reason."""
     board_labels: dict[Path, dict[str, str]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -100,8 +102,9 @@ class Draft:
         device = given["device"].get("name") if isinstance(given.get("device"), dict) else None
         name = " ".join(str(word) for word in (device, given.get("name")) if isinstance(word, (str, int)))
         if registered := self._registered_as(section, domain, name, given):
+            title = self.source.folder.definitions.titles.get(str(registered["entity_id"]))
             about = {
-                "name": registered.get("name") or name,
+                "name": name if registered.get("name") is None else title,
                 "area": self.source.folder.definitions.areas.get(str(registered["entity_id"])),
             }
             return str(registered["entity_id"]), {key: text for key, text in about.items() if text}

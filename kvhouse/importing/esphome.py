@@ -67,7 +67,9 @@ def board_value(draft: Draft, path: Path, written: Collection[Path]) -> dict[str
     own |= {"unit": conversion.pop("unit")} if conversion else {}
     is_set = path in written or (domain in ("switch", "light", "fan") and not part)
     return (
-        own | ({"set": True} if is_set else {}) | {key: {"entity": name if is_main else f"{name}.{part}", **conversion}}
+        own
+        | ({"set": True} if is_set else {})
+        | {key: {"entity": name if is_main else f"{name}.{part}", "domain": domain, **conversion}}
     )
 
 

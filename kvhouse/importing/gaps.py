@@ -59,7 +59,9 @@ class Gaps:
         self.awaited.update(self._labels())
         has_work = self.awaited or self.services
         words = ["kv", "hass", "adopt", "--url", self._url, "--into", folder]
-        self.command: Final = shlex.join(words) if has_work else None
+        self._folder: Final = shlex.quote(folder)
+        self._adopt: Final = shlex.join(words)
+        self.command: Final = self._adopt if has_work else None
 
     def _stays_there(self, path: Path, need: Need) -> bool:
         if need.kind == "entity":
@@ -124,11 +126,31 @@ class Gaps:
         return [
             f"Connect what stays in Home Assistant: {counted(len(entities), 'entity', 'entities')}, and the events and "
             "services that the rules use.\n"
+            f"{self._how_to_connect()}"
+        ]
+
+    def _how_to_connect(self) -> str:
+        return (
             "Create a long-lived access token in your profile there, and add it to secrets.yaml, with mode 600:\n"
             f'  hass: {{"{self._url}": {{token: TOKEN}}}}\n'
             "Correct the address in both lines if need be. Then run this, and start the house or apply it again:\n"
-            f"  {self.command}"
+            f"  {self._adopt}"
+        )
+
+    def trial_tasks(self) -> list[str]:
+        """Return the tasks that lead through the trial."""
+        tasks = [
+            "Start the house beside Home Assistant. It is a trial, which switches nothing:\n"
+            f"  kv up {self._folder}\n"
+            "After some days, see where the rules differ, and hand them over one at a time:\n"
+            "  kv trial report\n"
+            f"  kv trial hand-over RULE {self._folder}\n"
+            "Turn off each automation then, if the command does not. At the end, remove trial from house.yaml."
         ]
+        if self.command is None and self._rules.rules:
+            purpose = "Optional: connect Home Assistant, to follow its helpers and turn its automations off."
+            return [f"{purpose}\n{self._how_to_connect()}", *tasks]
+        return tasks
 
 
 def _users(details: Mapping[str, set[str]]) -> str:

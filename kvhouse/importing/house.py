@@ -8,15 +8,18 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvagents.framework.toolbox.moved_in import REPORT as REPORT
 from kvagents.framework.toolbox.moved_in import UNCONNECTED
+from kvagents.rules.home_assistant.automation import automations_in
 from kvagents.rules.home_assistant.definitions import HELPERS, sections
 from kvagents.rules.home_assistant.entities import EntityPoint
 from kvagents.rules.home_assistant.house import ImportedHouse, house_of
+from kvagents.rules.home_assistant.ownership import leave_shared_helpers, remaining_users
+from kvagents.rules.home_assistant.storage import NEWER
 from kvhouse.applying import MAX_CHANGES
 from kvhouse.checks import Checked, check
 from kvhouse.compiling import compile_house
@@ -26,7 +29,7 @@ from kvhouse.importing.draft import STATE, Draft, Entity
 from kvhouse.importing.esphome import add_esphome
 from kvhouse.importing.gaps import Gaps, knx_attributes
 from kvhouse.importing.knx import add_knx
-from kvhouse.importing.modbus import add_modbus
+from kvhouse.importing.modbus import add_modbus, leave_written_hubs
 from kvhouse.importing.mqtt import add_mqtt
 from kvhouse.importing.report import Outcome, report_text
 from kvhouse.importing.source import Source
@@ -36,8 +39,12 @@ from kvnode.data._devices.functions import FUNCTIONS
 
 _SECTIONS: Final = {"knx": "KNX", "modbus": "Modbus", "mqtt": "MQTT"}
 _TAKEN: Final = {*_SECTIONS, *HELPERS, "homeassistant", "automation", "scene", "script", "group", "esphome", "person"}
-_ALLOW: Final = "allow it for hass in house.yaml, and import the automation with kv rules import"
-
+_ADVICE: Final = {
+    r"run the hass agent with --allow \S+": "allow it for hass in house.yaml, and import it with kv rules import",
+    r"; --turned-off imports it anyway": "",
+    r"; --allow \S+ keeps it": "",
+}
+"""The translator's advice names options of other commands. This replaces it."""
 Files = dict[str, File]
 
 
@@ -63,7 +70,25 @@ def import_house(source: Source, location: Mapping[str, Any], zone: str, folder:
 
     `location` overrides its ``zone`` and ``place``, and `zone` is the fallback.
     """
-    draft = Draft(source)
+    staying_hubs: dict[str, str] = {}
+    while True:
+        imported = _import_once(Draft(source, staying_hubs=staying_hubs), location, zone, folder)
+        if imported is not None:
+            return imported
+
+
+def _leaves_more(draft: Draft, rules: ImportedHouse, refused: Mapping[Hashable, str]) -> bool:
+    """Leave the helpers and hubs to Home Assistant that it still uses. Returns True if there are new ones."""
+    folder = draft.source.folder
+    translations = [replace(one, rules={}) if _refusal(one.rules, refused) else one for one in rules.automations]
+    remaining = remaining_users(zip(automations_in(folder.config) or [], translations, strict=True), folder.definitions)
+    has_new_helpers = leave_shared_helpers(remaining, rules.entities, folder.definitions)
+    return leave_written_hubs(remaining, draft.staying_hubs) or has_new_helpers
+
+
+def _import_once(draft: Draft, location: Mapping[str, Any], zone: str, folder: FilePath | None) -> Imported | None:
+    """Return None if more has to stay in Home Assistant than this attempt assumed."""
+    source = draft.source
     for add in (add_knx, add_modbus, add_mqtt, add_esphome):
         add(draft)
     if "zone" not in {**source.folder.definitions.location, **location}:
@@ -86,6 +111,8 @@ def import_house(source: Source, location: Mapping[str, Any], zone: str, folder:
         return own | _gap_files(gaps, unprovided, refused) | _rule_files(rules, refused)
 
     whole = _accepted(lambda: files(()), refused)
+    if _leaves_more(draft, rules, refused):
+        return None
     unprovided = {use.target for use, _ in whole.survey.unprovided(whole.house.values) if isinstance(use.target, Path)}
     texts = {name: file.text() for name, file in files(unprovided).items()}
     house = compile_house(merge(texts))
@@ -123,6 +150,7 @@ def _device_files(
 ) -> Files:
     house = File("yaml-language-server: $schema=house.schema.json")
     house.add_setting("zone", settings.get("zone", "UTC"))
+    house.add_setting("trial", True, "Nothing is switched until you hand it over: see kv trial report.")
     house.add("agents", "series", {"pattern": "home.#"}, comment="Records all values, for plots.")
     if "place" in settings:
         house.add("agents", "rules", {"place": settings["place"]})
@@ -157,7 +185,8 @@ def _entity_file(heading: str, entities: list[Entity]) -> File:
     for entity in entities:
         for part in (part for part in entity.parts if part.is_write_only):
             path, root = entity.path_of(part), "knx.house" if part.agent == "knx" else part.agent
-            entry = {"src": f"{path}.set", "state": str(path), "kind": part.own["kind"], **part.binding}
+            kind = {"kind": part.own["kind"]} if "kind" in part.own else {}
+            entry = {"src": f"{path}.set", "state": str(path), **kind, **part.binding}
             file.add("entries", f"agent.{root}.{'-'.join(map(str, path))}", entry, entity.id)
     return file
 
@@ -222,23 +251,33 @@ def _with_report(
         to_do.append(
             f"Before you publish the files: they have the addresses {', '.join(sorted(used))} of secrets.yaml."
         )
-    if automations:
-        to_do.append("Turn off the imported automations in Home Assistant, so that they do not act twice.")
+    warnings = draft.source.folder.warnings
+    to_do += [f"{warning}." for warning in warnings if NEWER in warning]
+    to_do += gaps.trial_tasks()
 
-    left = [("a file", warning) for warning in draft.source.folder.warnings]
+    left = [("a file", warning) for warning in warnings if NEWER not in warning]
     left += [_subject_and_reason(line) for line in draft.left]
     left += [(str(name), why) for name, why in refused.items() if not str(name).startswith("rule ")]
     left += [(one.title, why) for one in translations if (why := _refusal(one.rules, refused))]
-    left += [(title, re.sub(r"run the hass agent with --allow \S+", _ALLOW, why)) for title, why in rules.left]
+    left += rules.left
     others = {domain for domain, _ in sections(draft.source.folder.config)}
     others |= {str(one.get("domain")) for one in draft.source.integrations}
     if others := others - _TAKEN:
         left.append((", ".join(sorted(others)), "other integrations, whose entities kv hass adopt can bring in"))
     differences = [(entity.id, note) for entity in draft.entities for note in entity.notes]
     differences += [*rules.notes, *((one.title, note) for one in (*automations, *rules.scenes) for note in one.notes)]
-    texts = texts | {REPORT: report_text(outcome, counts, to_do, left, differences)}
+    staying = list(draft.source.folder.definitions.staying.items())
+    staying += [(f"the Modbus hub {hub}", reason) for hub, reason in draft.staying_hubs.items()]
+    left, differences = _for_a_house(left), _for_a_house(differences)
+    texts = texts | {REPORT: report_text(outcome, counts, to_do, left, differences, staying)}
     lines = [[f"{subject}: {reason}" for subject, reason in pairs] for pairs in (left, differences)]
     return Imported(texts, counts, to_do, lines[0], lines[1], outcome, gaps.command, draft.secrets)
+
+
+def _for_a_house(reasons: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    for pattern, advice in _ADVICE.items():
+        reasons = [(subject, re.sub(pattern, advice, reason)) for subject, reason in reasons]
+    return reasons
 
 
 def _subject_and_reason(line: str) -> tuple[str, str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -15,8 +15,10 @@ from kvagents.modbus.importing.home_assistant import (
     with_copies,
 )
 from kvagents.rules.home_assistant.definitions import object_id, sections
+from kvagents.rules.home_assistant.modbus_writes import DEFAULT_HUB, ModbusWrite, calls_among
+from kvagents.rules.home_assistant.ownership import nodes_in
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
-from kvhouse.importing.draft import STATE, Draft, Part
+from kvhouse.importing.draft import STATE, Draft, Entity, Part
 from kvnode.data.device_classes import BINARY_KINDS
 from kvnode.data.text.host_port import join_host
 
@@ -35,6 +37,9 @@ def add_modbus(draft: Draft) -> None:
 
 
 def _add_hub(draft: Draft, hub: Mapping[str, Any]) -> None:
+    own_name = str(hub.get("name", DEFAULT_HUB))
+    if own_name in draft.staying_hubs:
+        return
     name = object_id(hub.get("name", "hub"))
     while (key := f"modbus.house.{name}") in draft.agents:
         name += "_2"
@@ -44,9 +49,34 @@ def _add_hub(draft: Draft, hub: Mapping[str, Any]) -> None:
     for platform in PLATFORMS:
         entities = list(with_copies(platform, hub.get(platform)))
         draft.add_all("modbus", PLATFORMS[platform].domain, entities, partial(_convert, hub, platform, key))
+    if not connection_problem(hub):
+        draft.entities += _written(draft, own_name, key)
     if len(draft.entities) > count:
         pace = {"timeout": _TIMEOUT_S, "interval": DEFAULT_INTERVAL_S}
         draft.agents[key] = _address(hub, name, draft.pending) | pace | line
+
+
+def _written(draft: Draft, hub: str, agent: str) -> Iterator[Entity]:
+    """Yield a value for each register and coil of a hub that an action writes."""
+    writes = (ModbusWrite.of(*call) for call in calls_among(nodes_in(draft.source.folder.config)))
+    for entity, write in sorted({write.entity: write for write in writes if write and write.hub == hub}.items()):
+        table = "coil" if write.is_coil else "register"
+        binding: dict[str, Any] = {"register": write.address, "unit_id": write.unit, "action": True}
+        if write.is_coil:
+            binding["register_type"] = "coil"
+        if write.is_list:
+            binding["write_function"] = 16
+        part = Part(STATE, {"kind": "switch"} if write.is_coil else {}, agent, binding, is_write_only=True)
+        yield Entity("modbus", entity, {"name": f"{hub} {table} {write.address}"}, [part], [])
+
+
+def leave_written_hubs(remaining: Mapping[str, Any], staying: dict[str, str]) -> bool:
+    """Add the hubs to `staying` that Home Assistant still writes to. Returns True if there are new ones."""
+    count = len(staying)
+    for title, user in remaining.items():
+        for _, data in calls_among(nodes_in(user)):
+            staying.setdefault(str(data.get("hub", DEFAULT_HUB)), f'"{title}" still writes to it there')
+    return len(staying) > count
 
 
 def _address(hub: Mapping[str, Any], name: str, pending: dict[str, str]) -> dict[str, Any]:

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import re
+import textwrap
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from kvnode.data.text.plural import counted
 
-_ENTITY: Final = re.compile(r"\b[a-z_]+\.[a-z0-9_]+\b")
+WIDTH: Final = 100
 _TEMPLATE: Final = re.compile(r"the template does more than compare and calculate, with (.+?): '.*")
 _GENERAL: Final = (
     "Dashboards are not taken: the page shows the devices by room. History is not taken either.",
-    "Helpers now belong to this house. Changing one in Home Assistant has no effect on the rules.",
+    "After the trial, the helpers in helpers.yaml no longer follow their originals in Home Assistant.",
     "The first report of a sensor can trigger its rules, as after a restart of Home Assistant. A first 'off' does not.",
     "A rule goes on with its next step when a device fails to obey, and the failure is in kv errors.",
 )
@@ -47,42 +48,60 @@ def report_text(
     to_do: Sequence[str],
     left: Sequence[tuple[str, str]],
     differences: Sequence[tuple[str, str]],
+    staying: Sequence[tuple[str, str]] = (),
 ) -> str:
     """Lay out the report. `left` and `differences` have a subject and a reason each. A task may have several lines."""
     imported = ", ".join(f"{what} ({count})" for what, count in counts.items() if count) or "nothing"
     parts = {
-        f"{outcome}\nImported: {imported}.": [],
-        "To do": [f"{number}. {task}".replace("\n", "\n     ") for number, task in enumerate(to_do, 1)],
-        "Work now": [_listed(outcome.now)] if outcome.now else [],
-        "Work while Home Assistant runs": [_listed(outcome.with_home_assistant)] if outcome.with_home_assistant else [],
+        "To do": [line for number, task in enumerate(to_do, 1) for line in _task(number, task)],
+        "Work now": _listed(outcome.now, "  "),
+        "Work while Home Assistant runs": _listed(outcome.with_home_assistant, "  "),
+        "Stay in Home Assistant, where the rules use them": _grouped(staying),
         "Left out: keep these in Home Assistant, or write them again by hand": _grouped(left),
-        "Imported with a difference": [*_GENERAL, *_grouped(differences)],
+        "Imported with a difference": [*(line for text in _GENERAL for line in _wrapped(text)), *_grouped(differences)],
     }
-    blocks = ["\n  ".join([title, *lines]) for title, lines in parts.items() if lines or title.startswith("Of ")]
-    return "\n\n".join(blocks) + "\n"
+    blocks = [[str(outcome), *_wrapped(f"Imported: {imported}.", "", "  ")]]
+    blocks += [[title, *lines] for title, lines in parts.items() if lines]
+    return "\n\n".join(map("\n".join, blocks)) + "\n"
 
 
-def _listed(titles: Iterable[str]) -> str:
-    return " ".join("; ".join(dict.fromkeys(titles)).split())
+def _wrapped(text: str, first: str = "  ", rest: str = "    ") -> list[str]:
+    return textwrap.wrap(
+        text, WIDTH, initial_indent=first, subsequent_indent=rest, break_long_words=False, break_on_hyphens=False
+    )
+
+
+def _task(number: int, task: str) -> list[str]:
+    """Lay out a task. Its indented lines are meant to be copied, and stay whole."""
+    indent = " " * 5
+    first, *rest = task.splitlines()
+    lines = _wrapped(first, f"  {number}. ", indent)
+    for line in rest:
+        lines += [indent + line] if line.startswith(" ") else _wrapped(line, indent, indent)
+    return lines
+
+
+def _listed(titles: Iterable[str], indent: str) -> list[str]:
+    """Fill lines with titles. Only one that is longer than a line is split."""
+    lines: list[str] = []
+    for title in dict.fromkeys(" ".join(title.split()) for title in titles):
+        if lines and len(f"{lines[-1]}; {title}") <= WIDTH:
+            lines[-1] += f"; {title}"
+        else:
+            lines += _wrapped(title, indent, indent)
+    return lines
 
 
 def _grouped(reasons: Iterable[tuple[str, str]]) -> list[str]:
-    """Write one line for all subjects whose reasons differ only in their details."""
-    groups: dict[str, dict[str, list[str]]] = {}
-    originals: dict[str, set[str]] = {}
+    """Give each reason once, the most common first, with its subjects below it."""
+    groups: dict[str, list[str]] = {}
     for subject, reason in reasons:
         reason = " ".join(reason.split())
         if template := _TEMPLATE.fullmatch(reason):
-            key, details = "a template does more than compare and calculate", [template[1]]
-        else:
-            key, details = _ENTITY.sub("...", reason), _ENTITY.findall(reason)
-        groups.setdefault(key, {}).setdefault(subject, []).extend(details)
-        originals.setdefault(key, set()).add(reason)
+            reason = "a template does more than compare and calculate"
+            subject = f"{subject} ({template[1]})"
+        groups.setdefault(reason, []).append(subject)
     lines = []
-    for key, subjects in sorted(groups.items(), key=lambda group: -len(group[1])):
-        if len(originals[key]) == 1:
-            lines.append(f"{originals[key].pop()}: {_listed(subjects)}")
-        else:
-            named = (f"{subject} ({', '.join(dict.fromkeys(details))})" for subject, details in subjects.items())
-            lines.append(f"{key}: {_listed(named)}")
+    for reason, subjects in sorted(groups.items(), key=lambda group: -len(group[1])):
+        lines += [*_wrapped(f"{reason}:", "  ", "  "), *_listed(subjects, "      ")]
     return lines

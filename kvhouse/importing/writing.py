@@ -23,9 +23,9 @@ class File:
         """Return the content."""
         return "\n".join(self._lines) + "\n"
 
-    def add_setting(self, key: str, value: Any) -> None:
+    def add_setting(self, key: str, value: Any, comment: str = "") -> None:
         """Add a line outside any section. It must come before the sections."""
-        self._lines += ["", f"{key}: {to_flow(value)}"]
+        self._lines += ["", f"{key}: {to_flow(value)}" + (f"  # {comment}" if comment else "")]
 
     def add(self, section: str, key: str, value: Any, owner: Hashable = None, comment: str = "") -> None:
         """Add an item in one line. Items must come section by section."""

@@ -39,16 +39,17 @@ async def running_automations(login: Login, rules: Sequence[Path]) -> dict[Path,
     by_name: dict[str, list[str]] = {}
     for state in states:
         entity, attributes = state["entity_id"], state["attributes"]
-        if entity.startswith("automation.") and state["state"] == "on":
+        if entity.startswith("automation."):
             titles = aliases.get(entity) or attributes.get("friendly_name"), f"automation {attributes.get('id')}"
             for name in {slug(str(title))[:MAX_NAME] for title in titles}:
                 by_name.setdefault(name, []).append(entity)
+    running = {state["entity_id"] for state in states if state["state"] == "on"}
     automations = {}
     for rule in rules:
         entities = by_name.get(str(rule[-1]), [])
         if len(entities) > 1:
             raise Failed("ambiguous", f"{' and '.join(entities)} have the same name, so {rule[-1]} may be either")
-        if entities:
+        if entities and entities[0] in running:
             automations[rule] = entities[0]
     return automations
 

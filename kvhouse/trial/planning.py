@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 def not_started(survey: Survey, trial: HouseTrial) -> dict[Path, str]:
     """Return the reason for each binding that a trial does not start. Pure."""
-    reasons = {}
+    reasons: dict[Path, str] = {}
     for root, planned in survey.plans.items():
         _, withheld = split_for_trial(survey.kinds[root], planned.plan.bindings, trial)
         reasons |= {path: binding.reason for path, binding in withheld.items()}

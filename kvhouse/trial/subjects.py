@@ -23,7 +23,7 @@ def name_of(path: Path) -> str:
 
 
 class Subjects:
-    """The things that can be handed over. `known` are the points and entries, and `mirrored` Home Assistant's helpers."""
+    """All that can be handed over. `known` are the points and entries, and `mirrored` Home Assistant's helpers."""
 
     def __init__(
         self, survey: Survey, rules: Mapping[Path, Rule], known: Collection[Path], mirrored: Collection[Path]

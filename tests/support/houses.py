@@ -72,6 +72,11 @@ class RealHouse:
         servers = "".join(f'    {name}: {{listen: "127.0.0.1:{port}"}}\n' for name, port in self.ports.items())
         return f"hosts:\n  {self.host}:\n{servers}"
 
+    def end_trial(self) -> None:
+        """Remove the setting with which ``kv init --from`` starts a trial."""
+        file = self.folder / "house.yaml"
+        file.write_text(re.sub(r"(?m)^trial: .*\n", "", file.read_text()))
+
     def apply(self) -> str:
         return self.kv("apply", ".", "--yes")
 

@@ -20,7 +20,7 @@ from kvagents.framework import (
     read_input,
     read_output,
 )
-from kvagents.framework.toolbox.adoption import device_of, element_of, expiry_of_sleeper
+from kvagents.framework.toolbox.adoption import device_of, element_of, expiry_of_sleeper, without_device
 from kvnode.core.path import Path
 from kvnode.data.sources import PartOf
 
@@ -130,13 +130,29 @@ def _channels(
     for path in (board, *config.below(board)):
         given = config.own(path)
         if {"entity", "dest"} <= given.keys() and _board_of(config, path) == board:
-            by_hand.add(name := ".".join(map(element_of, given["entity"].split("."))))
+            by_hand.add(name := _point_name(given, announced))
             if given.get("enabled", True):
                 yield _channel(path, name, points.get(name, {}), shared | {"src": False, **given}, device)
     for name in points:
         if dest is not None and name not in by_hand:
             attributes = shared | {"dest": dest / name.split(".")} | announced.get("moved_in", {}).get(name, {})
             yield _channel(board / ("points", name.replace(".", "-")), name, points[name], attributes, device)
+
+
+def _point_name(given: Mapping[str, Any], announced: Mapping[str, Any]) -> str:
+    """Return the board's name for the point of an entry. Of two entities with one name, the second has a number."""
+    name, *parts = map(element_of, given["entity"].split("."))
+    if "domain" not in given or "names" not in announced:
+        return ".".join([name, *parts])
+    fitting = []
+    for identity, assigned in announced["names"].items():
+        platform, sub_device, title = identity.split("/", 2)
+        own_name = element_of(without_device(title, sub_device or announced["device"]["name"]) or platform)
+        if platform.removeprefix("text_") == given["domain"] and name in (own_name, assigned):
+            fitting.append(assigned)
+    if name not in fitting:
+        name = fitting[0] if len(fitting) == 1 else f"{given['domain']} {name}"
+    return ".".join([name, *parts])
 
 
 def _channel(path: Path, name: str, described: dict[str, Any], given: dict[str, Any], board: PartOf | None) -> Channel:

@@ -27,6 +27,7 @@ from kvagents.rules.home_assistant.folder import definitions_around
 from kvagents.rules.home_assistant.house import helper_value
 from kvagents.rules.home_assistant.loading import load_data
 from kvagents.rules.home_assistant.needs import Needs, Usage, needs_of
+from kvagents.rules.home_assistant.ownership import leave_shared_helpers, remaining_users
 from kvagents.rules.home_assistant.syntax import Unsupported
 from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
@@ -109,6 +110,20 @@ def _location(zone: str | None, place: str | None) -> dict[str, Any]:
     except ValueError:
         raise click.UsageError("--place takes latitude and longitude, such as 52.5,13.4") from None
     return {key: value for key, value in found.items() if value}
+
+
+def _translated(
+    automations: Sequence[Any], entities: Entities, before: Config, own: Mapping[Path, Any]
+) -> tuple[Entities, list[Translation]]:
+    """Translate until no helper moves that a skipped automation still uses."""
+    definitions = entities.definitions
+    while automations:
+        translations = accepted(translate(automations, entities), before, own)
+        remaining = remaining_users(zip(automations, translations, strict=True), definitions)
+        if not leave_shared_helpers(remaining, entities.paths, definitions):
+            return entities, translations
+        entities = Entities(entities.given, entities.tree.sources, entities.tree, definitions)
+    return entities, []
 
 
 def _report(console: Console, translations: Sequence[Translation], needs: Needs, verb: str) -> None:
@@ -238,8 +253,9 @@ async def import_(console: Console, file: str, name: str, dry_run: bool, prints:
             )
         tree.registry = definitions.registry | tree.registry
         before = Config(root, old, sources)
-        entities = Entities(paths, tree.sources, tree, definitions)
-        translations = accepted(translate(automations, entities), before, new) if automations else []
+        entities, translations = _translated(
+            automations or [], Entities(paths, tree.sources, tree, definitions), before, new
+        )
         new |= entries_for(root, translations)
         needs = await _needs(session.client, translations, Config(root, merged(old, new), sources), entities, agents)
         problems, after = new_problems(before, new), merged(old, new)

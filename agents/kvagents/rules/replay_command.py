@@ -156,9 +156,7 @@ def _report(console: Console, replay: Replay, lines: Sequence[ReplayLine], lengt
     for name, time in late.items():
         click.echo(f"{name} is known only since {time.astimezone():%Y-%m-%d %H:%M}")
     if missing:
-        click.echo(
-            f"not recorded: {', '.join(missing)}; the series agent records values, but not presses or events, which a trial compares"
-        )
+        click.echo(f"not recorded: {', '.join(missing)}; presses and events never are, but a trial compares them")
 
 
 def _cells(line: ReplayLine, *, is_unknown: bool) -> tuple[str, ...]:

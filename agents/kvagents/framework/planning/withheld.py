@@ -9,7 +9,7 @@ from kvnode.core.path import Path
 
 @dataclass(frozen=True, slots=True)
 class Withheld:
-    """The binding is not started, for this `reason`. It starts once anything configured below `device` is handed over."""
+    """The binding is not started, for this `reason`. It starts once a binding below `device` is handed over."""
 
     reason: str
     device: Path | None = None

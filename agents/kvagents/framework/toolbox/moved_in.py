@@ -30,6 +30,24 @@ CALLED: Final = HOME / ("hass", "event", "called")
 STATE: Final = "state"
 MAIN_BELOW: Final = {"cover": "position", "climate": "mode"}
 """The domains whose state is a part of their device."""
+_TEMPERATURES: Final = {"temperature": "setpoint", "current_temperature": "temperature"}
+_HUMIDITIES: Final = {"humidity": "target_humidity", "current_humidity": "humidity"}
+_PARTS: Final = {
+    "climate": {**_TEMPERATURES, **_HUMIDITIES, "hvac_action": "action", "preset_mode": "preset"},
+    "cover": {"current_position": "position", "current_tilt_position": "tilt"},
+    "fan": {"percentage": "speed", "preset_mode": "preset"},
+    "humidifier": _HUMIDITIES,
+    "light": {"color_temp_kelvin": "colour_temp", "rgb_color": "colour"},
+    "media_player": {
+        "media_content_type": "content_type",
+        "media_title": "title",
+        "media_artist": "artist",
+        "media_album_name": "album",
+    },
+    "valve": {"current_position": "position"},
+    "water_heater": _TEMPERATURES,
+}
+"""For each domain, the attributes whose parts have other names."""
 _DEVICE_DOMAINS: Final = frozenset({
     "binary_sensor", "button", "climate", "cover", "event", "fan", "light", "lock", "number", "select", "sensor",
     "siren", "switch", "text", "valve", "water_heater",
@@ -48,6 +66,16 @@ def entity_path(entity: str, part: str = STATE) -> Path:
     domain, _, name = entity.partition(".")
     below = MAIN_BELOW.get(domain) if part == STATE else part
     return HOME / ((domain, name) if below is None else (domain, name, below))
+
+
+def part_of(domain: str, attribute: str) -> str:
+    """Return the name of the part that stands for an attribute."""
+    return _PARTS.get(domain, {}).get(attribute, attribute)
+
+
+def attribute_of(domain: str, part: str) -> str:
+    """Return the attribute that a part stands for."""
+    return next((attribute for attribute, name in _PARTS.get(domain, {}).items() if name == part), part)
 
 
 def entity_at(path: Path) -> str | None:

@@ -198,7 +198,7 @@ class ServiceBridge:
                     await self._send(path, data)
 
     async def _serve_trial(self, queue: MemoryObjectSendStream[tuple[Path, Any]]) -> None:
-        """During a trial, mirror the helpers, and report Home Assistant's own calls of the services that rules may call."""
+        """During a trial, mirror the helpers, and report Home Assistant's own calls of the allowed services."""
 
         def overhear(service: str, data: Mapping[str, Any]) -> None:
             if is_allowed(service, self._allowed):

@@ -165,7 +165,12 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
     adoption = Adoption(root, below, found.degrees, own, house.taken, gaps.entities)
     if fills_gaps:
         chosen = [one for one in found.entities if adoption.alias_of(one) is not None]
-    adoption.add_all(chosen, {one.registered["id"] for one in found.entities if one.registered})
+    weeks = {one.name for one in chosen if adoption.alias_of(one) and _is_week(old.get(ABOUT / entity_path(one.name)))}
+    adoption.skipped.update(dict.fromkeys(weeks, "it would overwrite the week of this house; import its rules again"))
+    adoption.add_all(
+        [one for one in chosen if one.name not in weeks],
+        {one.registered["id"] for one in found.entities if one.registered},
+    )
     # Names and areas that people have given stay.
     new = {root: server} | {
         path: value for path, value in adoption.entries.items() if path.is_below(root) or path not in old
@@ -181,6 +186,10 @@ async def adopt(console: Console, agent: str, below: Path, into: FilePath | None
     points = counted(len(adoption.paths), "entity", "entities")
     skipped = sum(row["skipped"] is not None for row in rows)
     click.echo(f"{'would adopt' if dry_run else 'adopted'} {points}; {skipped} skipped", err=True)
+
+
+def _is_week(about: Any) -> bool:
+    return isinstance(about, dict) and about.get("kind") == "week"
 
 
 def _is_imported(folder: FilePath) -> bool:

@@ -13,7 +13,7 @@ from typing import Any, Final
 from kvagents.framework import Failed, as_path
 from kvagents.framework.planning.fade import FADE
 from kvagents.framework.toolbox.adoption import free_path
-from kvagents.framework.toolbox.moved_in import HOME, MAIN_BELOW, entity_path, trigger_name
+from kvagents.framework.toolbox.moved_in import HOME, MAIN_BELOW, attribute_of, entity_path, trigger_name
 from kvagents.hass.adopted.parts import (
     PARTS,
     STATE,
@@ -205,7 +205,7 @@ class Adoption:
         parts = {name: part for name, part in usual.items() if _has(entity, name, part)}
         paths = self._awaited.get(self.alias_of(entity) or "", ())
         for name in sorted({str(path[3]) for path in paths if len(path) > 3} - {*parts, MAIN_BELOW.get(entity.domain)}):
-            part = usual.get(name) or attribute_part(name)
+            part = usual.get(name) or attribute_part(attribute_of(entity.domain, name))
             is_ignored = entity.domain == "light" and part.call is not None
             parts[name] = replace(part, read=None) if is_ignored else part
         return parts
@@ -214,7 +214,7 @@ class Adoption:
         self._taken.add(dest)
         point = {"part": name, "dest" if part.read else "state": str(dest), **self._meaning(entity, name, part)}
         if name not in PARTS[entity.domain]:
-            point["attribute"] = name
+            point["attribute"] = part.attribute
         if part.call is not None:
             point["src"] = True
         if name == FADE or (part.read is None and not part.is_action):

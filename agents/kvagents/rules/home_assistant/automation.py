@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
@@ -10,7 +11,7 @@ from typing import Any, Final
 from kvagents.rules.home_assistant.actions import SCRIPTS, Branch, Item, flattened, script_definition, sequence, waits
 from kvagents.rules.home_assistant.blueprints import expanded
 from kvagents.rules.home_assistant.conditions import all_hold
-from kvagents.rules.home_assistant.definitions import object_id, sections
+from kvagents.rules.home_assistant.definitions import Definitions, object_id, sections
 from kvagents.rules.home_assistant.entities import Entities, entity_ids, slug, words_in
 from kvagents.rules.home_assistant.heads import Cause, Way, rule_of
 from kvagents.rules.home_assistant.logic import FALSE, TRUE, words_of
@@ -49,6 +50,8 @@ class Translation:
     notes: tuple[str, ...] = ()
     knx_events: Mapping[str, Any] = field(default_factory=dict)
     """The group addresses that its triggers name, with their types."""
+    is_off: bool = False
+    """True if it does not run in Home Assistant."""
 
 
 def automations_in(document: Any) -> list[Any] | None:
@@ -79,6 +82,7 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
     """One translation for each automation. Rules of the same name are equal."""
     found = []
     names: dict[str, int] = {}
+    turned_off = _turned_off(automations, entities.definitions)
     switched = set(_switched_off([*automations, entities.definitions.scripts]))
     for number, given in enumerate(automations, 1):
         block = given if isinstance(given, dict) else {}
@@ -88,7 +92,7 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
         entities.assumed.clear()
         try:
             require_readable(given)
-            if str(block.get("id")) in entities.definitions.turned_off:
+            if number in turned_off:
                 raise Unsupported("it is turned off in Home Assistant; --turned-off imports it anyway")
             if f"automation.{object_id(block.get('alias'))}" in switched:
                 raise Unsupported("an automation or script turns it off at times, which its rules would ignore")
@@ -96,7 +100,7 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
             require_readable(block)
             rules = {name: _Automation(block, scope).rule()} | _shared_rules(scope)
         except (Unsupported, PathError) as error:
-            found.append(Translation(title, problem=str(error)))
+            found.append(Translation(title, problem=str(error), is_off=number in turned_off))
         except RecursionError:
             found.append(Translation(title, problem="its actions are nested too deeply"))
         else:
@@ -108,6 +112,28 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
             extras = scope.extras
             found.append(Translation(title, rules, None, extras.values, (*extras.notes, *units), extras.knx_events))
     return found
+
+
+def _turned_off(automations: Sequence[Any], definitions: Definitions) -> set[int]:
+    """Return the positions, from 1, of the automations that are off. One without an id is named after its alias."""
+    taken = dict.fromkeys(definitions.registry.values(), 1)
+    aliases = Counter(str(block.get("alias")) for block in automations if isinstance(block, dict))
+    positions = set()
+    for index, block in enumerate(automations):
+        if not isinstance(block, dict):
+            continue
+        name = block.get("alias") or f"automation {index}"
+        if "id" in block:
+            key = str(block["id"])
+        elif object_id(name).isascii():
+            key = _unique(f"automation.{object_id(name)}", taken)
+        else:
+            key = f"name {name}"
+        is_only_one = aliases[str(name)] == 1
+        is_off_by_name = "id" not in block and is_only_one and f"name {name}" in definitions.turned_off
+        if key in definitions.turned_off or is_off_by_name:
+            positions.add(index + 1)
+    return positions
 
 
 def _switched_off(node: Any) -> Iterator[str]:
@@ -160,7 +186,9 @@ class _Automation:
             raise Unsupported("expected an automation, with a list of triggers and a list of actions")
         only(self._block, "an automation", *_KEYS)
         runs = [(cause, *self._run(scope, "action")) for cause, scope in self._causes()]
-        if runs and all(cause.item == START and not written_by(items) for cause, _, items in runs):
+        if not runs:
+            raise Unsupported("it has no trigger, so it runs only when a person or another automation starts it")
+        if all(cause.item == START and not written_by(items) for cause, _, items in runs):
             raise Unsupported("it only announces Home Assistant's start")
         self._check_attributes()
         return self._joined(runs)
@@ -249,7 +277,9 @@ class _Automation:
                 needs_old = "old" in words_in(" ".join([guard, *expressions_of(steps)]))
                 ways.append(Way(replace(cause, first=None) if needs_old else cause, guard, steps))
         if not any(way.steps for way in ways):
-            raise Unsupported("it never does anything")
+            raise Unsupported(
+                "it never does anything: its conditions cannot hold, or it has no action that a rule needs"
+            )
         ways += [Way(Cause("when", path), TRUE, steps) for path, steps in writer.rounds.items()]
         rule = rule_of(ways, entities, restarts=restarts, overlaps=self._mode in ("queued", "parallel"))
         has_branch = any(isinstance(item, Branch) for _, _, items in runs for item in flattened(items))

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from kvagents.rules.home_assistant.schedules import week_of
+from kvagents.rules.home_assistant.schedules import has_data, week_of
 from kvagents.rules.home_assistant.syntax import Unreadable, is_number, is_on, listed, number
 
 _INPUTS: Final = ("input_boolean", "input_number", "input_select", "input_text", "input_button", "input_datetime")
@@ -16,6 +16,8 @@ HELPERS: Final = (*_INPUTS, "counter", "timer", "schedule")
 _LETTERS: Final = str.maketrans(
     {"ø": "o", "æ": "ae", "œ": "oe", "ł": "l", "đ": "d", "ð": "d", "þ": "th", "\u0131": "i"}
 )
+_ONLY_LISTING: Final = ("history", "influxdb", "logbook", "logger", "lovelace", "prometheus", "recorder")
+"""Integrations that name entities without depending on them."""
 GROUPED: Final = ("light", "switch", "binary_sensor", "fan")
 
 
@@ -33,7 +35,11 @@ class Definitions:
     restored: dict[str, str] = field(default_factory=dict)
     """The last states of helpers."""
     turned_off: set[str] = field(default_factory=set)
-    """The ids of automations that are off."""
+    """The automations that are off: by id, or else by entity id and by name."""
+    staying: dict[str, str] = field(default_factory=dict)
+    """The helpers that Home Assistant goes on owning, each with the reason."""
+    other_users: list[tuple[str, Any]] = field(default_factory=list)
+    """The title and the configuration of each integration that is not imported, such as ``template``."""
     units: dict[str, str] = field(default_factory=dict)
     """The units in which entities are shown."""
     registry: dict[str, str] = field(default_factory=dict)
@@ -65,19 +71,34 @@ class Definitions:
                 for name, one in named.items():
                     self.groups[f"group.{object_id(name)}"] = one if isinstance(one, dict) else {"entities": one}
             elif domain in HELPERS:
-                self.helpers |= {
-                    f"{domain}.{name}": one if isinstance(one, dict) else {} for name, one in named.items()
-                }
+                for name, one in named.items():
+                    self.add_helper(f"{domain}.{name}", one if isinstance(one, dict) else {})
             elif domain == "person":
                 for one in (one for one in listed(section) if isinstance(one, dict) and "name" in one):
                     self.add_person(f"person.{object_id(one['name'])}", one)
             elif domain == "homeassistant":
                 self._add_core(named)
-            for one in listed(section):
-                if isinstance(one, dict) and domain == "scene":
-                    self._add_scene(f"scene.{object_id(one.get('name'))}", one.get("entities"))
-                elif isinstance(one, dict) and domain in GROUPED and one.get("platform") == "group":
-                    self.groups[f"{domain}.{object_id(one.get('name'))}"] = one
+            elif domain not in ("automation", *_ONLY_LISTING):
+                self._add_items(domain, section)
+
+    def _add_items(self, domain: str, section: Any) -> None:
+        for one in listed(section):
+            if isinstance(one, dict) and domain == "scene":
+                self._add_scene(f"scene.{object_id(one.get('name'))}", one.get("entities"))
+            elif isinstance(one, dict) and domain in GROUPED and one.get("platform") == "group":
+                self.groups[f"{domain}.{object_id(one.get('name'))}"] = one
+            else:
+                self.other_users.append((domain, one))
+
+    def add_helper(self, entity: str, helper: dict[str, Any]) -> None:
+        """Add a helper."""
+        self.helpers[entity] = helper
+        if entity.startswith("schedule.") and has_data(helper):
+            self.staying[entity] = "its blocks have data, such as a temperature"
+
+    def moves(self, helper: str) -> bool:
+        """Return True for a helper that becomes a value of this house."""
+        return helper in self.helpers and helper not in self.staying
 
     def add_location(self, section: dict[str, Any]) -> None:
         """Take the address, the time zone and the coordinates from the core configuration."""

@@ -12,7 +12,7 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem, Config, read_path
 from kvagents.framework.planning.expression import FUNCTIONS
 from kvagents.framework.toolbox.moved_in import HOME as HOME
-from kvagents.framework.toolbox.moved_in import entity_path
+from kvagents.framework.toolbox.moved_in import entity_path, part_of
 from kvagents.rules import recent
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal, shown
@@ -27,25 +27,6 @@ from kvnode.data.units import conversion
 _ENTITY: Final = re.compile(r"[a-z_]+\.[a-z0-9_]+")
 _QUOTED: Final = re.compile(r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\"""")
 _RESERVED: Final = {*OWN_NAMES, CAUSE, *UNANSWERED, *FUNCTIONS, *recent.FUNCTIONS}
-_PARTS: Final = {
-    "color_temp_kelvin": "colour_temp",
-    "rgb_color": "colour",
-    "percentage": "speed",
-    "preset_mode": "preset",
-    "current_position": "position",
-    "current_tilt_position": "tilt",
-    "temperature": "setpoint",
-    "current_temperature": "temperature",
-    "current_humidity": "humidity",
-    "hvac_action": "action",
-    "media_content_type": "content_type",
-    "media_title": "title",
-    "media_artist": "artist",
-    "media_album_name": "album",
-}
-"""The parts of devices for Home Assistant's attributes."""
-_PLAIN: Final = ("sensor", "binary_sensor", "weather")
-"""Domains whose attributes keep their names."""
 _DOMAINS: Final = ("binary_sensor", "button", "cover", "fan", "light", "lock", "siren", "switch", "valve")
 """Elements of a path that say what its point is."""
 
@@ -176,11 +157,11 @@ class Entities:
     def is_helper(self, path: Path) -> bool:
         """Return True for a value of this house's own, which shows a new value at once."""
         helper = ".".join(map(str, path[1:]))
-        return path.is_below(HOME) and helper in self.definitions.helpers and not self.is_bound(helper)
+        return path.is_below(HOME) and self.definitions.moves(helper) and not self.is_bound(helper)
 
     def is_week(self, entity: str) -> bool:
         """Return True for a schedule that becomes a week."""
-        return entity.startswith("schedule.") and entity in self.definitions.helpers and not self.is_bound(entity)
+        return entity.startswith("schedule.") and self.definitions.moves(entity) and not self.is_bound(entity)
 
     def is_read_only(self, entity: str) -> bool:
         """Return True if an agent provides the entity's point, and takes no commands for it."""
@@ -281,8 +262,7 @@ class Entities:
     def _find(self, entity: str) -> Path:
         domain, name, *attribute = entity.split(".", 2)
         whole = f"{domain}.{name}"
-        part = attribute[0] if attribute else "state"
-        part = part if domain in _PLAIN else _PARTS.get(part, part)
+        part = part_of(domain, attribute[0]) if attribute else "state"
         if (domain, part) == ("cover", "position"):
             return self.path(whole)
         if whole in self.tree.adopted and whole not in self.given:

@@ -27,10 +27,11 @@ def event_causes(block: Mapping[str, Any], scope: Scope) -> Iterator[Cause]:
     only(block, "an event trigger", "event_type", "event_data")
     match = constant(mapping(block.get("event_data")), scope)
     for event_type in map(str, listed(constant(block.get("event_type"), scope))):
-        if event_type == "timer.finished" and match.keys() == {"entity_id"}:
+        stays = str(match.get("entity_id")) in scope.entities.definitions.staying
+        if event_type == "timer.finished" and match.keys() == {"entity_id"} and not stays:
             yield Cause("when", timer_finished(str(match["entity_id"]), scope))
             continue
-        if event_type in _INTERNAL or event_type.startswith("timer."):
+        if event_type in _INTERNAL or (event_type.startswith("timer.") and not stays):
             raise Unsupported(f"the event {event_type} is not supported")
         is_own = event_type == "knx_event" and scope.entities.tree.has_knx
         path = scope.entities.given.get(event_type.lower(), KNX_EVENT if is_own else EVENTS / (event_type,))

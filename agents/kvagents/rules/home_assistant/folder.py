@@ -52,7 +52,8 @@ def definitions_around(document: Any, file: FilePath | None, main: FilePath | No
         if isinstance(found, Unreadable):
             warnings.append(found.reason)
         definitions.add(found)
-    definitions.add(document)
+    if automations_in(document) != [document]:
+        definitions.add(document)
     homes = [main.parent] if main else places
     used = {blueprint_path("automation", one) for one in automations_in(document) or ()}
     used |= {blueprint_path("script", one) for one in definitions.scripts.values()}

@@ -52,6 +52,8 @@ class ImportedHouse:
     """The paths of the messages that a service of Home Assistant can deliver."""
     notes: list[tuple[str, str]] = field(default_factory=list)
     """Helpers that differ from their originals, and how."""
+    entities: Sequence[str] = ()
+    """The entities and attributes that the rules use."""
 
 
 def house_of(
@@ -75,7 +77,7 @@ def house_of(
     house = ImportedHouse(settings={**definitions.location, **location})
     for helper in definitions.helpers:
         try:
-            if not entities.is_bound(helper):
+            if definitions.moves(helper) and not entities.is_bound(helper):
                 house.values[str(entities.path(helper))] = helper_value(helper, entities)
         except (Unsupported, Misfit) as error:
             house.left.append((helper, str(error)))
@@ -93,6 +95,7 @@ def house_of(
     house.usages = {rule.name: Usage.of([rule], house.rules) for rule in plan.bindings.values()}
     needs = needs_of(translations, Usage.of(plan.bindings.values(), house.rules), (), entities, {}, adopts_helpers=True)
     house.unconnected, house.notifiers = needs.gaps, entities.notifiers
+    house.entities = list(needs.paths)
     for path, value in needs.values.items():
         house.values.setdefault(str(path), {} if value is None else {"initial": value})
     _add_steps(house, entities, [write for rule in plan.bindings.values() for write in rule.writes])

@@ -55,13 +55,21 @@ def stays_there(service: str, data: Mapping[str, Any], scope: Scope) -> bool:
 
 def remote_call(service: str, data: Mapping[str, Any], scope: Scope) -> Step:
     """Build the event that has the hass agent call a service."""
-    for name in (service, *map(str, listed(constant(data.get("entity_id"), scope)))):
+    named = [str(name) for name in listed(constant(data.get("entity_id"), scope))]
+    all_stay = bool(named) and all(name in scope.entities.definitions.staying for name in named)
+    if not all_stay:
+        _refuse_moved(service, named, scope)
+    scope.extras.notes[f"Home Assistant carries out {service}, and the rule does not wait for the result"] = None
+    return {"event": {str(CALLS / tuple(service.split("."))): as_data(rendered(data, scope), scope.entities)}}
+
+
+def _refuse_moved(service: str, named: list[str], scope: Scope) -> None:
+    """Raise Unsupported for a call that would change the original of what has moved here."""
+    for name in (service, *named):
         if name == "input_datetime.set_datetime" or scope.entities.definitions.has_date(name):
             continue  # a helper with a date stays in Home Assistant
         if name.partition(".")[0] in _IMPORTED and (name == service or not scope.entities.is_bound(name)):
             raise Unsupported(f"the action {service} is not supported")
-    scope.extras.notes[f"Home Assistant carries out {service}, and the rule does not wait for the result"] = None
-    return {"event": {str(CALLS / tuple(service.split("."))): as_data(rendered(data, scope), scope.entities)}}
 
 
 def notification(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:

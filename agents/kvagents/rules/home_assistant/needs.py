@@ -83,10 +83,13 @@ def needs_of(
         is_helper = entity.partition(".")[0] in HELPERS and entity.count(".") == 1
         if entity not in entities.definitions.helpers and (adopts_helpers or entity.startswith("schedule.")):
             is_helper = False
+        is_helper &= entity not in entities.definitions.staying
         if is_helper and entity.startswith("input_button.") and path in usage.read:
             continue  # people press it
         whole = ".".join(entity.split(".")[:2])
         advice = f"adopt {whole} with kv hass adopt, or name its path with --map"
+        if reason := entities.definitions.staying.get(whole):
+            advice = f"{whole} stays in Home Assistant, because {reason}: adopt it with kv hass adopt"
         if path in entities.tree.sources or entity in entities.tree.adopted or path in present:
             continue
         if is_helper and (initial := entities.definitions.initial(entity)) is not None:

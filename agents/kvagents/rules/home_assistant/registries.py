@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -13,7 +14,9 @@ _EFFECT: Final = 4
 """A bit of a light's ``supported_features``."""
 
 
-def add_registries(definitions: Definitions, entities: Records, devices: Records, areas: Records) -> None:
+def add_registries(
+    definitions: Definitions, entities: Records, devices: Records, areas: Records, version: tuple[int, int] = (1, 1)
+) -> None:
     """Add the name, the area and the abilities of each entity, and the entities of each area, device and label."""
     devices_by_id = {device["id"]: device for device in devices}
     areas_by_id = {area["id"]: area for area in areas}
@@ -23,7 +26,9 @@ def add_registries(definitions: Definitions, entities: Records, devices: Records
         device = devices_by_id.get(record.get("device_id"), {})
         parent = devices_by_id.get(device.get("parent_device_id"), {})
         area = areas_by_id.get(record.get("area_id") or device.get("area_id") or parent.get("area_id"), {})
-        _describe(definitions, entity, record, device)
+        _describe(definitions, entity, record)
+        if title := _title(record, device, version):
+            definitions.titles[entity] = title
         if area:
             definitions.areas[entity] = str(area["name"])
         if record.get("disabled_by"):
@@ -42,16 +47,26 @@ def add_registries(definitions: Definitions, entities: Records, devices: Records
                 definitions.places.setdefault((key, name), []).append(entity)
 
 
-def _describe(definitions: Definitions, entity: str, record: Mapping[str, Any], device: Mapping[str, Any]) -> None:
+def _title(record: Mapping[str, Any], device: Mapping[str, Any], version: tuple[int, int]) -> str:
+    """Return the friendly name. Since version 1.24 of the registry, each name is stored without that of its device."""
+    whole = str(device.get("name_by_user") or device.get("name") or "")
+    name, original = record.get("name"), str(record.get("original_name") or "")
+    if version < (1, 24):
+        return str(name or (f"{whole} {original}" if record.get("has_entity_name") else original)).strip()
+    if record.get("compat_name") is not None:
+        return str(record["compat_name"])
+    if whole and not record.get("has_entity_name"):
+        original = re.sub(rf"^{re.escape(whole)}([ :-]+|$)", "", original, flags=re.IGNORECASE)
+    return f"{whole} {original if name is None else name}".strip()
+
+
+def _describe(definitions: Definitions, entity: str, record: Mapping[str, Any]) -> None:
     domain = entity.partition(".")[0]
     chosen = (record.get("options") or {}).get(domain, {})
     if unit := chosen.get("unit_of_measurement") or record.get("unit_of_measurement"):
         definitions.units[entity] = unit.replace("\u03bc", "\u00b5")
     if device_class := record.get("device_class") or record.get("original_device_class"):
         definitions.classes[entity] = str(device_class)
-    whole = (device.get("name_by_user") or device.get("name")) if record.get("has_entity_name") else None
-    if title := record.get("name") or " ".join(str(word) for word in (whole, record.get("original_name")) if word):
-        definitions.titles[entity] = str(title)
     modes = set((record.get("capabilities") or {}).get("supported_color_modes") or ())
     if domain == "light" and modes:
         abilities = {

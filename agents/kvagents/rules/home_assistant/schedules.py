@@ -23,6 +23,11 @@ def week_of(schedule: Mapping[str, Any]) -> str | None:
     return "; ".join(f"{','.join(names)} {slots}" for slots, names in groups.items())
 
 
+def has_data(schedule: Mapping[str, Any]) -> bool:
+    """Return True if a block gives the schedule attributes, which a week that is on or off would lose."""
+    return any(isinstance(block, dict) and block.get("data") for day in _DAYS for block in listed(schedule.get(day)))
+
+
 def _slots(blocks: Any) -> str:
     """Write the times of one day, from midnight on. A block may begin where another ends."""
     spans = [(_minute(mapping(block).get("from")), _minute(mapping(block).get("to"))) for block in listed(blocks)]

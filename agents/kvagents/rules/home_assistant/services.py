@@ -18,6 +18,7 @@ from kvagents.rules.home_assistant.messages import (
     stays_there,
     telegrams,
 )
+from kvagents.rules.home_assistant.modbus_writes import WRITES, ModbusWrite
 from kvagents.rules.home_assistant.scope import Scope, Step
 from kvagents.rules.home_assistant.settings import setting
 from kvagents.rules.home_assistant.syntax import (
@@ -101,6 +102,8 @@ def steps_of(service: str, data: Mapping[str, Any], scope: Scope) -> list[Step]:
     is_elsewhere = service.startswith(("media_player.", "vacuum.", "remote.")) and not is_adopted
     if (is_notification or is_elsewhere) and is_allowed(service, scope.entities):
         return [remote_call(service, data, scope)]
+    if service in WRITES and (step := _modbus_step(service, data, scope)) is not None:
+        return [step]
     try:
         return _steps(service, dict(data), scope)
     except Unsupported as error:
@@ -108,6 +111,18 @@ def steps_of(service: str, data: Mapping[str, Any], scope: Scope) -> list[Step]:
         if not (is_foreign or is_allowed(service, scope.entities)):
             raise
         return [remote_call(service, data, scope)]
+
+
+def _modbus_step(service: str, data: Mapping[str, Any], scope: Scope) -> Step | None:
+    """Translate a write to a hub, if that has moved to this house."""
+    write = ModbusWrite.of(service, data)
+    if write is None or not scope.entities.is_bound(write.entity):
+        return None
+    if write.is_coil:
+        value = is_on(constant(write.value, scope))
+    else:
+        value = setting(write.entity, "value", rendered(write.value, scope), scope.entities)
+    return {str(scope.entities.path(write.entity)): value}
 
 
 def _steps(service: str, data: dict[str, Any], scope: Scope) -> list[Step]:
@@ -149,6 +164,8 @@ def _step(service: str, entity: str, data: Mapping[str, Any], scope: Scope) -> S
     if service == "scene.turn_on":
         only(data, service, "transition")
         return _scene(entity, data, scope)
+    if domain == "timer" and entity in entities.definitions.staying:
+        return remote_call(service, {**data, "entity_id": entity}, scope)
     if domain == "timer":
         return timer_step(service, entity, data, scope)
     if service in _PRESSES:

@@ -16,6 +16,17 @@ from kvagents.rules.home_assistant.definitions import GROUPED, HELPERS, Definiti
 from kvagents.rules.home_assistant.registries import Records, add_registries
 
 MAX_BYTES: Final = 64 << 20
+VERSIONS: Final = {
+    "core.config": (1, 4),
+    "core.area_registry": (1, 9),
+    "core.device_registry": (3, 4),
+    "core.entity_registry": (1, 24),
+    "core.config_entries": (1, 5),
+    "person": (2, 1),
+    "input_select": (1, 2),
+}
+"""The newest known version of each file, as of Home Assistant 2026.11. That of any other is 1.1."""
+NEWER: Final = "is newer than this importer knows"
 
 
 def read_limited(file: FilePath) -> bytes:
@@ -30,13 +41,14 @@ def read_limited(file: FilePath) -> bytes:
 def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
     """Add the registries, helpers, groups, persons, last states and the unit system. Return the problems with files."""
     names: dict[tuple[str, str], str] = {}
+    versions: dict[str, tuple[int, int]] = {}
     areas: list[Any] = []
     devices: list[Any] = []
     readers: dict[str, Callable[[Any], None]] = {
         "core.config": partial(_add_core, definitions),
         "core.area_registry": lambda data: areas.extend(data["areas"]),
         "core.device_registry": lambda data: devices.extend([*data["devices"], *data.get("child_devices", ())]),
-        "core.entity_registry": partial(_add_entities, definitions, names, devices, areas),
+        "core.entity_registry": partial(_add_entities, definitions, names, devices, areas, versions),
         "core.config_entries": partial(_add_groups, definitions, names),
         "core.restore_state": partial(_add_states, definitions),
         "person": partial(_add_persons, definitions, names),
@@ -46,7 +58,11 @@ def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
     for name, add in readers.items():
         file = folder / ".storage" / name
         try:
-            add(json.loads(read_limited(file))["data"])
+            stored = json.loads(read_limited(file))
+            major, minor = versions[name] = stored.get("version", 1), stored.get("minor_version", 1)
+            if (major, minor) > VERSIONS.get(name, (1, 1)):
+                problems.append(f"{file} has version {major}.{minor}, which {NEWER}: check what came from it")
+            add(stored["data"])
         except (FileNotFoundError, NotADirectoryError):
             continue
         except OSError as error:
@@ -62,10 +78,18 @@ def _add_core(definitions: Definitions, data: Any) -> None:
 
 
 def _add_entities(
-    definitions: Definitions, names: dict[tuple[str, str], str], devices: Records, areas: Records, data: Any
+    definitions: Definitions,
+    names: dict[tuple[str, str], str],
+    devices: Records,
+    areas: Records,
+    versions: dict[str, tuple[int, int]],
+    data: Any,
 ) -> None:
     names.update({(one["platform"], str(one["unique_id"])): str(one["entity_id"]) for one in data["entities"]})
-    add_registries(definitions, data["entities"], devices, areas)
+    add_registries(definitions, data["entities"], devices, areas, versions["core.entity_registry"])
+    for record in data["entities"]:
+        if record["platform"] == "automation" and record.get("disabled_by"):
+            definitions.turned_off.add(str(record["unique_id"]))
 
 
 def _add_groups(definitions: Definitions, names: dict[tuple[str, str], str], data: Any) -> None:
@@ -74,6 +98,8 @@ def _add_groups(definitions: Definitions, names: dict[tuple[str, str], str], dat
         if entry.get("domain") == "group" and entity.partition(".")[0] in GROUPED:
             members = [definitions.registry.get(member, member) for member in entry["options"]["entities"]]
             definitions.groups[entity] = {"entities": members, "all": entry["options"].get("all", False)}
+        elif entry.get("options") and not entry.get("disabled_by"):
+            definitions.other_users.append((str(entry.get("title") or entry.get("domain")), entry["options"]))
 
 
 def _add_persons(definitions: Definitions, names: dict[tuple[str, str], str], data: Any) -> None:
@@ -84,12 +110,14 @@ def _add_persons(definitions: Definitions, names: dict[tuple[str, str], str], da
 def _add_states(definitions: Definitions, data: Any) -> None:
     for saved in (one["state"] for one in data):
         entity, state = saved["entity_id"], str(saved["state"])
-        if entity.startswith("automation.") and state == "off" and "id" in saved["attributes"]:
-            definitions.turned_off.add(str(saved["attributes"]["id"]))
+        if entity.startswith("automation.") and state == "off":
+            attributes = saved["attributes"]
+            keys = [attributes["id"]] if "id" in attributes else [entity, f"name {attributes.get('friendly_name')}"]
+            definitions.turned_off.update(map(str, keys))
         elif entity.partition(".")[0] in HELPERS and state not in ("unknown", "unavailable"):
             definitions.restored[entity] = state
 
 
 def _add_helpers(definitions: Definitions, names: dict[tuple[str, str], str], domain: str, data: Any) -> None:
     for one in data["items"]:
-        definitions.helpers[names.get((domain, one["id"]), f"{domain}.{one['id']}")] = one
+        definitions.add_helper(names.get((domain, one["id"]), f"{domain}.{one['id']}"), one)

@@ -32,7 +32,7 @@ class Difference(msgspec.Struct, frozen=True):
 class Tally(msgspec.Struct):
     """The occasions of the rule whose entry was `written` at that time, with the newest `differences`.
 
-    `unseen` counts those whose effect cannot be observed, and `others` the changes of its devices that no rule explains.
+    `unseen` counts those whose effect cannot be seen, and `others` the changes of its devices that no rule explains.
     """
 
     written: datetime | None = None

@@ -33,9 +33,14 @@ class Release:
         return CACHE / f"hass-{self.version}"
 
     @property
+    def mark(self) -> Path:
+        """The file that a complete installation has. Its name changes with the integrations that the proofs need."""
+        return self.root / "installed-with-knx"
+
+    @property
     def is_installed(self) -> bool:
         """True if an installation has completed."""
-        return (self.root / "installed").exists()
+        return self.mark.exists()
 
 
 RELEASES = {
@@ -76,7 +81,7 @@ def _install(release: Release) -> None:
     run(*add, f"homeassistant=={release.version}")
     needed = run(python, str(HERE / "requirements.py")).split()
     run(*add, *needed, "time-machine")  # the proof of imported rules runs in virtual time
-    (release.root / "installed").touch()
+    release.mark.touch()
 
 
 def run(*command: str) -> str:

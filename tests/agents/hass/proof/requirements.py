@@ -11,10 +11,12 @@ import homeassistant
 from homeassistant import bootstrap
 
 COMPONENTS = Path(homeassistant.__file__).parent / "components"
-WANTED = {"mqtt", "api", "config", "history", "lovelace", "onboarding", "websocket_api", "isal", "demo"}
+WANTED = {"mqtt", "api", "config", "history", "lovelace", "onboarding", "websocket_api", "isal", "demo", "knx"}
 """Beside the defaults. Integrations of the Supervisor are imported by mqtt though they are not used."""
 LEFT_OUT = ("pymicro-vad", "pyspeex-noise")
 """For voice assistants. They are slow to compile."""
+AT_MOST = ("knx", "xknx")
+"""An index may lack the newest releases of these, and the ones before them do for the proofs."""
 
 
 def main():
@@ -26,6 +28,7 @@ def main():
         needed.update(manifest.get("requirements", []))
         todo |= set(manifest.get("dependencies", [])) - seen
     needed.update(json.loads((COMPONENTS / "hassio" / "manifest.json").read_text())["requirements"])
+    needed = {name.replace("==", "<=") if name.startswith(AT_MOST) else name for name in needed}
     sys.stdout.write("\n".join(sorted(one for one in needed if not one.startswith(LEFT_OUT))) + "\n")
 
 

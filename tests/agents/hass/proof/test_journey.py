@@ -129,6 +129,7 @@ def test_each_of_twenty_automations_acts_at_its_device(real_house: RealHouse, tm
         (house.folder / "secrets.yaml").chmod(0o600)
         house.kv(*shlex.split(re.search("kv (hass adopt --url .*)", text)[1]))
 
+        house.end_trial()
         stack.enter_context(house.up("--compact"))
         house.until("home.sensor.mains", 1)
         house.until("home.sensor.depth", 3)
