@@ -53,6 +53,7 @@ nav:
           - Replace mosquitto: how-to/replace-mosquitto.md
       - Devices and automation:
           - Try real hardware: how-to/real-hardware.md
+          - Run a trial: how-to/trial.md
           - Name and correct devices: how-to/devices.md
           - Automate a house: how-to/automate.md
           - Know who is at home: how-to/presence.md

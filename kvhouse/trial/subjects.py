@@ -32,6 +32,8 @@ class Subjects:
         self._rules: Final = {path: rule for path, rule in rules.items() if not only_computes(rule)}
         self._known: Final = known
         self._mirrored: Final = mirrored
+        formulas = list(filter(only_computes, rules.values()))
+        self._fed: Final = {path: self._fed_by(rule, formulas) for path, rule in self._rules.items()}
 
     def find(self, name: str, handed_over: Collection[Path] = ()) -> Path:
         """Return the path for a name that a person has typed. Raises CliError."""
@@ -66,10 +68,16 @@ class Subjects:
 
     def _feeds(self, rule: Rule, other: Rule) -> bool:
         """Return True if a rule starts the other as a script, or sets a helper of this house that the other reads."""
-        own = {write.path for write in rule.writes if not reaches_out(write)}.difference(self._mirrored)
-        own |= {send.path for send in sends_of(rule)}
-        read = (*other.inputs.values(), *other.when.values())
-        return any(source in own if isinstance(source, Path) else any(map(source.matches, own)) for source in read)
+        return _reads(other, self._fed[rule.path])
+
+    def _fed_by(self, rule: Rule, formulas: Collection[Rule]) -> set[Path]:
+        """Return a rule's events and helpers, and the values that are computed from these."""
+        fed = {write.path for write in rule.writes if not reaches_out(write)}.difference(self._mirrored)
+        while (
+            computed := {write.path for formula in formulas if _reads(formula, fed) for write in formula.writes} - fed
+        ):
+            fed |= computed
+        return fed | {send.path for send in sends_of(rule)}
 
     def _paths(self, rule: Rule) -> tuple[Path, ...]:
         """Return the rule, its devices and events, and the channels and jobs that take these events."""
@@ -77,3 +85,8 @@ class Subjects:
         listening = [use for use in self._survey.uses if use.entry[1] in ("notify", "job") and use.mode == READS]
         takers = [use.entry for use in listening if any(map(use.pattern.matches, events))]
         return tuple(dict.fromkeys([rule.path, *rule.devices, *events, *takers]))
+
+
+def _reads(rule: Rule, paths: set[Path]) -> bool:
+    sources = (*rule.inputs.values(), *rule.when.values())
+    return any(source in paths if isinstance(source, Path) else any(map(source.matches, paths)) for source in sources)

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 import kvagents.framework
+from kvagents.framework import AgentKind
 from kvagents.framework.running import registry
 from kvagents.framework.testing.contract import OUTPUT_CONTRACT, survives_a_loss_of_its_bus
 from kvnode.data.schemas import read_schema
@@ -63,6 +64,11 @@ def test_its_values_say_what_they_mean(kind: str):
     attributes = attributes_of(kind)
     has_fixed_meanings = kind in ("ems", "heat", "inv", "meter", "ocpp")  # below their dest, each name has one meaning
     assert has_fixed_meanings or "dest" not in attributes or {"kind", "unit"} <= attributes.keys()
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_it_declares_how_it_behaves_in_a_trial(kind: str):
+    assert type(registry.load(kind)).in_trial is not AgentKind.in_trial
 
 
 def test_each_container_is_included():

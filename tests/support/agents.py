@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path as FilePath
 from tempfile import TemporaryDirectory
 from typing import Any, ClassVar, Self
+from unittest.mock import patch
 
 import pytest
 
@@ -28,6 +29,11 @@ def house_node() -> Iterator[HouseNode]:
             yield node
         finally:
             node.kill()
+
+
+def spy_on(device: type, method: str) -> Any:
+    """Record the calls with which a simulated device takes its requests."""
+    return patch.object(device, method, autospec=True, side_effect=getattr(device, method))
 
 
 def name_for(check: Check) -> str:

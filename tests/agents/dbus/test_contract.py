@@ -7,12 +7,12 @@ import pytest
 
 from kvagents.dbus.access import Address
 from kvagents.dbus.agent import Dbus
-from kvagents.dbus.simulated import SETPOINT
+from kvagents.dbus.simulated import SETPOINT, Driver
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
 from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.agents.dbus.counterparts import Gx
-from tests.support.agents import AgentBench, AgentContract
+from tests.support.agents import AgentBench, AgentContract, spy_on
 from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 pytestmark = pytest.mark.needs("dbus-daemon")
@@ -28,12 +28,16 @@ class DbusBench(AgentBench):
         self.good = {"bus": self.restore_bus(), "item": "battery/512/Soc", "dest": str(self.reading)}
         self.port = Address.parse(self.good["bus"]).port
         self.bad = {**self.good, "item": "battery/#"}
+        self._spy = stack.enter_context(spy_on(Driver, "answer"))
         self.output = {"item": f"vebus/276{SETPOINT}", "src": f"set.{self.name}"}
 
     def change(self):
         self._soc += 1
         self.gx.update("battery", {"/Soc": self._soc})
         return self._soc
+
+    def writes(self) -> int:
+        return sum(call.args[1].member in ("SetValue", "AddSetting") for call in self._spy.call_args_list)
 
     def obeyed(self):
         return self.gx.drivers["vebus"].values[SETPOINT]

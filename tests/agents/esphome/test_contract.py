@@ -37,6 +37,10 @@ class EsphomeBench(AgentBench):
     def restore_bus(self) -> None:
         self._board.start()
 
+    def writes(self) -> int:
+        names = [type(request).__name__ for request in self._board.requests]
+        return sum(name.endswith("CommandRequest") or name == "GetTimeResponse" for name in names)
+
     def obeyed(self) -> float:
         return self._board.level
 

@@ -256,3 +256,13 @@ def test_stored_entries_keep_their_meaning():
     assert sources[P("home.porch.ring")].accepts == "action"
     assert sources[P("home.porch.light")].device.id == stored[P("@.sources.home.porch.light")]["device"]["id"]
     assert stored[DISCOVERED / ("house", "gate")]["adopt"]["value"] == {"adopt_device": "gate", "dest": "home.gate"}
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_the_domain_chooses_among_entities_of_one_name(step: int):
+    infos = [api.SensorInfo(name="Relay", device_class="power", unit_of_measurement="W"), RELAY][::step]
+    entries = {
+        f"porch.{domain}": {"entity": "relay", "domain": domain, "dest": domain} for domain in ("sensor", "switch")
+    }
+    found = points({"porch": PORCH, **entries}, *infos)
+    assert (found["sensor"].kind, found["switch"].kind) == ("power", "switch")

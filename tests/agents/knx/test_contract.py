@@ -34,6 +34,9 @@ class KnxBench(AgentBench):
         self._bus.say("4/0/1", Datapoint("7.001").encode(self._level))
         return self._level
 
+    def writes(self) -> int:
+        return sum(payload is not None for _, payload in self._bus.house.telegrams)
+
     def obeyed(self) -> int | None:
         payload = self._bus.house.values.get(address_number("4/0/2"))
         return None if payload is None else Datapoint("7.001").decode(payload)

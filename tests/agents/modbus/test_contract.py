@@ -34,6 +34,9 @@ class ModbusBench(AgentBench):
         self._unit.holding[7] = self._unit.holding.get(7, 100) + 1
         return self._unit.holding[7]
 
+    def writes(self) -> int:
+        return sum(function > 4 for function, _, _ in self._unit.requests)
+
     def obeyed(self) -> int | None:
         return self._unit.holding.get(8)
 

@@ -8,10 +8,11 @@ from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips_io import Switch2
+from kvagents.onewire.simulated.tree import SimulatedBus
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.agents.onewire.counterparts import COLD, WARM, simulated
-from tests.support.agents import AgentBench, AgentContract
+from tests.support.agents import AgentBench, AgentContract, spy_on
 
 PINS = Rom.parse("3A.67452301EF11")
 
@@ -30,6 +31,7 @@ class OneWireBench(AgentBench):
         self._bus = stack.enter_context(simulated())
         self.good = {"server": self._bus.address, "dest": str(self.dest), "interval": 0.1, "precision": 9}
         self.bad = {**self.good, "interval": "often"}
+        self._spy = stack.enter_context(spy_on(SimulatedBus, "write"))
         self.output = {"device": str(PINS), "attr": "PIO.B", "src": f"set.{self.name}"}
         self._switch = Switch2(PINS)
         assert self._bus.plug is not None
@@ -40,6 +42,10 @@ class OneWireBench(AgentBench):
     def change(self) -> float:
         self._bus.celsius[WARM] = self._bus.celsius[WARM] // 1 + 1.5
         return self._bus.celsius[WARM]
+
+    def writes(self) -> int:
+        """The start of a conversion asks for a state."""
+        return sum("simultaneous" not in call.args[1] for call in self._spy.call_args_list)
 
     def obeyed(self) -> bool:
         return self._switch.outputs == 0b01

@@ -15,8 +15,9 @@ from kvagents.framework import Failed
 from kvagents.framework.past import PastChange
 from kvagents.rules.page import calls
 from kvagents.rules.replay import Replay, changes_per_day
-from kvnode.client import connect
+from kvnode.client import connect, sync
 from kvnode.core.path import Path
+from kvnode.data.sources import Source
 from kvnode.testing.processes import NodeProcess
 from tests.agents.rules.house import House, at, plan
 
@@ -95,3 +96,23 @@ async def test_the_editor_of_the_page_refuses_a_value_that_does_not_fit(node: No
         entry = {"while": "true", "do": {"home.frost": "ture"}}
         with pytest.raises(Failed, match=r"home\.frost: expected on or off"):
             await calls.replay(client, {"path": "agent.rules.house.frost", "entry": entry})
+
+
+@pytest.mark.integration
+def test_a_house_with_a_read_only_lamp_and_an_unrecorded_button(
+    node: NodeProcess, kv_here: Callable[..., Any], tmp_path: FilePath
+):
+    if not node.is_running:
+        node.start()
+    with sync.connect(node.address) as kv:
+        kv.set("@.history.den", {"pattern": "den.lamp", "versions": 20})
+        kv.set("@.sources.den.lamp", Source("knx/house", Path.parse("agent.knx.house.lamp"), kind="light").value())
+        kv.set("@.about.den.key", {"kind": "button"})
+        for path, value in (("den.lamp", False), ("den.key", True), ("den.lamp", True)):
+            kv.set(path, value)
+    (tmp_path / "house.yaml").write_text("zone: UTC\nrules:\n  den: {when: den.key, do: {den.lamp: true}}\n")
+    (tmp_path / "later.yaml").write_text("# nothing yet\n")
+    for target in (tmp_path, tmp_path / "house.yaml"):
+        shown = kv_here("rules", "test", str(target), "--node", node.address).out
+        assert "den.lamp: cannot be replayed, did change" in shown
+        assert "not recorded: den.key" in shown

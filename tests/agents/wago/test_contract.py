@@ -6,9 +6,10 @@ from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
 from kvagents.wago.agent import Wago
+from kvagents.wago.simulated.daemon import Daemon
 from kvnode.core.path import Path
 from tests.agents.wago.counterparts import listening
-from tests.support.agents import AgentBench, AgentContract
+from tests.support.agents import AgentBench, AgentContract, spy_on
 from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
 
@@ -23,12 +24,16 @@ class WagoBench(AgentBench):
         self.reading = Path(("home", self.name))
         self.good = {"host": self._controller.host, "card": 1, "channel": 2, "dest": str(self.reading)}
         self.bad = {**self.good, "channel": 0}
+        self._spy = stack.enter_context(spy_on(Daemon, "execute"))
         self.output = {"card": 2, "channel": 4, "mode": "write", "src": f"set.{self.name}"}
 
     def change(self) -> bool:
         level = not self._controller.daemon.levels[1, 2]
         self._controller.set((1, 2), level)
         return level
+
+    def writes(self) -> int:
+        return sum(call.args[2][:1] in ("s", "c", "d") for call in self._spy.call_args_list)
 
     def obeyed(self) -> bool:
         return self._controller.daemon.levels[2, 4]

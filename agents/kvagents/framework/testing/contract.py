@@ -26,8 +26,10 @@ from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import Change, Client, Del, Outcome, Quality, Uptodate, Verdict, connect
 from kvnode.core.path import Path
+from kvnode.data._trial import HELD_BACK, TRIAL, HandOver
 from kvnode.data.errors import ERRORS
-from kvnode.data.outcomes import unmarked
+from kvnode.data.holds import SafetyHold
+from kvnode.data.outcomes import COMMANDS, Last, unmarked
 from kvnode.data.sources import SOURCES, STATUS, Source, source_of
 
 QUICK: Final = RetryPolicy(first_s=0.05, factor=1.2, longest_s=0.3, working_after_s=0.3)
@@ -83,7 +85,10 @@ class Bench(Protocol):
 
 
 class OutputBench(Bench, Protocol):
-    """A bench for agents that also drive outputs. See :data:`OUTPUT_CONTRACT`."""
+    """A bench for agents that also drive outputs. See :data:`OUTPUT_CONTRACT`.
+
+    If the kind runs in a trial, add a method ``writes``. It returns how many requests other than reads have arrived.
+    """
 
     output: Mapping[str, Any]
     """Further attributes of the agent's own entry that make it apply the commands at their ``src``."""
@@ -425,6 +430,38 @@ async def is_commanded_by_the_path_of_its_point(bench: OutputBench) -> None:
         assert (await kv.point(point)).verdict.is_fresh
 
 
+async def switches_nothing_in_a_trial(bench: OutputBench) -> None:
+    """No write reaches the device at the start, across a takeover or at the stop. After the hand-over, one does."""
+    bench.start_node()
+    root, before = _below(ROOT, bench), bench.obeyed()
+    hold = SafetyHold(Path.parse(bench.output["src"]), "rules/house.storm", bench.commands[0], 0)
+    count_writes = getattr(bench, "writes", None)
+    async with _client(bench) as kv:
+        try:
+            await kv.set(TRIAL, True)
+            await kv.set(hold.path, hold.entry())
+            for host in ("one", "two"):
+                async with _running(bench, Process(host, 1), **bench.output, fail_safe=bench.commands[0]):
+                    await _is_held_back(bench, kv, hold.src)
+                    status = await _until(bench, kv, _below(STATUS, bench), lambda own: own and "trial" in own)
+                    assert count_writes or not status["bindings"], "it runs in a trial, so its bench must count writes"
+            assert bench.obeyed() == before
+            assert count_writes is None or count_writes() == 0
+            await kv.delete(hold.path)
+            if count_writes is not None:
+                await kv.set(TRIAL / root, HandOver(root, (root,)).value())
+                await carries_out_a_command_given_while_it_restarts(bench)
+                assert count_writes() > 0
+        finally:
+            await kv.batch([Del(TRIAL), Del(TRIAL / root)])
+
+
+async def _is_held_back(bench: OutputBench, kv: Client, src: Path) -> None:
+    written = await kv.set(src, bench.commands[0])
+    answer = Last(str(written.dot), HELD_BACK)
+    await _until(bench, kv, _below(COMMANDS, bench) / src, lambda record: Last.from_record(record) == answer)
+
+
 CONTRACT: Final[tuple[Check, ...]] = (
     starts_before_the_node,
     withdraws_a_point_that_it_no_longer_has,
@@ -441,5 +478,6 @@ OUTPUT_CONTRACT: Final[tuple[Check, ...]] = (
     carries_out_a_command_given_while_it_restarts,
     declares_an_output_before_it_reaches_the_device,
     is_commanded_by_the_path_of_its_point,
+    switches_nothing_in_a_trial,
 )
 """Further checks for kinds with outputs. They take an :class:`OutputBench`."""

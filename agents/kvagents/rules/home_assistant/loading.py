@@ -19,7 +19,7 @@ from kvnode.data.text.yaml_text import CORE_TAGS, Node, YamlTextError, compose_a
 
 MAX_ITEMS: Final = 2_000_000
 """The most values in all files together, with aliases expanded."""
-_IRRELEVANT: Final = ("lovelace", "frontend", "sensor", "template", "recorder", "logbook", "history", "customize")
+_IRRELEVANT: Final = ("lovelace", "frontend", "recorder", "logbook", "history", "customize")
 """Top-level keys of a configuration whose includes are not worth reading."""
 _DURATIONS: Final = ("delay", "for", "timeout", "duration", "offset", "after_offset", "before_offset")
 _DATA: Final = ("variables", "trigger_variables", "input", "data", "data_template", "event_data")

@@ -80,8 +80,8 @@ class Judge:
         return bool(self._occasions or self._changes)
 
     def add(self, rule: Rule, tally: Tally) -> None:
-        """Go on with a rule's tally. An edited rule starts afresh."""
-        self._tried[rule.path] = _Tried(rule, tally if tally.written == rule.written else Tally(rule.written))
+        """Go on with a rule's tally."""
+        self._tried[rule.path] = _Tried(rule, tally)
         for act in actions_of(rule):
             self._writers.setdefault(effects.shown_at(act), {}).setdefault(rule.path, []).append(act)
 

@@ -44,9 +44,13 @@ class Observer:
 
     @asynccontextmanager
     async def observing(self, rule: Rule, link: Link) -> AsyncIterator[None]:
-        """Judge a rule on trial during the block."""
+        """Judge a rule on trial during the block. An edited rule starts afresh."""
         async with link.inputs({"tally": tally_of(rule.path)}) as inputs:
-            self._judge.add(rule, Tally.from_value(inputs.now()["tally"].value))
+            tally = Tally.from_value(inputs.now()["tally"].value)
+        if tally.written != rule.written:
+            tally = Tally(rule.written)
+            link.tell(tally_of(rule.path), tally.value())
+        self._judge.add(rule, tally)
         with ExitStack() as stack:
             stack.callback(self._judge.remove, rule)
             self._links[rule.path] = link

@@ -79,13 +79,9 @@ async def read_report(kv: Client) -> TrialReport:
     if not trial.is_on:
         return TrialReport(False, [], [])
     tallies = await values_below(kv, TRIED)
-    async with kv.tree(RULES) as rows:
-        written = {row.path: row.time async for row in rows}
     results = []
     for view in await read_rules(kv):
         tally = Tally.from_value(tallies.get(tally_of(view.path)))
-        if tally.written != written.get(view.path):
-            tally = Tally()
         if "compute" not in view.entry:
             results.append(RuleResult(view, tally, not trial.holds_back(view.path)))
     results.sort(key=lambda result: not result.tally.differed)

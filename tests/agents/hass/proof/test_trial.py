@@ -171,7 +171,7 @@ class TwoControllers:
             self.contact.sense(False)
             for device in (self.plug, self.desk):
                 device.report("genOnOff", onOff=1)
-            points = [*REAL.values(), "binary_sensor.key_19", "binary_sensor.key_9", "sensor.depth"]
+            points = [*REAL.values(), *(f"binary_sensor.key_{number}" for number in range(1, 20)), "sensor.depth"]
             with sync.connect(self.house.address) as kv:
                 return all(kv.point(f"home.{entity}").verdict.is_fresh for entity in points)
 
@@ -202,7 +202,7 @@ class TwoControllers:
 
     def our_writes(self) -> list[str]:
         """Return all that the new house has sent on the three wires, except requests for a state."""
-        knx = [address for sender, address in self.knx.sent if sender != self.knx.readers[0]]
+        knx = self.knx.third_party()
         topics = [topic for client, topic in self.broker.published() if client == "kvnode"]
         mqtt = [topic for topic in topics if not topic.endswith("/get") and topic != "homeassistant/status"]
         received = re.findall(r"Received (\{.*'type': 'call_service'.*)", (self.hass.folder / "output.log").read_text())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 import threading
+from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -31,10 +32,11 @@ class KnxBus:
         wait_for(socket.exists, "knxd")
         self._url = f"local:{socket}"
         self._values = {"1/1/1": 0, "1/1/2": 0} | {f"2/0/{number}": 0 for number in range(1, 20)}
-        self.sent: list[tuple[str, str]] = []
-        """The sender and the address of each write and each answer."""
-        self.readers: list[str] = []
-        """The tunnels, in the order in which they first asked for a state."""
+        self._home_assistant = ""
+        """The first member of the bus that asks for a state."""
+        self._heard = Counter[str]()
+        self._said = Counter[str]()
+        self._lock = threading.Lock()
         listener = _start(stack, "stdbuf", "-oL", "knxtool", "groupsocketlisten", self._url, stdout=subprocess.PIPE)
         thread = threading.Thread(target=self._act, args=[listener.stdout])
         thread.start()
@@ -45,20 +47,26 @@ class KnxBus:
         for line in lines:
             verb, sender, address, data = re.match(r"(\w+) from (\S+) to ([\d/]+):? ?(\w*)", line).groups()
             if verb == "Read":
-                if sender not in self.readers:
-                    self.readers.append(sender)
-                self.say(address, self._values[address], "response")
+                self._home_assistant = self._home_assistant or sender
+                self.say(address, self._values[address])
                 continue
-            if sender in self.readers:
-                self.sent.append((sender, address))
+            with self._lock:
+                self._heard[address] += sender != self._home_assistant
             if address == "1/0/2":
                 self.say("1/1/2", int(data, 16))
             if address.startswith("1/0/"):
                 self.say("1/1/1", int(data != "00"))
 
-    def say(self, address: str, value: int, verb: str = "write") -> None:
+    def third_party(self) -> list[str]:
+        """Return the address of each write and answer that came neither from a device nor from Home Assistant."""
+        with self._lock:
+            return list((self._heard - self._said).elements())
+
+    def say(self, address: str, value: int) -> None:
         self._values[address] = value
-        tool = f"group{verb}" if address == "1/1/2" else f"groups{verb}"
+        with self._lock:
+            self._said[address] += 1
+        tool = "groupwrite" if address == "1/1/2" else "groupswrite"
         subprocess.run(["knxtool", tool, self._url, address, f"{value:x}"], check=True, capture_output=True)
 
 

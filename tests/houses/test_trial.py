@@ -1,0 +1,146 @@
+"""A trial in a simulated house. The test plays the old controller, by operating the devices."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path as FilePath
+from typing import Any
+
+import anyio
+import pytest
+
+from kvagents.framework.toolbox.inbox import INBOX
+from kvagents.framework.tree.reads import values_below
+from kvagents.rules.trial.report import read_report
+from kvagents.rules.trial.tally import Tally, tally_of
+from kvhouse.testing import House, run_house
+from kvnode.codec.values import from_json
+from kvnode.core.path import Path
+from kvnode.data._trial import HELD_BACK, TRIAL, HandOver, HouseTrial
+from tests.houses.test_house import Diarist
+
+RULE, LAMP = Path.parse("agent.rules.house.hall"), Path.parse("home.lamp")
+TOGGLE = {"in": "home", "when": "key", "do": {"lamp": {"expr": "not lamp"}}, "hands": "1 h"}
+
+
+async def build(house: House, rule: dict[str, Any], kind: str = "knx") -> None:
+    await house.add_host("pi")
+    await house.load({"@.trial": True})
+    await house.add_device("bus", kind, "pi")
+    await house.wire("relay", "home.lamp", "bus", {"fail_safe": True})
+    await house.wire("contact", "home.key", "bus")
+    await house.add_agent("rules", "house", "pi")
+    await house.load({str(RULE): rule})
+    await anyio.sleep(6)
+
+
+async def tally(house: House) -> Tally:
+    await anyio.sleep(12)
+    async with house.client() as kv:
+        return (await read_report(kv)).rules[0].tally
+
+
+@pytest.mark.slow
+def test_a_toggle_agrees_whichever_controller_is_faster_and_across_a_restart() -> None:
+    async def story(house: House) -> None:
+        await build(house, TOGGLE)
+        assert str(await tally(house)) == "untested"
+        for first, second in (("home.key", "home.lamp"), ("home.lamp", "home.key")):
+            for value in (True, False):
+                await house.turn(first, value)
+                await anyio.sleep(0.2)
+                await house.turn(second, value)
+                await anyio.sleep(0.4)
+            await anyio.sleep(2)
+            await house.program("rules/house").stop()
+            await house.start("rules/house")
+            await anyio.sleep(3)
+        assert str(await tally(house)) == "agreed 4 times of 4"
+
+    run_house(story)
+
+
+@pytest.mark.slow
+def test_both_sorts_of_difference_are_told_from_a_person() -> None:
+    async def story(house: House) -> None:
+        await build(house, {"in": "home", "when": "key", "if": "value", "do": {"lamp": True}})
+        await house.turn("home.key", True)
+        await anyio.sleep(15)
+        await house.turn("home.key", False)
+        await house.turn("home.lamp", True)
+        await anyio.sleep(5)
+        await house.turn("home.lamp", False)
+        result = await tally(house)
+        assert str(result) == "agreed 0 times of 2; 1 other change of its devices"
+        assert [(one.cause, one.house, one.would) for one in result.differences] == [
+            ("when home.key", None, True),
+            ("home.key = false", True, None),
+        ]
+
+    run_house(story)
+
+
+@pytest.mark.slow
+def test_a_faster_timer_of_the_old_controller_does_not_cancel_that_of_the_rule() -> None:
+    async def story(house: House) -> None:
+        await build(house, {"in": "home", "while": "lamp", "for": 5, "do": {"lamp": False}})
+        await house.turn("home.lamp", True)
+        await anyio.sleep(4.9)
+        await house.turn("home.lamp", False)
+        assert str(await tally(house)).startswith("agreed 1 time of 1")
+
+    run_house(story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["knx", "mqtt"])
+def test_only_what_is_handed_over_acts_and_nothing_is_made_up_for(kind: str) -> None:
+    async def story(house: House) -> None:
+        await build(house, TOGGLE | {"hands": 0}, kind)
+        storm = {"in": "home", "while": "key", "level": "safety", "do": {"lamp": False}}
+        await house.load({"agent.rules.house.storm": storm})
+        async with house.client() as kv:
+            assert await kv.command(LAMP, True) == HELD_BACK
+            for paths, writes in (((), []), ((LAMP,), []), ((LAMP, RULE), [True]), ((), [True])):
+                await kv.set(TRIAL / RULE, HandOver(RULE, paths).value())
+                await anyio.sleep(3)
+                await house.turn("home.key", not house.channel("home.key").value)
+                await anyio.sleep(3)
+                assert [move.value for move in house.channel("home.lamp").writes] == writes
+        await house.program(f"{kind}/bus").stop()
+        await anyio.sleep(1)
+        assert len(house.channel("home.lamp").writes) == 1
+
+    run_house(story)
+
+
+@pytest.mark.slow
+def test_messages_go_to_the_inbox_and_a_plug_in_waits_for_the_end_of_the_trial() -> None:
+    async def story(house: House) -> None:
+        await build(house, {"when": "home.key", "do": {"event": {"home.notify": "Ding"}, "mqtt.gong": "on"}})
+        await house.add_device("phone", "notify", "pi")
+        phone = await house.wire("inbox", "home.notify", "phone")
+        plug_in = await house.add_agent(Diarist, "one", "pi")
+        await anyio.sleep(3)
+        await house.turn("home.key", True)
+        async with house.client() as kv:
+            await kv.send("home.notify", "Dong")
+            await anyio.sleep(3)
+            assert {entry["message"] for entry in (await values_below(kv, INBOX)).values()} == {"Ding", "Dong"}
+            assert not (plug_in.data / "diary").exists()
+            await kv.delete(TRIAL)
+            await anyio.sleep(5)
+            assert await values_below(kv, Path.parse("mqtt")) == {}
+        assert phone.writes == []
+        assert (plug_in.data / "diary").exists()
+
+    run_house(story)
+
+
+def test_the_entries_of_format_1_keep_their_meaning() -> None:
+    stored = json.loads((FilePath(__file__).parents[1] / "fixtures/trial-1/entries.json").read_text())
+    entries = {Path.parse(path): from_json(value) for path, value in stored.items()}
+    trial = HouseTrial.of(entries)
+    assert trial.holds_back(LAMP)
+    assert not trial.holds_back(Path.parse("home.hall.lamp.brightness"))
+    assert str(Tally.from_value(entries[tally_of(RULE)])) == "agreed 41 times of 43; 6 other changes of its devices"
