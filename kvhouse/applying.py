@@ -356,7 +356,7 @@ async def _batch(link: CommandSession, writes: Sequence[Put | Del]) -> None:
 async def apply(link: CommandSession, plan: ApplyPlan, *, again: bool = False) -> None:
     """Carry out a plan. See :func:`entry_writes` for `again`. Raises CliError."""
     writes = [*entry_writes(plan, again=again), *map(Del, left_behind(plan))]
-    writes += map(Del, await ended_entries(link, plan))
+    writes += map(Del, await ended_entries(link, {path for _, path in plan.counted}, plan.checked.house.entries))
     must_sign = plan.regranted or (plan.tree.lacks_servers and is_admin())
     await write(link, writes, plan.rights if must_sign else None)
     for path, about in plan.checked.house.entries.items():

@@ -58,13 +58,14 @@ class RunningTrial:
         entries = (await read_tree(link)).values
         if not HouseTrial.of(entries).is_on:
             raise usage("there is no trial; to start one, add trial: true to house.yaml and apply it")
+        surveyed = survey(entries)
+        tree = {SOURCES / path: source.value() for path, source in surveyed.points.items()}
         with link.limit():
-            tree = await surroundings(link.client)
+            tree |= await surroundings(link.client)
         rules: dict[Path, Rule] = {}
         for root, own in by_agent(entries).items():
             if root.is_below(RULES):
                 rules |= read_plan(Config(root, own, tree)).bindings
-        surveyed = survey(entries)
         connections = automations.connections_in(entries).values()
         mirrored = {as_path(path) for entry in connections for path in entry.get("helpers", {}).values()}
         known = {Path(path[len(SOURCES) :]) for path in tree if path.is_below(SOURCES)} | mirrored

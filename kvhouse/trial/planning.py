@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kvagents.framework.running.survey import Survey
 from kvagents.framework.running.trial import split_for_trial
@@ -12,9 +12,6 @@ from kvhouse.tree import rows_below
 from kvnode.cli.session import CommandSession
 from kvnode.core.path import Path
 from kvnode.data._trial import NOTICE, TRIAL, TRIED, HouseTrial
-
-if TYPE_CHECKING:
-    from kvhouse.applying import ApplyPlan
 
 
 def not_started(survey: Survey, trial: HouseTrial) -> dict[Path, str]:
@@ -49,10 +46,9 @@ def trial_notes(checked: Checked, present: Mapping[Path, Any]) -> list[str]:
     return []
 
 
-async def ended_entries(link: CommandSession, plan: ApplyPlan) -> list[Path]:
-    """Return the hand-overs and results to delete, if the plan starts or ends a trial."""
-    changed = {path for _, path in plan.counted}
+async def ended_entries(link: CommandSession, changed: set[Path], kept: Mapping[Path, Any]) -> list[Path]:
+    """Return the hand-overs and results to delete, if the `changed` entries start or end a trial."""
     if TRIAL not in changed:
         return []
     present = [*await rows_below(link, TRIAL), *await rows_below(link, TRIED)]
-    return [path for path in present if path not in changed and path not in plan.checked.house.entries]
+    return [path for path in present if path not in changed and path not in kept]

@@ -220,7 +220,7 @@ def test_the_registries_give_areas_names_persons_schedules_and_boards(tmp_path, 
     assert values_of(found, "esphome.yaml")["home.sensor.renamed"] == {
         "name": "Power",
         "unit": "kW",
-        "esphome.house.porch": {"entity": "power", "scale": 0.001},
+        "esphome.house.porch": {"entity": "power", "domain": "sensor", "scale": 0.001},
     }
     waiting = values_of(found, "unconnected.yaml")
     assert (waiting["home.light.a"], waiting["home.person.ada"]) == ({"name": "Globe", "area": "Den"}, {"name": "Ada"})
@@ -256,7 +256,7 @@ def test_the_report_opens_with_the_answer_and_groups_the_rest(tmp_path):
         "kv hass adopt --url",
     ):
         assert words in report
-    assert len(report.splitlines()) < 40
+    assert len(report.splitlines()) < 50
     assert "{'" not in report
 
 

@@ -10,7 +10,6 @@ import anyio
 
 from kvagents.framework import ConversionError, Failed, Feed, Link, WatchItem
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.held_back import show_state
 from kvagents.framework.planning.habits import PATIENCE_S
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
@@ -116,7 +115,7 @@ class ServedPoint:
                 self._link.outputs.operated(entry)
             if self._feed is None and self._point.output is not None:
                 with suppress(ValueError, Failed):
-                    show_state(self._link, self._point.output, self._point.datapoint.decode(heard.payload))
+                    self._link.overheard(self._point.output, self._point.datapoint.decode(heard.payload))
 
     @property
     def _is_button(self) -> bool:

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.integration
 UNSHARED = """\
 trial: yes
 agents:
-  ocpp: {id: garage, dest: home.wallbox}
+  ocpp: {listen: "127.0.0.1:8887", id: garage, dest: home.wallbox}
   modbus: {port: /dev/ttyUSB9}
 values:
   home.pump: {kind: switch, set: true, modbus: {register: 1, register_type: coil}}

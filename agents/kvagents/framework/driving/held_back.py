@@ -53,15 +53,8 @@ async def hold_back(link: Link, output: Output, read: Callable[[], Awaitable[Any
 async def _read_state(link: Link, output: Output, read: Callable[[], Awaitable[Any]]) -> None:
     try:
         if (raw := await read()) is not None:
-            show_state(link, output, raw)
+            link.overheard(output, raw)
     except Lost:
         raise
     except Failed as error:
         log.debug("cannot read its state: %s", error, extra={"path": str(output.path)})
-
-
-def show_state(link: Link, output: Output, raw: Any) -> None:
-    """Show what the old controller has sent to a held-back output that has no reading. Raises Failed."""
-    if output.state is not None and link.in_trial(*link.outputs.names(output)):
-        link.reporter.filled(output.state)
-        link.tell(output.state, output.converter.to_tree(raw), config=output.path)

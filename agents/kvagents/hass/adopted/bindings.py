@@ -12,7 +12,6 @@ from anyio.streams.memory import MemoryObjectSendStream
 
 from kvagents.framework import Failed, Feed, Link, Lost, WatchItem, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.held_back import show_state
 from kvagents.framework.planning.habits import MAIN
 from kvagents.framework.toolbox.inbox_writes import keep_unsent
 from kvagents.framework.toolbox.moved_in import CALLED
@@ -86,7 +85,7 @@ class AdoptedPoint:
         for value in (True, False):
             if service == f"{self._spec.domain}.{self._part.call(value, state)[0]}":
                 with suppress(Failed):
-                    show_state(self._link, self._spec.output, value)
+                    self._link.overheard(self._spec.output, value)
                 return
 
     def _reachable(self, state: EntityState | None) -> EntityState:
