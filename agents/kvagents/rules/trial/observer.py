@@ -68,18 +68,18 @@ class Observer:
         def hear(item: WatchItem) -> None:
             nonlocal is_live
             is_live |= isinstance(item, Uptodate)
-            if not isinstance(item, (Change, EventItem)) or item.value is ABSENT or self._heard.get(path) is item:
+            if not isinstance(item, (Change, EventItem)) or item.value is ABSENT:
                 return
-            self._heard[path] = item
             if is_helper and item.author.startswith("hass/"):
                 self._mirrored.add(path)
             elif is_helper or item.author.startswith(AUTHOR):
                 return
-            if is_live:
+            if not is_live:
+                self._judge.knows(path, item.value)
+            elif self._heard.get(path) is not item:
+                self._heard[path] = item
                 self._judge.observe(path, item.value, link.wall())
                 self._wake.set()
-            else:
-                self._judge.knows(path, item.value)
 
         return link.subscribe(path, hear)
 
