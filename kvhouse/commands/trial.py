@@ -71,5 +71,5 @@ async def _take_back(console: Console, subject: str, folder: FilePath, leave_aut
 def _show(console: Console, verb: str, hand_overs: Sequence[HandOver]) -> None:
     from kvhouse.trial.subjects import name_of
 
-    rows = [{"name": name_of(one.of), "automation": one.automation} for one in hand_overs]
+    rows = [{"name": name_of(hand_over.of), "automation": hand_over.automation} for hand_over in hand_overs]
     console.answer(rows, "\n".join(f"{verb} {row['name']}" for row in rows))

@@ -268,7 +268,8 @@ def _with_report(
     differences += [*rules.notes, *((one.title, note) for one in (*automations, *rules.scenes) for note in one.notes)]
     staying = list(draft.source.folder.definitions.staying.items())
     staying += [(f"the Modbus hub {hub}", reason) for hub, reason in draft.staying_hubs.items()]
-    left, differences = _for_a_house(left), _for_a_house(differences)
+    left = _for_a_house(left)
+    differences = _for_a_house(differences)
     texts = texts | {REPORT: report_text(outcome, counts, to_do, left, differences, staying)}
     lines = [[f"{subject}: {reason}" for subject, reason in pairs] for pairs in (left, differences)]
     return Imported(texts, counts, to_do, lines[0], lines[1], outcome, gaps.command, draft.secrets)

@@ -38,7 +38,8 @@ async def running_automations(login: Login, rules: Sequence[Path]) -> dict[Path,
         aliases = {one["entity_id"]: one.get("original_name") for one in await api.ask("config/entity_registry/list")}
     by_name: dict[str, list[str]] = {}
     for state in states:
-        entity, attributes = state["entity_id"], state["attributes"]
+        entity = state["entity_id"]
+        attributes = state["attributes"]
         if entity.startswith("automation."):
             titles = aliases.get(entity) or attributes.get("friendly_name"), f"automation {attributes.get('id')}"
             for name in {slug(str(title))[:MAX_NAME] for title in titles}:

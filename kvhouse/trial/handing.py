@@ -57,7 +57,7 @@ class RunningTrial:
         await require_configuration(link)
         entries = (await read_tree(link)).values
         if not HouseTrial.of(entries).is_on:
-            raise usage("there is no trial; to start one, add trial: true to house.yaml and apply it")
+            raise usage("there is no trial; to start hand_over, add trial: true to house.yaml and apply it")
         surveyed = survey(entries)
         tree = {SOURCES / path: source.value() for path, source in surveyed.points.items()}
         with link.limit():
@@ -75,39 +75,46 @@ class RunningTrial:
     async def hand_over(self, name: str, *, yes: bool) -> list[HandOver]:
         """Ask, turn the automations off, and let first the devices and then the rules act. Raises CliError."""
         wanted = self.subjects.hand_overs(self.subjects.find(name))
-        rules = [one.of for one in wanted if one.of.is_below(RULES)]
-        earlier = {one.of: one.automation for one in hand_overs_in(self.entries).values()}
-        places = {one.of: entry for entry, one in hand_overs_in(self.entries).items()}
+        rules = [hand_over.of for hand_over in wanted if hand_over.of.is_below(RULES)]
+        earlier = {hand_over.of: hand_over.automation for hand_over in hand_overs_in(self.entries).values()}
+        places = {hand_over.of: entry for entry, hand_over in hand_overs_in(self.entries).items()}
         with _asking_home_assistant("nothing was handed over; --leave-automations does without Home Assistant"):
             login = automations.login_of(self.entries, self.folder) if rules and self.folder else None
             running = {} if login is None else await automations.running_automations(login, rules)
-            wanted = [replace(one, automation=running.get(one.of) or earlier.get(one.of)) for one in wanted]
+            wanted = [
+                replace(hand_over, automation=running.get(hand_over.of) or earlier.get(hand_over.of))
+                for hand_over in wanted
+            ]
             for line in self._consequences(wanted):
                 complain(line)
             ask_first("hand over?", yes=yes)
             if login is not None and running:
                 await automations.switch(login, list(running.values()), on=False)
-        devices_only = [replace(one, paths=one.paths[1:]) for one in wanted if one.of in rules and one.of not in places]
+        devices_only = [
+            hand_over.devices_only() for hand_over in wanted if hand_over.of in rules and hand_over.of not in places
+        ]
         for step in filter(None, (devices_only, wanted)):
-            await self._write([Put(places.get(one.of, TRIAL / one.of), one.value()) for one in step])
+            await self._write(
+                [Put(places.get(hand_over.of, TRIAL / hand_over.of), hand_over.value()) for hand_over in step]
+            )
         return wanted
 
     def _consequences(self, wanted: Sequence[HandOver]) -> Iterator[str]:
         before = HouseTrial.of(self.entries)
-        after = replace(before, live=before.live.union(*(one.paths for one in wanted)))
+        after = replace(before, live=before.live.union(*(hand_over.paths for hand_over in wanted)))
         if len(wanted) > 1:
             yield "these rules share a script, a timer or a helper, so they go together"
-        for one in wanted:
-            if not one.of.is_below(RULES):
-                yield f"{one.of} will work as without a trial"
-                waiting = filter(after.holds_back, self.subjects.setting(one.of))
+        for hand_over in wanted:
+            if not hand_over.of.is_below(RULES):
+                yield f"{hand_over.of} will work as without a trial"
+                waiting = filter(after.holds_back, self.subjects.setting(hand_over.of))
                 yield from (f"the rule {name_of(rule)} sets it, and stays on trial" for rule in waiting)
                 continue
-            yield f"{name_of(one.of)} will act, and takes along {', '.join(map(str, one.paths[1:]))}"
-            if one.automation is not None:
-                yield f"{one.automation} will be turned off in Home Assistant"
-            elif "__" not in str(one.of[-1]):  # an imported script or timer has no automation
-                yield f"turn off what {name_of(one.of)} replaces yourself, or both will act"
+            yield f"{name_of(hand_over.of)} will act, and takes along {', '.join(map(str, hand_over.paths[1:]))}"
+            if hand_over.automation is not None:
+                yield f"{hand_over.automation} will be turned off in Home Assistant"
+            elif "__" not in str(hand_over.of[-1]):  # an imported script or timer has no automation
+                yield f"turn off what {name_of(hand_over.of)} replaces yourself, or both will act"
         staying = not_started(self.survey, after)
         starting = {path: why for path, why in not_started(self.survey, before).items() if path not in staying}
         yield from (f"warning: this starts {line}" for line in by_reason(starting))
@@ -115,21 +122,21 @@ class RunningTrial:
     async def take_back(self, name: str, *, yes: bool) -> list[HandOver]:
         """Ask, stop first the rules and then the devices, and turn the automations on. Raises CliError."""
         present = hand_overs_in(self.entries)
-        subject = self.subjects.find(name, [one.of for one in present.values()])
-        touching = [one.of for one in present.values() if _overlaps(one, subject)]
+        subject = self.subjects.find(name, [hand_over.of for hand_over in present.values()])
+        touching = [hand_over.of for hand_over in present.values() if _overlaps(hand_over, subject)]
         group = {tied.of for of in touching for tied in self.subjects.hand_overs(of)}
-        ending = {entry: one for entry, one in present.items() if one.of in group}
+        ending = {entry: hand_over for entry, hand_over in present.items() if hand_over.of in group}
         if not ending:
             raise CliError(f"{name_of(subject)} has not been handed over", Exit.NOT_FOUND)
-        turned_off = [one.automation for one in ending.values() if one.automation is not None]
+        turned_off = [hand_over.automation for hand_over in ending.values() if hand_over.automation is not None]
         with _asking_home_assistant("nothing was taken back; --leave-automations does without Home Assistant"):
             login = automations.login_of(self.entries, self.folder) if turned_off and self.folder else None
-        complain(f"back on trial: {', '.join(name_of(one.of) for one in ending.values())}")
+        complain(f"back on trial: {', '.join(name_of(hand_over.of) for hand_over in ending.values())}")
         for automation in turned_off:
             complain(f"{automation} {'stays off' if login is None else 'will be turned on'} in Home Assistant")
         ask_first("take back?", yes=yes)
         # A rule that stops in the middle of a run still needs its devices, to undo what it has begun.
-        await self._write([Put(entry, replace(one, paths=one.paths[1:]).value()) for entry, one in ending.items()])
+        await self._write([Put(entry, hand_over.devices_only().value()) for entry, hand_over in ending.items()])
         await self._write([Del(entry) for entry in ending])
         if login is not None:
             with _asking_home_assistant(f"it was taken back, but turn on {', '.join(turned_off)} yourself"):

@@ -34,6 +34,10 @@ class HandOver:
     paths: tuple[Path, ...]
     automation: str | None = None
 
+    def devices_only(self) -> HandOver:
+        """Return it without its subject, for the moment in which only the devices of a rule are free."""
+        return HandOver(self.of, tuple(path for path in self.paths if path != self.of), self.automation)
+
     def value(self) -> dict[str, Any]:
         """Return the form that is stored in the tree."""
         return {"of": self.of, "paths": list(self.paths), "entity": self.automation}

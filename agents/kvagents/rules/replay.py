@@ -114,7 +114,8 @@ class Replay:
 
     def _lacking(self) -> set[Path | Aggregate]:
         supplied = {done.path for done in self._house.done}
-        known, skipped = {*self._recorded, *supplied}, self._skipped - supplied
+        known = {*self._recorded, *supplied}
+        skipped = self._skipped - supplied
         lacking = {one for one in self._inputs - known if not any(map(_pattern(one).matches, known))}
         return lacking | {one for one in self._inputs if isinstance(one, Aggregate) and any(map(one.matches, skipped))}
 

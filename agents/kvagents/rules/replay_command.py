@@ -135,7 +135,8 @@ async def test(console: Console, target: str | None, name: str, since: float, un
 
 
 def _report(console: Console, replay: Replay, lines: Sequence[ReplayLine], length: timedelta) -> None:
-    missing, unknown = replay.not_recorded(), replay.unknown_outputs()
+    missing = replay.not_recorded()
+    unknown = replay.unknown_outputs()
     late = {str(path): time for path, time in replay.recorded_since().items()}
     rates = changes_per_day(lines, length)
     if console.format != "human":

@@ -26,7 +26,8 @@ async def feed_past(
     if not patterns:
         return
     begins = min(replay.begins for replay in replays)
-    past, points = Past(kv), Points()
+    past = Past(kv)
+    points = Points()
     for path, value in (await declarations(kv)).items():
         points.take(path, value)
     unrecorded = await past.unrecorded(patterns)

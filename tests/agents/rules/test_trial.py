@@ -95,7 +95,6 @@ def test_the_page_shows_the_report_and_a_hand_over_outlasts_a_restart_and_a_rena
             tab.open("#" + (house.root / "kvnode/admin/login-link").read_text().strip().partition("#")[2])
             tab.page.get_by_role("link", name="See the report").click()
             expect(tab.page.get_by_role("region", name="house.hall")).to_contain_text("Agreed 0 times of 1")
-            tab.page.screenshot(path="/tmp/w95/page.png")
             assert "home.lamp: the house did nothing, kvnode would have set true" in house.kv("trial", "report")
         assert writes() == []
         with house.up("--compact"):

@@ -433,7 +433,8 @@ async def is_commanded_by_the_path_of_its_point(bench: OutputBench) -> None:
 async def switches_nothing_in_a_trial(bench: OutputBench) -> None:
     """No write reaches the device at the start, across a takeover or at the stop. After the hand-over, one does."""
     bench.start_node()
-    root, before = _below(ROOT, bench), bench.obeyed()
+    root = _below(ROOT, bench)
+    before = bench.obeyed()
     hold = SafetyHold(Path.parse(bench.output["src"]), "rules/house.storm", bench.commands[0], 0)
     count_writes = getattr(bench, "writes", None)
     async with _client(bench) as kv:

@@ -78,7 +78,8 @@ class AdoptedPoint:
 
     def _overhear(self, service: str, data: Mapping[str, Any]) -> None:
         """Show an action that Home Assistant has taken itself, so that a trial can compare it."""
-        state, named = self._states.state_of(self._watch), data.get("entity_id")
+        state = self._states.state_of(self._watch)
+        named = data.get("entity_id")
         is_named = self._watch.entity in (named if isinstance(named, list) else [named])
         if not is_named or state is None or self._part.call is None or self._spec.output is None:
             return

@@ -65,7 +65,8 @@ class MirroredHelper:
 
     async def _pass_on(self) -> None:
         assert self._part.call is not None
-        value, self._wanted = self._wanted, ABSENT
+        value = self._wanted
+        self._wanted = ABSENT
         state = self._states.state_of(self._watch)
         if state is not None and value is not ABSENT and not self._link.in_trial(self._path):
             self._is_calling = True

@@ -26,7 +26,9 @@ class ModbusWrite(NamedTuple):
     @classmethod
     def of(cls, service: str, data: Mapping[str, Any]) -> Self | None:
         """Read a call. Return None if its place is computed, or if it writes several values."""
-        unit, address, value = data.get("slave", data.get("unit", 1)), data.get("address"), data.get(WRITES[service])
+        unit = data.get("slave", data.get("unit", 1))
+        address = data.get("address")
+        value = data.get(WRITES[service])
         values = value if isinstance(value, list) else [value]
         if not is_number(unit) or not is_number(address) or len(values) != 1:
             return None

@@ -21,7 +21,8 @@ _ENTITY: Final = re.compile(r"(?=\b([a-z_]+\.[a-z0-9_]+))")
 
 def nodes_in(node: Any) -> Iterator[Any]:
     """Yield a part of a configuration, and all its keys and values."""
-    waiting, seen = [node], set()
+    waiting = [node]
+    seen = set()
     while waiting:
         node = waiting.pop()
         if id(node) in seen:
@@ -45,7 +46,8 @@ def _reached(user: Any, definitions: Definitions) -> dict[str, Any]:
     if isinstance(user, dict):
         with suppress(Unsupported, RecursionError):
             user = expanded("automation", user, definitions)
-    reached, waiting = {"": user}, [user]
+    reached = {"": user}
+    waiting = [user]
     while waiting:
         for name in entities_in(waiting.pop()) & named.keys() - reached.keys():
             reached[name] = named[name]

@@ -50,7 +50,8 @@ def add_registries(
 def _title(record: Mapping[str, Any], device: Mapping[str, Any], version: tuple[int, int]) -> str:
     """Return the friendly name. Since version 1.24 of the registry, each name is stored without that of its device."""
     whole = str(device.get("name_by_user") or device.get("name") or "")
-    name, original = record.get("name"), str(record.get("original_name") or "")
+    name = record.get("name")
+    original = str(record.get("original_name") or "")
     if version < (1, 24):
         return str(name or (f"{whole} {original}" if record.get("has_entity_name") else original)).strip()
     if record.get("compat_name") is not None:

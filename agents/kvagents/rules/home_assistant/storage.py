@@ -59,7 +59,8 @@ def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
         file = folder / ".storage" / name
         try:
             stored = json.loads(read_limited(file))
-            major, minor = versions[name] = stored.get("version", 1), stored.get("minor_version", 1)
+            major = stored.get("version", 1)
+            minor = stored.get("minor_version", 1)
             if (major, minor) > VERSIONS.get(name, (1, 1)):
                 problems.append(f"{file} has version {major}.{minor}, which {NEWER}: check what came from it")
             add(stored["data"])

@@ -54,7 +54,8 @@ def patience(rule: Rule, act: Write | Send) -> timedelta:
 
 def expectation_of(rule: Rule, act: Write | Send, value: Any, now: datetime) -> Expectation:
     """Return what the house should show if the old controller does the same."""
-    path, within = shown_at(act), patience(rule, act)
+    path = shown_at(act)
+    within = patience(rule, act)
     if isinstance(act, Write) and act.habits.name == FADE:
         return Expectation(now, path, act.habits.power(value), within)
     if isinstance(act, Write) and path[0] != "mqtt":
@@ -66,7 +67,8 @@ def expectation_of(rule: Rule, act: Write | Send, value: Any, now: datetime) -> 
 
 def _says(wanted: Any, found: Any) -> bool:
     """Return True if a call or a message has the wanted content, however it is spelled."""
-    wanted, found = _plain(wanted), _plain(found)
+    wanted = _plain(wanted)
+    found = _plain(found)
     if isinstance(wanted, dict) and isinstance(found, dict):
         return all(_says(value, found.get(key)) for key, value in wanted.items())
     return bool(wanted == found)

@@ -33,7 +33,9 @@ class RuleResult:
 
     def lines(self) -> Iterator[str]:
         """Yield the verdict, and the differences below it."""
-        state = "handed over; " if self.is_handed_over else "" if self.view.is_enabled else "disabled; "
+        state = "" if self.view.is_enabled else "disabled; "
+        if self.is_handed_over:
+            state += "handed over; "
         yield f"{self.view.name}: {state}{self.tally}"
         if self.view.problem:
             yield f"  error: {self.view.problem}"
