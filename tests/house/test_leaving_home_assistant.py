@@ -14,7 +14,7 @@ from tests.agents.esphome.fake_board import FakeBoard
 from tests.agents.knx.counterparts import Simulated
 from tests.house.test_moved_in import automations, entity, on
 from tests.house.test_moving_in import folder_of, stored
-from tests.support.houses import RealHouse, real_house
+from tests.support.houses import RealHouse, end_trial, real_house
 from tests.support.nodes import wait_for
 
 __all__ = ["real_house"]
@@ -91,7 +91,7 @@ def test_each_automation_acts_on_the_bus_or_the_board(real_house: RealHouse) -> 
         }
         assert "3 work now" in house.kv("init", ".", "--from", folder_of(house.root / "old", files), "--zone", "UTC")
         house.write("agents: {esphome: {discovery: false}}\n", "quiet.yaml")
-        house.end_trial()
+        end_trial(house.folder)
         stack.enter_context(house.up("--free-ports", "--compact"))
         house.until("home.climate.den.setpoint", 21)
         house.until("home.number.renamed", 1)

@@ -23,6 +23,7 @@ from tests.agents.knx.counterparts import Simulated
 from tests.agents.modbus.counterparts import Server, Unit
 from tests.house.test_up import Machine
 from tests.house.test_up import root as root
+from tests.support.houses import end_trial
 from tests.support.nodes import wait_for
 
 CONFIGURATION = """\
@@ -309,6 +310,7 @@ def test_an_imported_house_drives_its_devices_as_home_assistant_did(root: Path) 
             wait_for(lambda: (address_number(address), payload) in bus.house.telegrams, f"{payload} at {address}")
 
         machine.kv("init", house, "--from", sample(root / "config", bus.port, int(server.address.split(":")[1])))
+        end_trial(house)
         with machine.up(house, "--free-ports"):
             machine.until("home.sensor.power", "2.5")
             for path, value, address, payload in TELEGRAMS:

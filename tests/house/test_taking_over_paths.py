@@ -17,7 +17,7 @@ from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.house.test_moved_in import automations
 from tests.house.test_moving_in import folder_of
 from tests.support.adopted import announce
-from tests.support.houses import RealHouse, real_house
+from tests.support.houses import RealHouse, end_trial, real_house
 from tests.support.nodes import wait_for
 
 __all__ = ["real_house"]
@@ -61,6 +61,7 @@ def test_mqtt_and_esphome_take_the_place_of_home_assistant(real_house: RealHouse
     api.answers = {"get_services": {"notify": {"phone": {}}}}
     old = folder_of(house.root / "old", {"configuration.yaml": automations(RULE)})
     house.kv("init", ".", "--from", old, "--zone", "UTC")
+    end_trial(house.folder)
 
     def has_agent(path: str, agent: str) -> None:
         house.until(f"@.sources.{path}", lambda source: source.get("agent") == f"{agent}/house")

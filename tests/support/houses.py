@@ -23,6 +23,12 @@ from tests.support.nodes import wait_for
 KV = (sys.executable, "-m", "kvnode")
 
 
+def end_trial(folder: Path) -> None:
+    """Remove the setting with which ``kv init --from`` starts a trial."""
+    file = folder / "house.yaml"
+    file.write_text(re.sub(r"(?m)^trial: .*\n", "", file.read_text()))
+
+
 class RealHouse:
     """The files are in `folder`, and the state of its host is below `root`, a path short enough for sockets."""
 
@@ -71,11 +77,6 @@ class RealHouse:
     def _hosts(self) -> str:
         servers = "".join(f'    {name}: {{listen: "127.0.0.1:{port}"}}\n' for name, port in self.ports.items())
         return f"hosts:\n  {self.host}:\n{servers}"
-
-    def end_trial(self) -> None:
-        """Remove the setting with which ``kv init --from`` starts a trial."""
-        file = self.folder / "house.yaml"
-        file.write_text(re.sub(r"(?m)^trial: .*\n", "", file.read_text()))
 
     def apply(self) -> str:
         return self.kv("apply", ".", "--yes")

@@ -61,7 +61,8 @@ def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
             stored = json.loads(read_limited(file))
             major = stored.get("version", 1)
             minor = stored.get("minor_version", 1)
-            if (major, minor) > VERSIONS.get(name, (1, 1)):
+            versions[name] = major, minor
+            if versions[name] > VERSIONS.get(name, (1, 1)):
                 problems.append(f"{file} has version {major}.{minor}, which {NEWER}: check what came from it")
             add(stored["data"])
         except (FileNotFoundError, NotADirectoryError):

@@ -15,7 +15,7 @@ import pytest
 from tests.agents.hass.proof.install import RELEASES, install
 from tests.agents.hass.proof.network import only_loopback
 from tests.agents.hass.proof.server import CONFIGURATION, HomeAssistant
-from tests.support.houses import RealHouse, real_house
+from tests.support.houses import RealHouse, end_trial, real_house
 
 __all__ = ["real_house"]
 pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(1_800)]
@@ -129,7 +129,7 @@ def test_each_of_twenty_automations_acts_at_its_device(real_house: RealHouse, tm
         (house.folder / "secrets.yaml").chmod(0o600)
         house.kv(*shlex.split(re.search("kv (hass adopt --url .*)", text)[1]))
 
-        house.end_trial()
+        end_trial(house.folder)
         stack.enter_context(house.up("--compact"))
         house.until("home.sensor.mains", 1)
         house.until("home.sensor.depth", 3)
