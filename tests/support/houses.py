@@ -23,6 +23,12 @@ from tests.support.nodes import wait_for
 KV = (sys.executable, "-m", "kvnode")
 
 
+def end_trial(folder: Path) -> None:
+    """Remove the setting with which ``kv init --from`` starts a trial."""
+    file = folder / "house.yaml"
+    file.write_text(re.sub(r"(?m)^trial: .*\n", "", file.read_text()))
+
+
 class RealHouse:
     """The files are in `folder`, and the state of its host is below `root`, a path short enough for sockets."""
 

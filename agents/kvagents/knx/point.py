@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
 import anyio
@@ -112,6 +113,9 @@ class ServedPoint:
         if heard.payload is not None and not heard.is_answer:
             for entry in (self._point.path, *self._point.siblings):
                 self._link.outputs.operated(entry)
+            if self._feed is None and self._point.output is not None:
+                with suppress(ValueError, Failed):
+                    self._link.overheard(self._point.output, self._point.datapoint.decode(heard.payload))
 
     @property
     def _is_button(self) -> bool:
