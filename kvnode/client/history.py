@@ -82,7 +82,7 @@ class History(msgspec.Struct, frozen=True):
         if replaced:
             return replaced[0].version
         why = "no earlier version is recorded" if self.keeps else "no pattern below @.history covers it"
-        if self.path[:1] == ("@",):
+        if self.path[:1] == ("@",) and self.path[1:2] != ("about",):
             why = "entries below @ have none"
         raise refused("no_history", f"no history of {self.path}: {why}")
 

@@ -81,8 +81,10 @@ class Recorder:
         self._new: list[Past] = []
 
     def keep_of(self, path: tuple[str | int, ...]) -> Keep:
-        """Return the retention limits for a path. The system tree has no history."""
-        return NOTHING if path[:1] == ("@",) else self.keeps.of(path)
+        """Return the retention limits for a path. In the system tree, only ``@.about`` can have a history."""
+        if path[:1] != ("@",):
+            return self.keeps.of(path)
+        return self.keeps.of_system(path) if path[1:2] == ("about",) else NOTHING
 
     def replaced(self, old: Siblings, new: Siblings, now_ms: int) -> None:
         """Record that a path's siblings were replaced at this wall-clock time."""

@@ -180,6 +180,11 @@ class Rules(Generic[R]):
         """Return the rule that applies to a path."""
         return next((rule for pattern, rule in self._rules if pattern.matches(path)), self._default)
 
+    def of_system(self, path: tuple[str | int, ...]) -> R:
+        """Like :meth:`of`, among the patterns that begin with ``@``."""
+        matching = (rule for pattern, rule in self._rules if pattern.prefix[:1] == ("@",) and pattern.matches(path))
+        return next(matching, self._default)
+
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Rules) and self._rules == other._rules
 

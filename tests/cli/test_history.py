@@ -67,7 +67,7 @@ def test_why_there_is_no_past(kv: Kv, fake: FakeClient) -> None:
     fake.recalled = history(NOW, keeps=None)
     assert "no history is kept for home.set; to enable it below @.history" in kv("history", "home.set").out
     fake.recalled = replace(fake.recalled, path=Path.parse("@.about.home"))
-    assert "entries below @ have none" in kv("history", "@.about.home").out
+    assert "entries below @ have none" in kv("history", "@.sources.home").out
 
 
 @pytest.mark.parametrize(

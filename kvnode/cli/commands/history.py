@@ -93,7 +93,7 @@ def _table(out: Output, found: History) -> None:
 
 def no_past(found: History) -> str:
     """Explain why there is no history."""
-    if found.path[:1] == ("@",):
+    if found.path[:1] == ("@",) and found.path[1:2] != ("about",):
         return f"no history is kept for {found.path}: entries below @ have none"
     if found.keeps is None:
         return f"no history is kept for {found.path}; to enable it below @.history, see kv history --help"
