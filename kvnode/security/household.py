@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Final
+from typing import Final, Literal
 
 from kvnode.core.path import Path, PathError
 from kvnode.data._devices import Device, Devices, PartRole
@@ -78,6 +78,10 @@ class Household:
                 affected[device.path] = device
                 waiting += device.members
         return list(affected.values())
+
+    def found_by_rules(self, how: Literal["by_room", "by_name"]) -> set[Path]:
+        """Return the devices that rules find by their room or by their name, according to the rules agents."""
+        return {path for status in self.points.statuses.values() for path in paths_in(status.entry.get(how))}
 
     def _followers_of(self, week: Path) -> Iterator[Path]:
         """Yield the points that follow a week, according to the statuses of the rules agents."""

@@ -17,7 +17,7 @@ from kvnode.data._devices.roles import is_reported
 from kvnode.data.about import ABOUT, About
 from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES
-from kvnode.security.household import BRANCH_DEPTH, refusal
+from kvnode.security.household import BRANCH_DEPTH, Household, refusal
 from kvnode.security.rights import WRITE, Rights
 
 from .device_index import DESCRIPTIONS, DeviceIndex, unpacked, value_at
@@ -53,13 +53,13 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
             return f"rename or describe {subject}; an adult can"
         if entry[:2] == SOURCES and rights.is_for_everyday_use(subject):
             return f"declare where {subject} comes from; an admin can"
-    return _lost_protection(index.tree, rights, described) if described else None
+    return _lost_protection(index, rights, described) if described else None
 
 
-def _lost_protection(tree: Tree, rights: Rights, described: Mapping[Path, Any]) -> str | None:
+def _lost_protection(index: DeviceIndex, rights: Rights, described: Mapping[Path, Any]) -> str | None:
     """Compare the devices around these entries before and after the writes."""
     scopes = {Path(path[2:][:BRANCH_DEPTH]) for path in described}
-    entries = dict(entry for scope in scopes for entry in _descriptions(tree, scope))
+    entries = dict(entry for scope in scopes for entry in _descriptions(index.tree, scope))
     before = _index(entries)
     after = _index({**entries, **described})
     for entry in described:
@@ -70,15 +70,17 @@ def _lost_protection(tree: Tree, rights: Rights, described: Mapping[Path, Any]) 
             return f"declare that {path} is not a way into the house; an admin can"
         if (new.adults, new.confirm) != (old.adults, old.confirm):
             return f"change who may use {path}, or whether it asks first; an admin can"
-    kept = set(_facts(after, rights))
-    for fact in _facts(before, rights):
+    kept = set(_facts(after, rights, index.household))
+    for fact in _facts(before, rights, index.household):
         is_deleted_helper = not after.is_point(fact.path) and not is_reported(before.point(fact.path))
         if fact not in kept and (fact.path in before.sources or not is_deleted_helper):
             return f"{fact.change}; an admin can"
     return None
 
 
-def _facts(points: Points, rights: Rights) -> Iterator[_Fact]:
+def _facts(points: Points, rights: Rights, household: Household) -> Iterator[_Fact]:
+    by_room = household.found_by_rules("by_room")
+    by_name = household.found_by_rules("by_name")
     for device in find_devices(points).values():
         for part in device.parts:
             path = part.path
@@ -88,6 +90,10 @@ def _facts(points: Points, rights: Rights) -> Iterator[_Fact]:
                 yield _Fact(path, f"declare that {path} is not for adults only")
             if rights.is_for_everyday_use(path):
                 yield from _facts_for_the_family(device, part)
+                if device.path in by_room:
+                    yield _Fact(path, f"take this device out of {device.room}, where a rule looks for it")
+                if device.path in by_name:
+                    yield _Fact(path, f"rename {device.name}, which a rule finds by that name")
 
 
 def _facts_for_the_family(device: Device, part: Part) -> Iterator[_Fact]:
