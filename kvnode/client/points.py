@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Final
 
 import anyio
@@ -173,7 +174,18 @@ async def read_point(client: Entries, path: Path) -> PointState:
     held = point.command if decision is None else decision.via or point.command
     safety = None if holder is None else await visible(client, HOLDS / held / (holder,))
     result = None if command is None else points.result(path, command, now)
+    if result is not None and command is not None and _awaits_its_agent(points, path, command, now):
+        result = Result(Outcome.PENDING, result.message)
     return PointState(point, reading, verdict, command, result, decision, safety)
+
+
+def _awaits_its_agent(points: Points, path: Path, command: Reading, now: datetime) -> bool:
+    """Return True for a command without an answer, which its absent agent may still carry out."""
+    last = points.last(path)
+    if last is not None and last.answers(command):
+        return False
+    agent = points.sources[path].agent
+    return agent in points.statuses and points.statuses[agent].absence(agent, now) is not None
 
 
 def command_path(path: Path, source: Source | None) -> Path:
