@@ -12,7 +12,9 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework.running import registry
+from kvagents.framework.running.edits import Edit
 from kvagents.framework.running.survey import by_agent, survey
+from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvagents.framework.tree.reads import oldest_first
 from kvhouse import agreeing, grants, roster
 from kvhouse.changes import ADD, CHANGE, DELETE, DRIFT, FOREIGN, Change, compare
@@ -20,17 +22,16 @@ from kvhouse.checks import RULES, Checked, check
 from kvhouse.compiling import House, compile_house
 from kvhouse.folder import merge, read_texts
 from kvhouse.tree import HISTORY, Tree, rows_below
-from kvhouse.watcher import is_by_its_agent
 from kvnode.cli.admin import Admin, is_admin, load_admin, without_key_advice
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, Put, Refused
+from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, Put, Reading, Refused
 from kvnode.codec.values import pack
-from kvnode.core.path import Path
+from kvnode.core.path import Path, Pattern
 from kvnode.data._health import Gateway
 from kvnode.data._weeks import WEEK
 from kvnode.data.about import ABOUT
-from kvnode.data.applied import PAUSED, PROVIDED, RECORD, digest, record_of, record_with, without_state
+from kvnode.data.applied import PAUSED, PROVIDED, RECORD, digest, record_of, without_state
 from kvnode.data.holds import HOLDS
 from kvnode.data.literals import literal_text
 from kvnode.data.sources import SOURCES
@@ -85,6 +86,13 @@ class ApplyPlan:
     def counted(self) -> list[Change]:
         """The changes to make."""
         return [change for change in self.changes if change.sign != FOREIGN and change.path not in self.kept]
+
+    @property
+    def edit(self) -> Edit:
+        """The changes to make, with their values."""
+        entries = self.checked.house.entries
+        paths = {path for _, path in self.counted}
+        return Edit({path: entries[path] for path in paths if path in entries}, paths - entries.keys())
 
     @property
     def regranted(self) -> list[str]:
@@ -172,6 +180,7 @@ def make_plan(house: House, tree: Tree, *, force: bool = False, declared: Collec
         kept, renewed = _only_in_tree(house, tree, differences), _renewed(tree)
         if force:
             kept &= renewed
+        kept |= _added_to_zones(house, tree, differences)
         foreign = {path: tree.rows[path].value for sign, path in differences if sign == FOREIGN}
         hidden = (foreign.keys() - decided(foreign).keys()) | (kept & renewed)
         changes = [
@@ -213,6 +222,15 @@ def _only_in_tree(house: House, tree: Tree, differences: Iterable[Change]) -> se
     return {path for path in drifted if all(one.get(path) == digest(path, house.entries[path]) for one in tree.records)}
 
 
+def _added_to_zones(house: House, tree: Tree, differences: Iterable[Change]) -> set[Path]:
+    """Return the agents' own entries that were filled in elsewhere, while the files only imply their time zone."""
+    implied = house.entries.keys() - house.origins.keys()
+    edited = (path for sign, path in differences if sign == DRIFT and path in implied and path in tree.rows)
+    return {
+        path for path in edited if isinstance(tree.rows[path].value, dict) and tree.rows[path].value.keys() - {"zone"}
+    }
+
+
 def _renewed(tree: Tree) -> set[Path]:
     """Return the entries that their agent has written last, as when a device announces other settings."""
     return {path for path, row in tree.rows.items() if len(path) > 3 and is_by_its_agent(row)}
@@ -220,7 +238,8 @@ def _renewed(tree: Tree) -> set[Path]:
 
 def edited_in_tree(house: House, tree: Tree) -> set[Path]:
     """Return the entries of the files that people have edited or deleted elsewhere. Pure."""
-    return _only_in_tree(house, tree, _differences(house, tree)) - _renewed(tree)
+    differences = _differences(house, tree)
+    return (_only_in_tree(house, tree, differences) | _added_to_zones(house, tree, differences)) - _renewed(tree)
 
 
 def refuse_drift(plan: ApplyPlan) -> None:
@@ -250,10 +269,7 @@ def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:
             # An agent may rewrite its own entries at any time, and no person's edit goes with them.
             writes.append(Del(path, None if old is not None and is_by_its_agent(old) else old))
             continue
-        value = entries[path]
-        if old is not None and isinstance(value, dict) and without_state(path, old.value) is not old.value:
-            value = {PAUSED: old.value[PAUSED]} | value
-        writes.append(Put(path, value, old or ABSENT))
+        writes.append(put_over(path, entries[path], old))
     record, old_record = record_of(entries) | {"hosts": roster.placement(plan.checked.house)}, plan.tree.record
     if plan.checked.house.zone:
         record["zone"] = plan.checked.house.zone
@@ -264,6 +280,13 @@ def entry_writes(plan: ApplyPlan, *, again: bool = False) -> list[Put | Del]:
     if again or old_record is None or old_record.conflict or old_record.value != record:
         writes.append(Put(RECORD, record, old_record or ABSENT))
     return writes
+
+
+def put_over(path: Path, value: Any, old: Reading | None) -> Put:
+    """Return the write that replaces an entry by that of the files. A rule's pause goes on. Pure."""
+    if old is not None and isinstance(value, dict) and without_state(path, old.value) is not old.value:
+        value = {PAUSED: old.value[PAUSED]} | value
+    return Put(path, value, old or ABSENT)
 
 
 def lost_negations(plan: ApplyPlan) -> list[Path]:
@@ -358,25 +381,17 @@ async def apply(link: CommandSession, plan: ApplyPlan, *, again: bool = False) -
     must_sign = plan.regranted or (plan.tree.lacks_servers and is_admin())
     await write(link, writes, plan.rights if must_sign else None)
     for path, about in plan.checked.house.entries.items():
-        if path.is_below(ABOUT) and isinstance(about, dict) and "initial" in about:
+        is_deleted = path in plan.kept and path not in plan.tree.rows
+        if path.is_below(ABOUT) and not is_deleted and isinstance(about, dict) and "initial" in about:
             with link.limit(WRITE_GRACE_S), suppress(CasFailed):  # the helper has a value already
                 await link.client.set(Path(path[len(ABOUT) :]), about["initial"], expect=ABSENT)
 
 
 async def keep_history(link: CommandSession) -> None:
-    """Write the rules of :data:`HISTORY` that the tree lacks."""
+    """Write the rules of :data:`HISTORY` that the tree lacks. None of them may cut short what the owner keeps."""
     present = await rows_below(link, Path(("@", "history")))
-    await _batch(link, [Put(path, rule) for path, rule in HISTORY.items() if path not in present])
-
-
-async def record_export(
-    link: CommandSession, tree: Tree, house: House, paths: Collection[Path], new: Mapping[Path, Any]
-) -> None:
-    """Record that the entries at `paths` now come from the files. The tree gets those of the `new` that it lacks."""
-    if tree.record is None or len(tree.records) != 1 or not paths:
-        return
-    values = tree.values | dict(new)
-    hashes = {path: found for path, found in tree.records[0].items() if path not in paths}
-    hashes |= {path: digest(path, values[path]) for path in paths if path in house.entries and path in values}
-    added = [Put(path, value, ABSENT) for path, value in new.items() if path not in tree.rows]
-    await _batch(link, [*added, Put(RECORD, tree.record.value | record_with(hashes), tree.record)])
+    lacking = []
+    for path, rule in HISTORY.items():
+        if path not in present and (await link.client.history(Pattern(str(rule["pattern"])).prefix)).keeps is None:
+            lacking.append(Put(path, rule))
+    await _batch(link, lacking)

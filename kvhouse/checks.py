@@ -16,6 +16,7 @@ from kvagents.framework.planning.hints import LIST_IT, UNPROVIDED
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.running import registry
 from kvagents.framework.running.survey import BOARDS, Survey, Use, survey
+from kvagents.framework.toolbox.adoption import requested_places
 from kvagents.framework.toolbox.moved_in import UNCONNECTED
 from kvhouse.compiling import House
 from kvhouse.errors import Invalid
@@ -58,6 +59,7 @@ class Checked:
                 known.discard(path)
         named = {*self.house.values, *(use.target for use in self.survey.uses if not use.entry.is_below(RULES))}
         known &= named | needed  # an event that a rule sends does not prove that anything listens
+        known -= self.house.missing | requested_places({**self.house.entries, **self.foreign}, enabled=False)
         paths = (path for path in known if not any(path[:size] in owned for size in range(1, len(path) + 1)))
         return sorted(pattern.text for pattern in (*map(Pattern.exact, paths), *map(Pattern.below, owned)))
 
@@ -114,9 +116,10 @@ def check(
     problems = [problem for problem in reported if not _is_doubt(problem)]
     # A faulty binding provides nothing, which would repeat its mistake in each rule.
     if is_complete and all(is_foreign(problem.path) for problem in problems):
-        for use, hint in found.unprovided(house.values):
+        described = [Path(path[len(ABOUT) :]) for path in foreign if path.is_below(ABOUT)]
+        for use, hint in found.unprovided([*house.values, *described]):
             problems.append(lacks(use, hint or LIST_IT))
-        for use, hint in found.awaited([*house.values, *declared]):
+        for use, hint in found.awaited([*house.values, *described, *declared]):
             doubts.append(lacks(use, f" so far{hint or '; that is right if its device is still to be found'}"))
     problems += [*_shared_buses(house, found), *_across_rules(entries, found), *_units(house, found)]
     errors, warnings = check_options(house), list[str]()

@@ -46,7 +46,8 @@ LABELS: Final[Mapping[str, type]] = {
 }  # fmt: skip
 """The keys of a value that go to ``@.about``, with their types."""
 _OWN: Final[Mapping[str, type]] = {**LABELS, "kind": str, "unit": str, "initial": object}
-_FLAGS: Final = ("set", *(key for key, sort in LABELS.items() if sort is bool))
+MISSING: Final = "missing"
+_FLAGS: Final = ("set", MISSING, *(key for key, sort in LABELS.items() if sort is bool))
 _EXPECTED: Final = {str: "text", list: "a list", bool: "true or false", Real: "a number"}
 _CHOICES: Final[Mapping[str, Collection[str]]] = {"type": device_types(), "role": tuple(PartRole)}
 _DERIVED: Final = ("dest", "src", "state")
@@ -185,6 +186,16 @@ class _Compiler:
         if path in self._house.values:
             raise Mistake(f"it is the same path as {self._house.values[path].where.key}")
         self._house.values[path] = item
+        is_missing = given.pop(MISSING, False)
+        if not isinstance(is_missing, bool):
+            raise Mistake(f"expected {_EXPECTED[bool]}", MISSING)
+        if is_missing:
+            self._house.missing.add(path)
+            given = {key: value for key, value in given.items() if key not in ("kind", "unit")}
+        self._describe(text, path, given, item)
+
+    def _describe(self, text: str, path: Path, given: Mapping[str, Any], item: Item) -> None:
+        """Add the binding and the annotation of a value."""
         keys = [key for key in given if key not in _OWN and key != "set"]
         places = [self._binding_place(key) for key in keys]
         for place in places:
@@ -208,7 +219,7 @@ class _Compiler:
     def _binding_place(self, key: str) -> Path:
         if key not in self._keys:
             try:
-                place = agent_path(key, self._kinds, (*_OWN, "set"))
+                place = agent_path(key, self._kinds, (*_OWN, "set", MISSING))
             except Mistake as mistake:
                 raise Mistake(str(mistake), key) from None
             if len(place) > 3 and place not in self._house.entries:

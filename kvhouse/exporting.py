@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kvhouse.agreeing import options_in
-from kvhouse.compiling import DEFAULT_NAME, LABELS, House
+from kvhouse.compiling import DEFAULT_NAME, LABELS, MISSING, House
 from kvhouse.folder import Item
 from kvhouse.hosts import Options
 from kvhouse.model import Host
@@ -17,7 +17,6 @@ from kvhouse.placing import HOUSE_RULES
 from kvhouse.renaming import Edit, edited, items_in
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data._weeks import WEEK
 from kvnode.data.about import ABOUT
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_flow
@@ -59,27 +58,10 @@ def sole_host(name: str, record: Mapping[str, Any]) -> str:
     return "".join(f"{line}\n" for line in (*lines, "hosts:", f"  {_flow(name)}: {_flow(host)}"))
 
 
-def weeks_in(house: House) -> list[Path]:
-    """Return the paths of the helpers that are weeks."""
-    annotations = {path: about for path, about in house.entries.items() if path[:2] == ABOUT}
-    return [
-        Path(path[2:]) for path, about in annotations.items() if isinstance(about, dict) and about.get("kind") == WEEK
-    ]
-
-
-def weeks_left_out(house: House, times: Mapping[Path, Any]) -> list[str]:
-    """Return a message for each week whose present `times` are not those that the files would start it with."""
-    return [
-        f"the times of {path} are a value, and were not exported; to keep them, give it initial: {_flow(week)}"
-        for path, week in times.items()
-        if week != house.entries[ABOUT / path].get("initial")
-    ]
-
-
 def _is_label(path: Path, value: Any) -> bool:
     """Return True for an annotation that can be written as a value."""
     is_about = path[:2] == ABOUT and len(path) > 2 and path[2] not in ("@", "agent") and "set" not in path
-    return is_about and isinstance(value, dict) and bool(value) and value.keys() <= {*LABELS, *_OF_THE_VALUE}
+    return is_about and isinstance(value, dict) and bool(value) and value.keys() <= {*LABELS, *_OF_THE_VALUE, "initial"}
 
 
 def _flow(value: Any) -> str:
@@ -97,7 +79,7 @@ def written_back(house: House, texts: Mapping[str, str], edits: Mapping[Path, An
         item = house.values[Path(path[2:])] if origin is None else origin.item
         _, now = items.get(item.where, (item, item.value))
         if item.where.key != str(path) and path[:2] == ABOUT:
-            now = _patched(now, house.entries.get(path, {}), {} if value is ABSENT else value)
+            now = _with_annotation(now, house.entries.get(path, {}), value)
         elif origin is not None and origin.binding is not None:
             now = _with_binding(now, origin.binding, house.entries[path], value)
         else:
@@ -121,10 +103,17 @@ def _patched(written: Any, before: Any, after: Any) -> Any:
     return kept | {key: value for key, value in after.items() if repr(before.get(key, ABSENT)) != repr(value)}
 
 
+def _with_annotation(written: Any, before: dict[str, Any], after: Any) -> Any:
+    """Return a value's attributes after an edit of its annotation. A helper goes with it, and comes back with it."""
+    if after is ABSENT:
+        return _patched(written, before, {}) or ABSENT
+    return _patched(written, before | {MISSING: True}, after)
+
+
 def _with_binding(written: dict[str, Any], key: str, before: dict[str, Any], after: Any) -> Any:
     """Return a value's attributes after an edit of its binding."""
     if not isinstance(after, dict):
-        return {name: value for name, value in written.items() if name not in (key, "set")}
+        return {name: value for name, value in written.items() if name not in (key, "set")} | {MISSING: True}
 
     def part(entry: Mapping[str, Any], *, outer: bool) -> dict[str, Any]:
         own = {name: value for name, value in entry.items() if name != "src" and (name in _OF_THE_VALUE) == outer}

@@ -46,6 +46,8 @@ class House:
     zone: str = ""
     backup: str | bool = True
     """The folder of the nightly backups, True for the usual one, or False for none."""
+    missing: set[Path] = field(default_factory=set)
+    """Those of the `values` that are gone. Rules may name them, and have an error while they do."""
     reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
     """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
 

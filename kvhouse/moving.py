@@ -11,7 +11,8 @@ import anyio
 import asyncclick as click
 import msgspec
 
-from kvagents.framework.running.survey import Survey, survey
+from kvagents.framework.running.consequences import after_rename
+from kvagents.framework.running.survey import Survey, Use, survey
 from kvhouse import applying, grants
 from kvhouse.applying import ApplyPlan
 from kvhouse.changes import ADD, CHANGE, DELETE, FOREIGN, Change
@@ -93,6 +94,8 @@ def plan_move(
         _check(rename, before, after)
         kept = {path: row for path, row in tree.rows.items() if path not in old_loose or path in loose}
         seen = {path: _with_value(row, loose.get(path, row.value)) for path, row in kept.items()}
+        for path in old_loose.keys() - loose.keys():  # these annotations move
+            seen[rename.path(path)] = _with_value(tree.rows[path], loose[rename.path(path)])
         plan = applying.make_plan(house, replace(tree, rows=seen)) if texts else None
     except Invalid as error:
         raise _refusal(f"the result would be invalid: {error}") from None
@@ -111,7 +114,10 @@ def plan_move(
         [*shown, *commands],
         commands | events,
         list(dict.fromkeys(counters)),
-        _lost_matches(rename, after, shown),
+        [
+            *_lost_matches(rename, after, shown),
+            *map(str, after_rename(tree.values, loose | house.entries, rename.path)),
+        ],
     )
 
 
@@ -140,6 +146,8 @@ def _complete(
             entry = (loose | house.entries).get(use.entry)
             is_output = isinstance(entry, dict) and entry.get("mode") in ("write", "pulse")
             more.setdefault(use.entry, {})["state" if is_output else "dest"] = str(rename.path(use.target))
+    for use in _no_longer_found(rename, before, found):
+        more.setdefault(use.entry, {}).setdefault("use", {})[use.found_as] = str(rename.path(use.pattern.prefix))
     by_file: dict[str, dict[tuple[int, str], dict[str, Any]]] = {}
     is_relayed = any(kind.role is Role.RELAY for kind in before.kinds.values())
     for path in moved if is_relayed else ():  # only another system, such as Home Assistant, knows a value by its ID
@@ -156,6 +164,17 @@ def _complete(
             loose[path] = attributes | entry | names
     texts = {file: with_keys(text, by_file[file]) if file in by_file else text for file, text in texts.items()}
     return texts, compile_house(merge(texts)) if texts else house
+
+
+def _no_longer_found(rename: Rename, before: Survey, after: Survey) -> list[Use]:
+    """Return the uses by which a word of a rule has found just one value in its room, and does not find it now."""
+    by_word: dict[tuple[Path, str], dict[object, Use]] = {}
+    for use in before.uses:
+        if use.found_as.isidentifier():
+            by_word.setdefault((use.entry, use.found_as), {})[use.target] = use
+    sole = [use for uses in by_word.values() if len(uses) == 1 for use in uses.values() if use.names(rename.old)]
+    present = {(use.entry, use.target) for use in after.uses}
+    return [use for use in sole if (use.entry, rename.path(use.pattern.prefix)) not in present]
 
 
 def _check(rename: Rename, before: Survey, after: Survey) -> None:

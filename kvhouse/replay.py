@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
 from kvagents.framework.past import Past
@@ -17,6 +17,7 @@ from kvhouse.applying import ApplyPlan
 from kvhouse.checks import RULES
 from kvnode.cli.progress import Progress
 from kvnode.cli.session import CommandSession
+from kvnode.client._house import house_zone
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data
@@ -32,6 +33,7 @@ class Replayed:
     rules: int
     differences: list[tuple[str, ReplayLine]]
     not_recorded: Sequence[str]
+    zone: tzinfo | None = None
 
     def as_data(self) -> dict[str, Any]:
         """Return the machine-readable form."""
@@ -49,7 +51,7 @@ class Replayed:
         for sign, line in self.differences[:MOST_LINES]:
             verb = "would now" if sign == "+" else "would no longer"
             act = f"{'send' if line.is_event else 'set'} {line.path} = {json.dumps(to_data(line.value))}"
-            lines.append(f"{line.time.astimezone():%Y-%m-%d %H:%M:%S}  {line.rule} {verb} {act}")
+            lines.append(f"{line.time.astimezone(self.zone):%Y-%m-%d %H:%M:%S}  {line.rule} {verb} {act}")
         found = counted(len(self.differences), "difference")
         lines.append(f"replayed {counted(self.rules, 'changed rule')}: {found}")
         if self.not_recorded:
@@ -87,7 +89,8 @@ async def replay(link: CommandSession, plan: ApplyPlan, since_s: float) -> Repla
     differences = [("-", was[key]) for key in was if key not in will]
     differences += [("+", will[key]) for key in will if key not in was]
     differences.sort(key=lambda found: found[1].time)
-    return Replayed(len(changed), differences, sorted({*before.not_recorded(), *after.not_recorded()}))
+    not_recorded = sorted({*before.not_recorded(), *after.not_recorded()})
+    return Replayed(len(changed), differences, not_recorded, await house_zone(link.client))
 
 
 def _acts(lines: Sequence[ReplayLine]) -> dict[tuple[datetime, Path, str], ReplayLine]:

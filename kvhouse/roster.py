@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterable, Iterator
 
 from kvagents.framework import Tie, Use
 from kvagents.framework.running.survey import Survey
+from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse import grants
 from kvhouse.compiling import NAME, House
 from kvhouse.hosts import name_of
 from kvhouse.tree import Tree
-from kvhouse.watcher import is_by_its_agent
 from kvnode.core.path import Path
 
 

@@ -289,7 +289,6 @@ class Steward:
         """Apply the house to a new cluster. Later starts never do, so that an old checkout cannot roll it back."""
         if self._before is not None or self._settings.has_peer:
             return
-        await applying.keep_history(link)
         tree, folder = await read_tree(link, house.entries), self._request.folder
         try:
             plan = applying.make_plan(house, tree)
@@ -308,6 +307,7 @@ class Steward:
             if not tree.rows:
                 raise
             self._report(error)
+        await applying.keep_history(link)
 
     async def _lack_rights(self, link: CommandSession, agents: Collection[str]) -> bool:
         """Give the host with the admin key a moment to admit new agents, and report those that it has not."""

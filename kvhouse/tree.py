@@ -16,15 +16,21 @@ from kvnode.core.path import Path
 from kvnode.data.applied import RECORD, hashes_in
 from kvnode.data.sources import STATUS
 
-SETTINGS: Final = tuple(map(Path.parse, ("agent", "web.board", "@.about", "@.history", "@.policy", "@.types")))
+SETTINGS: Final = tuple(
+    map(Path.parse, ("agent", "web.board", "@.about", "@.allowed", "@.history", "@.policy", "@.types"))
+)
 """The subtrees that hold configuration."""
 HISTORY: Final = {
     Path(("@", "history", f"house-{name}")): {"pattern": pattern, "versions": 10}
-    for name, pattern in (("agents", "agent.#"), ("boards", "web.board.#"))
+    for name, pattern in (
+        ("agents", "agent.#"),
+        ("boards", "web.board.#"),
+        ("names", "@.about.#"),
+        ("rooms", "web.rooms"),
+        ("weeks", "home.weeks.#"),
+    )
 }
 """The rules by which a house keeps earlier versions of its configuration, unless its owner changes them."""
-_BUILT_IN: Final = HISTORY | {Path(("@", "history", "house-names")): {"pattern": "@.about.#", "versions": 10}}
-"""The rules that no person has written. Release 0.4 added one for names, which has no effect: ``@`` has no history."""
 READ_S: Final = 60.0
 
 
@@ -85,7 +91,7 @@ async def read_tree(link: CommandSession, more: Collection[Path] = ()) -> Tree:
         if path[:1] not in SETTINGS and path[:2] not in SETTINGS:
             with link.limit(), suppress(NotFound):
                 rows[path] = await link.client.get(path)
-    rows = {path: row for path, row in rows.items() if path in more or _BUILT_IN.get(path, ABSENT) != row.value}
+    rows = {path: row for path, row in rows.items() if path in more or HISTORY.get(path, ABSENT) != row.value}
     have_run = frozenset(Path(path[2:5]) for path in await rows_below(link, STATUS))
     with link.limit():
         trust = await link.client.trust.get()

@@ -16,26 +16,16 @@ import anyio
 import msgspec
 
 from kvagents.framework.running.server import Launch
+from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse.health import HealthReporter
 from kvhouse.lineup import WATCHER, Watched
 from kvnode.client import Change, Client, Reading, Uptodate, connect
 from kvnode.core.path import Path
 from kvnode.data.applied import RECORD
-from kvnode.data.outcomes import unmarked
 
 QUIET_S: Final = 0.2
 """Changes that come within this time wake the supervisor once."""
 RETRY_S: Final = 20.0
-
-
-def is_by_its_agent(entry: Reading | Change) -> bool:
-    """Return True for an entry that the agent which it configures has written itself, as when it adopts a device."""
-    path = entry.path
-    if len(path) < 3 or path[0] != "agent":
-        return False
-    if entry.principal is not None:
-        return entry.principal == f"{path[1]}-{path[2]}"
-    return unmarked(entry.author) == f"{path[1]}/{path[2]}"
 
 
 def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:

@@ -99,6 +99,21 @@ paths:
           content: {application/json: {schema: {$ref: "#/components/schemas/BatchResult"}}}
         "202": {$ref: "#/components/responses/Unconfirmed"}
         default: {$ref: "#/components/responses/Problem"}
+  /edits:
+    post:
+      operationId: editHouse
+      summary: Make or undo several writes, once the rules that they affect are accepted
+      parameters:
+        - $ref: "#/components/parameters/ack"
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Edit"}}}
+      responses:
+        "200":
+          description: Written if done is true.
+          content: {application/json: {schema: {$ref: "#/components/schemas/EditResult"}}}
+        "202": {$ref: "#/components/responses/Unconfirmed"}
+        default: {$ref: "#/components/responses/Problem"}
   /points/{path}:
     get:
       operationId: getPoint
@@ -438,6 +453,20 @@ paths:
       responses:
         "200":
           description: Stored.
+          content: {application/json: {schema: {type: object, required: [entry]}}}
+        default: {$ref: "#/components/responses/Problem"}
+  /test-messages:
+    post:
+      operationId: sendTestMessage
+      summary: Send a test message through a channel, after handing it a token or a user and password
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [entry], properties: {entry: {$ref: "#/components/schemas/Path"}, secret: {type: object}}}
+      responses:
+        "200":
+          description: Its server has accepted the message.
           content: {application/json: {schema: {type: object, required: [entry]}}}
         default: {$ref: "#/components/responses/Problem"}
   /phones:
@@ -843,6 +872,7 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         dot: {$ref: "#/components/schemas/Dot"}
         unchanged: {type: boolean}
+        undo: {$ref: "#/components/schemas/UndoSteps"}
     Write:
       type: object
       required: [path]
@@ -861,6 +891,24 @@ components:
       required: [written]
       properties:
         written: {type: array, items: {$ref: "#/components/schemas/Written"}}
+    Edit:
+      type: object
+      properties:
+        writes: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Write"}}
+        undo: {$ref: "#/components/schemas/UndoSteps"}
+        accepted: {type: array, items: {$ref: "#/components/schemas/Path"}, description: The entries that may be affected.}
+        dry_run: {type: boolean}
+    EditResult:
+      type: object
+      required: [done, affected]
+      properties:
+        done: {type: boolean}
+        affected: {type: array, items: {type: object, required: [entry, sort, name, loses, gains, stops]}}
+        undo: {$ref: "#/components/schemas/UndoSteps"}
+    UndoSteps:
+      type: array
+      description: To undo the edit or the week that has returned them, post them to edits.
+      items: {type: object, required: [path, expect]}
     Undo:
       type: object
       properties:
@@ -953,6 +1001,7 @@ components:
         login: {type: boolean, description: Whether a login is still needed.}
         user: {type: [string, "null"]}
         node: {type: [string, "null"]}
+        zone: {type: string, description: "The house's time zone, if the user may read it."}
         may: {type: array, items: {enum: [read, write]}}
         rules: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: Absent if everything is allowed.}
         role: {enum: [child, guest], description: Absent for an adult. The rooms of a guest are not among the rules.}
@@ -984,6 +1033,7 @@ components:
         since: {$ref: "#/components/schemas/Time"}
         point: {type: object, description: "The meaning of the value, and its place in its device."}
         timer: {$ref: "#/components/schemas/Time"}
+        explanation: {type: object, required: [detail, page, subject], description: An error in words for people.}
         follows: {$ref: "#/components/schemas/Path"}
         week: {$ref: "#/components/schemas/Week"}
         type: {type: string, description: "This and the fields up to parts are those of a device."}

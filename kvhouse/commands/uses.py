@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING, Any
+
 import asyncclick as click
 
 from kvnode.cli.command import command
@@ -11,6 +14,9 @@ from kvnode.cli.rows import PATH
 from kvnode.cli.text import printable
 from kvnode.core.path import Path
 
+if TYPE_CHECKING:
+    from kvnode.client import Client
+
 
 @command("uses", examples=("kv uses home.hall.lamp", "kv uses home.hall --format json"))
 @click.argument("path", type=PATH)
@@ -19,15 +25,25 @@ async def uses(console: Console, path: Path) -> Exit:
 
     Patterns with wildcards count only if PATH exists. The exit code is 1 if nothing uses it.
     """
+    from kvagents.framework.running.edits import read_surroundings
     from kvagents.framework.running.survey import survey
-    from kvhouse.tree import read_tree, rows_below
+    from kvhouse.tree import READ_S, rows_below
 
     async with console.session() as link:
-        tree, existing = await read_tree(link), await rows_below(link, path)
-    touching = survey(tree.values).touching(path, existing)
-    found = sorted({(str(use.entry), use.mode, use.pattern.text) for use in touching})
+        with link.limit(READ_S):
+            entries = await read_surroundings(link.client)
+        existing = await rows_below(link, path)
+    found = sorted({use.row(path) for use in survey(entries).touching(path, existing)})
     out = console.output()
     if found or not out.human:
         rows = [dict(zip(("entry", "mode", "pattern"), row, strict=True)) for row in found]
         out.one(rows, lambda: "\n".join(printable(" ".join(row)) for row in found))
     return Exit.OK if found else Exit.NOT_FOUND
+
+
+async def affected_entries(client: Client, written: Mapping[Path, Any], deleted: Collection[Path]) -> list[str]:
+    """Return a line for each entry that an edit would affect. :mod:`kvnode.cli.dependents` calls this."""
+    from kvagents.framework.running.consequences import affected_by
+    from kvagents.framework.running.edits import Edit
+
+    return [str(affected) for affected in await affected_by(client, Edit(written, deleted))]

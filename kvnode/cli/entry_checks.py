@@ -31,6 +31,7 @@ KEYS: Final[Mapping[str, tuple[str, ...]]] = {
 """The subtrees of ``@`` that users write and nodes accept unchecked, with the keys of their entries."""
 _OTHERS: Final = [
     "acknowledged",
+    "allowed",
     "answer",
     "ask",
     "beat",

@@ -81,10 +81,15 @@ def _nothing_at(path: Path) -> CliError:
     return CliError(f"no value at or below {path}", Exit.NOT_FOUND)
 
 
+def can_ask() -> bool:
+    """Return True if a person is at the terminal."""
+    return sys.stdin is not None and sys.stdin.isatty() and sys.stderr.isatty()
+
+
 def _ask(path: Path, count: int) -> None:
     """Ask for confirmation. Raises CliError if the user declines or cannot be asked."""
     values = counted(count, "value")
-    if not (sys.stdin is not None and sys.stdin.isatty() and sys.stderr.isatty()):
+    if not can_ask():
         raise usage(f"this would delete {values} at and below {path}; confirm with --yes")
     if not confirm(f"Delete {values} at and below {path}?"):
         raise CliError("nothing was deleted", Exit.NOT_FOUND)

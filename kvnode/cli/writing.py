@@ -46,6 +46,17 @@ def expected(dots: tuple[Dot, ...], absent: bool) -> Expect:
     return frozenset(dots) if dots else None
 
 
+async def warn_of_dependents(link: CommandSession, path: Path, value: Any) -> None:
+    """Warn of the rules that a device's new name, room or request would affect."""
+    is_request = (
+        path[:1] == ("agent",) and isinstance(value, dict) and not value.keys().isdisjoint(("adopt_device", "enabled"))
+    )
+    if is_request or path[:2] == ("@", "about"):
+        from kvnode.cli.dependents import warn_of_edit
+
+        await warn_of_edit(link, {path: value})
+
+
 async def warn_of_mistakes(link: CommandSession, path: Path, value: Any) -> None:
     """Warn if the reader of an entry below ``agent`` or ``@`` will reject or ignore it."""
     if path[:1] in (("agent",), ("@",)):

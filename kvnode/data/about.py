@@ -17,6 +17,8 @@ from typing import Any, Final, Self
 from kvnode.core.path import Path, PathError
 
 ABOUT: Final = Path(("@", "about"))
+HELPERS: Final = Path(("home", "helpers"))
+"""The page makes its helpers below this path."""
 
 
 @dataclass(frozen=True, slots=True)

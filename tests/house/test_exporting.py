@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kvhouse.compiling import compile_house
-from kvhouse.exporting import new_file, weeks_in, weeks_left_out, written_back
+from kvhouse.exporting import new_file, written_back
 from kvhouse.folder import merge
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -58,7 +58,7 @@ def after(text: str, path: str, change) -> str:
         ("@.about.home.hall.lamp", {"name": "on"}, "name: Décke", 'name: "on"'),
         ("@.about.home.pump", {"area": "Cellar"}, "mode: write}}", "mode: write}, area: Cellar}"),
         ("agent.gpio.house.home-pump", {"line": "r2"}, "line: relay", "line: r2"),
-        ("agent.gpio.house.home-pump", ABSENT, ", set: true, gpio: {line: relay, mode: write}", ""),
+        ("agent.gpio.house.home-pump", ABSENT, ", set: true, gpio: {line: relay, mode: write}", ", missing: true"),
         ("agent.series.house", {"keep": "30d"}, "400d", "30d"),
         ("web.board.home", ABSENT, "  web.board.home: {title: Home, tiles: [{path: home.hall.lamp}]}\n", ""),
     ],
@@ -97,16 +97,3 @@ def test_new_entries_are_written_in_the_sections_that_people_use() -> None:
     assert "rules:\n  porch: {while: motion, do: {lamp: true}}\n" in text
     assert "values:\n  home.plug: {name: Washer, area: Cellar}\n" in text
     assert house_of(text).entries == entries
-
-
-@pytest.mark.parametrize("initial", ["", ", initial: mon 07:00 18"], ids=["made on the page", "edited on the page"])
-def test_the_times_of_a_week_are_reported_until_the_files_have_them(initial: str) -> None:
-    text = "values:\n  home.away: {kind: switch}\n  home.heating: {kind: week, unit: °C%s}\n"
-    times = {
-        P("home.heating"): "mon-fri 06:00 21, 22:00 17.5; sat,sun 08:00 21; away 2027-01-02T08:00..2027-01-09T16:00 15"
-    }
-    house = house_of(text % initial)
-    assert weeks_in(house) == list(times)
-    (message,) = weeks_left_out(house, times)
-    assert "home.heating" in message
-    assert weeks_left_out(house_of(text % f", {message.partition('give it ')[2]}"), times) == []

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
+from itertools import islice
 from typing import Any, Final
 
 import asyncclick as click
 
 from kvnode.data.errors import Severity
 
+MAX_DEPTH: Final = 4
 MAX_SHOWN: Final = 60
 """The maximum length of a value in a message."""
 
@@ -38,7 +41,21 @@ class Unreachable(click.ClickException):
 def shown(value: Any) -> str:
     """Format a value for a message, shortening long strings and numbers."""
     try:
-        text = repr(value[:MAX_SHOWN] if isinstance(value, str) else value)
+        text = _as_typed(value)
     except ValueError:
         return "an integer with too many digits"  # Python refuses to format it
     return text if len(text) <= MAX_SHOWN else f"{text[: MAX_SHOWN - 3]}..."
+
+
+def _as_typed(value: Any, depth: int = 0) -> str:
+    """Format the start of a value as in a house file."""
+    if depth > MAX_DEPTH:
+        return "..."
+    if value is None or isinstance(value, bool):
+        return json.dumps(value)
+    if isinstance(value, list):
+        return f"[{', '.join(_as_typed(item, depth + 1) for item in value[:MAX_SHOWN])}]"
+    if isinstance(value, dict):
+        pairs = islice(value.items(), MAX_SHOWN)
+        return "{" + ", ".join(f"{_as_typed(key)}: {_as_typed(item, depth + 1)}" for key, item in pairs) + "}"
+    return repr(value[:MAX_SHOWN]).removeprefix("b") if isinstance(value, str | bytes) else str(value)

@@ -6,9 +6,9 @@ import logging
 import math
 from collections import deque
 from collections.abc import AsyncIterator, Iterator, Mapping
-from contextlib import AbstractAsyncContextManager, ExitStack, nullcontext
+from contextlib import AbstractAsyncContextManager, ExitStack, nullcontext, suppress
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from typing import Any, ClassVar, Final
 
@@ -37,15 +37,17 @@ from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.framework.toolbox.inbox import ANSWER, INBOX, Question, answer_path, asks, is_answer
 from kvagents.framework.toolbox.inbox_writes import open_question
+from kvagents.notify.access import Access
 from kvagents.notify.answers import Answers
 from kvagents.notify.config import Channel, Ntfy, PushService, read_channel
-from kvagents.notify.delivery import check_allowed, deliver
+from kvagents.notify.delivery import deliver
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
 from kvagents.notify.outbox import Outbox, Parcel
 from kvagents.notify.questions import Questions, entry_for
 from kvagents.notify.telegram import Bot
-from kvagents.notify.troubles import WATCHED, Troubles
+from kvagents.notify.troubles import WATCHED, Trouble, Troubles
 from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
+from kvnode.client._house import house_zone, read_wording
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S
@@ -58,6 +60,8 @@ CHECK_S: Final = 10.0
 """How often the clock is checked for errors that have lasted, and for the end of quiet hours."""
 SETTLE_S: Final = 0.2
 """The pause between two idle rounds, so that a flood of events causes few writes."""
+NAMES_S: Final = 5.0
+"""An error is sent without the names of its devices if reading them takes longer."""
 MAX_REMEMBERED: Final = 2_000
 """The number of events that are recognized if they come again. A node remembers fewer."""
 
@@ -69,7 +73,7 @@ class Notify(AgentKind[Channel]):
     summary: ClassVar[str] = "Notifications by push service, mail or webhook"
     role = Role.RECORDER
     tie = Tie.DIALS
-    may_read = ("@.acknowledged.#",)
+    may_read = ("@.acknowledged.#", "@.allowed.notify.#", "@.house")
     may_write = ("@.notify.{name}.#", "@.inbox.#")
     options: ClassVar[tuple[Option, ...]] = (ALLOW, Option("zone", "ZONE", "the time zone, such as Europe/Berlin"))
     schema: ClassVar[str | None] = SCHEMA
@@ -98,8 +102,9 @@ class Notify(AgentKind[Channel]):
 
     async def run(self, path: Path, spec: Channel, link: Link) -> None:
         """Serve one channel."""
-        async with binding_state(link, STATES / path[2:]) as state, HttpClient(link.machine) as http:
-            await _Sender(spec, link, state, http).run()
+        access = Access(spec.target, link)
+        async with binding_state(link, STATES / path[2:]) as state, HttpClient(access.machine) as http:
+            await _Sender(spec, link, state, http, access).run()
 
 
 def _sender_of(event: EventItem) -> str:
@@ -107,11 +112,12 @@ def _sender_of(event: EventItem) -> str:
 
 
 class _Sender:
-    def __init__(self, channel: Channel, link: Link, state: BindingState, http: HttpClient) -> None:
+    def __init__(self, channel: Channel, link: Link, state: BindingState, http: HttpClient, access: Access) -> None:
         self._channel: Final = channel
         self._link: Final = link
         self._state: Final = state
-        self._deliver: Final = partial(deliver, channel.target, machine=link.machine, http=http)
+        self._http: Final = http
+        self._access: Final = access
         self._outbox: Final = Outbox(channel, state.value)
         self._troubles: Final = Troubles(link.path, link.wall(), link.node)
         self._patterns: Final = [Pattern(text) for text in channel.events]
@@ -143,7 +149,7 @@ class _Sender:
     async def run(self) -> None:
         link = self._link
         try:
-            check_allowed(self._channel.target, link.machine)
+            await self._access.check()
             link.works(link.path)
         except Failed as error:  # say so now, not when the first message is due
             link.failed(link.path, error.code, error.message)
@@ -152,6 +158,7 @@ class _Sender:
             stack.callback(self._save)
             stack.callback(link.on_hosts(self._follow_hosts))
             stack.enter_context(link.answering(f"test {Path(link.path[2:])}", self._test))
+            stack.enter_context(link.answering(f"secret {Path(link.path[2:])}", self._access.take_secret))
             stack.callback(link.on_connection(lambda is_up: self._troubles.connected(is_up, link.wall())))
             tops = {*self._watched, *(pattern.prefix for pattern in self._patterns)}
             if self._answers is not None:
@@ -268,6 +275,8 @@ class _Sender:
             parcel = self._outbox.next(troubles, now, is_clock_sure=is_clock_sure)
             self._save()
             may_send = wait_s <= 0 and not self._link.is_offline
+            if parcel is not None and may_send and parcel.items[0].key is not None:
+                parcel = self._outbox.next(await self._worded(troubles, now), now, is_clock_sure=is_clock_sure)
             if parcel is not None and may_send:
                 with anyio.CancelScope() as self._delivery:
                     await self._send(parcel)
@@ -281,6 +290,20 @@ class _Sender:
         await anyio.sleep(SETTLE_S)
         with anyio.move_on_after(wait_s if 0 < wait_s < CHECK_S else CHECK_S):
             await self._wake.wait()
+
+    async def _worded(self, troubles: dict[str, Trouble], now: datetime) -> dict[str, Trouble]:
+        """Add the names that people know. They are read only now, so a large house costs no lasting memory."""
+        kv = self._link.kv
+        if kv.is_connected:
+            with anyio.move_on_after(NAMES_S), suppress(KvError):
+                wording = await read_wording(kv)
+                zone = await house_zone(kv) or self._channel.place.local(now).tzinfo
+                return {key: trouble.worded(wording, now, zone) for key, trouble in troubles.items()}
+        return troubles
+
+    async def _deliver(self, message: Notification) -> int | None:
+        await self._access.check()
+        return await deliver(self._channel.target, message, machine=self._access.machine, http=self._http)
 
     def _has_date(self) -> bool:
         """Return whether a sign of life is wanted, and can be timed."""

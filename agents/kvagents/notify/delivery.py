@@ -17,11 +17,17 @@ from kvnode.data.text.times import rfc3339
 _BAD_MESSAGE: Final = (400, 413, 422)
 
 
+def server_of(target: Target) -> Origin:
+    """Return the server that takes a target's messages."""
+    return target.server if isinstance(target, Mail) else Origin.of(target.url)
+
+
 def check_allowed(target: Target, machine: Machine) -> None:
     """Raises :class:`Failed` unless ``--allow`` names the target's server."""
-    server = target.server if isinstance(target, Mail) else Origin.of(target.url)
+    server = server_of(target)
     if not is_allowed(server, machine.options.get(ALLOW.key, ())):
-        raise Failed("not_allowed", f"{server} is not allowed: start the agent with --allow {server}")
+        how = f"start the agent with --allow {server}, or let an admin allow it on the page, under Set up"
+        raise Failed("not_allowed", f"{server} is not allowed: {how}")
 
 
 async def deliver(target: Target, message: Notification, machine: Machine, http: HttpClient) -> int | None:

@@ -215,7 +215,8 @@ class Outbox:
         lines: list[str] = []
         room = self._channel.max_text_bytes - SUMMARY_LINE_BYTES
         for item in sorted(items, key=lambda item: -item.severity):
-            line = shortened(f"{item.message.title}: {item.message.text}", SUMMARY_LINE_BYTES)
+            without_details = item.message.text.partition("\n")[0]
+            line = shortened(f"{item.message.title}: {without_details}", SUMMARY_LINE_BYTES)
             room -= len(line.encode()) + 1
             if room < 0:
                 lines.append(f"and {len(items) - len(lines)} more; see kv errors list")

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from typing import Any, Final
 
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data._wording import Wording, detail_of, hosts_named_in
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
 from kvnode.data.hosts import HOST_DOWN
 from kvnode.data.sources import STATUS, state_of
@@ -31,6 +32,14 @@ class Trouble:
     """True if it was acknowledged, cannot be confirmed at the moment, or is the symptom of a host that is down."""
     is_prompt: bool = False
     """True if its writer has waited long enough already."""
+    record: ErrorRecord | None = None
+
+    def worded(self, wording: Wording, now: datetime, zone: tzinfo | None) -> Trouble:
+        """Put a line for people before its text."""
+        if self.record is None:
+            return self
+        plain = wording.explain(self.record).text(self.record, now, zone)
+        return replace(self, text=f"{plain}\n{self.text}") if plain else self
 
 
 class Troubles:
@@ -74,14 +83,14 @@ class Troubles:
         for path, value in self._entries.items():
             if isinstance(value, ErrorRecord) and value.path != self._channel:
                 seen = Acknowledgement.from_value(self._entries.get(acknowledgement_of(path)))
-                text = f"{Path(path[len(ERRORS) :])}: {value.message}"
+                text = f"{Path(path[len(ERRORS) :])}: {detail_of(value)}"
                 is_muted = seen is not None and seen.covers(value)
                 is_muted |= bool(outages) and value.code in _SYMPTOMS
                 since = value.resolved or value.opened
                 is_host = value.code == HOST_DOWN
-                is_muted |= is_host and self._host in _hosts_named_in(value)  # the other side's view of a split
+                is_muted |= is_host and self._host in hosts_named_in(value)  # the other side's view of a split
                 key = text if is_host else str(path)  # a node has one record for whichever hosts are down
-                found[key] = Trouble(text, value.is_open, since, value.severity, is_muted, is_host)
+                found[key] = Trouble(text, value.is_open, since, value.severity, is_muted, is_host, value)
             elif path.is_below(STATUS) and isinstance(value, dict):
                 is_lost = state_of(value, now) == "lost"
                 is_symptom = bool(outages) and self._nodes[path] not in outages
@@ -96,12 +105,6 @@ class Troubles:
 
     def _link_trouble(self, is_up: bool, now: datetime) -> Trouble:
         return Trouble(f"{Path(self._channel[1:3])}: cannot reach a node", not is_up, now)
-
-
-def _hosts_named_in(outage: ErrorRecord) -> list[str]:
-    """Return the hosts that a record such as "attic and cellar are down" reports."""
-    names, _, _ = outage.message.partition(" down ")
-    return names.split()[::2]
 
 
 def _is_outage(value: Any, now: datetime) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
@@ -16,11 +16,11 @@ from kvagents.framework.planning.hints import LIST_IT
 from kvagents.rules.rooms import Room, listed
 from kvnode.core.path import ROOT, Element, Path, Pattern
 from kvnode.data._channels import CHANNELS
-from kvnode.data._devices import Devices, find_devices
+from kvnode.data._devices import Device, Devices, find_devices
 from kvnode.data._devices.functions import FUNCTIONS
 from kvnode.data._devices.roles import role_of
 from kvnode.data.about import ABOUT
-from kvnode.data.applied import RECORD, provided_in
+from kvnode.data.applied import RECORD, hashes_in, provided_in
 from kvnode.data.kinds import device_types, kind
 from kvnode.data.points import Point, Points
 from kvnode.data.sources import ACTION, SOURCES
@@ -42,6 +42,8 @@ class Selection:
     pattern: Pattern
     points: tuple[Point, ...]
     is_open: bool
+    in_room: tuple[Device, ...] = ()
+    """The devices that it has selected for being in a room."""
 
 
 def is_selection(text: str) -> bool:
@@ -70,6 +72,7 @@ class Catalogue:
         self._index: Final = Points()
         for path, value in config.tree.items():
             self._index.take(path, value)
+        self._tree: Final = config.tree
         self._provided: Final = provided_in(config.tree.get(RECORD))
         self.is_from_files: Final = RECORD in config.tree
         self.is_complete: Final = self._provided is not None
@@ -128,11 +131,35 @@ class Catalogue:
 
     def is_listed(self, path: Path) -> bool:
         """Return True for a value that is not a point, but that the house's files or an annotation name."""
+        if self.is_deleted(path):
+            return False
         if path in self._index.abouts:
             return True
         provided = self._provided or ()
         subtrees = (Pattern.below(Path(path[:size])).text for size in range(1, len(path) + 1))
         return bool(provided) and (Pattern.exact(path).text in provided or any(one in provided for one in subtrees))
+
+    def is_deleted(self, path: Path) -> bool:
+        """Return True for a helper that has been deleted, and for a value that its agent has withdrawn."""
+        if path in self:
+            return False
+        is_withdrawn = self._index.is_declared(path)
+        if is_withdrawn or path in self._index.abouts:
+            return is_withdrawn
+        return ABOUT / path in self._applied
+
+    @cached_property
+    def _applied(self) -> Collection[Path]:
+        """The entries that have come from the house's files."""
+        try:
+            return hashes_in(self._tree.get(RECORD))
+        except ValueError:
+            return ()
+
+    def has_first_value(self, path: Path) -> bool:
+        """Return True for a helper that was made with a value."""
+        about = self._tree.get(ABOUT / path)
+        return isinstance(about, dict) and "initial" in about
 
     def exists(self, path: Path) -> bool:
         """Return True for a point, for the path that takes its commands, and for a listed value."""
@@ -165,13 +192,15 @@ class Catalogue:
         points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
         if found is None:
             return Selection(pattern, tuple(points), is_open=True)
-        if not points:
-            points = [part.point for device in self._devices.in_room(found["place"]) for part in device.parts]
+        in_room = [] if points else self._devices.in_room(found["place"])
+        if in_room:
+            points = [part.point for device in in_room for part in device.parts]
             points.sort(key=lambda point: point.path.key)
             pattern = pattern_of(points) if points else pattern
         wanted = kind(found["kind"])
-        chosen = (point for point in points if point.kind is wanted or self._stands_for(point, wanted.name))
-        return Selection(pattern, tuple(chosen), is_open=False)
+        chosen = {point.path: point for point in points if point.kind is wanted or self._stands_for(point, wanted.name)}
+        devices = (device for device in in_room if any(part.path in chosen for part in device.parts))
+        return Selection(pattern, tuple(chosen.values()), is_open=False, in_room=tuple(devices))
 
     def _stands_for(self, point: Point, kind: str) -> bool:
         """Return True for a switch that a person has declared to be a light or a fan."""

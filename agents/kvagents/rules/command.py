@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import aclosing
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
 import asyncclick as click
@@ -18,6 +18,7 @@ from kvagents.rules.overview import RuleView, find, read_rules
 from kvagents.rules.replay_command import test
 from kvagents.rules.state import TracedRun
 from kvnode.client import Client
+from kvnode.client._house import house_zone
 from kvnode.data.text.times import age
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_yaml
@@ -60,10 +61,11 @@ async def _show(console: Console, rule: str) -> None:
     """Show a rule's definition and state."""
     async with console.client() as client:
         found = await _find(client, rule)
+        zone = await house_zone(client)
     now = datetime.now(UTC)
     lines = [to_yaml({found.rule: to_data(dict(found.entry))}), "", f"state    {found.condition(now)}"]
     if found.state is not None and found.state.since is not None:
-        lines.append(f"since    {_clock(found.state.since)}")
+        lines.append(f"since    {_clock(found.state.since, zone)}")
     if found.problem is not None:
         lines.append(f"problem  {found.problem}")
     console.answer({**found.value(now), "entry": dict(found.entry)}, "\n".join(lines))
@@ -75,13 +77,14 @@ async def _trace(console: Console, rule: str) -> None:
     """Show what a rule is waiting for, and its last ten runs with their causes and inputs."""
     async with console.client(ASK_S) as client:
         found = await _find(client, rule)
+        zone = await house_zone(client)
         view = await _ask(client, found)
     runs = [] if found.state is None else found.state.runs
-    lines = [f"now: {found.problem}"] if view is None and found.problem else [*_status_lines(view)]
+    lines = [f"now: {found.problem}"] if view is None and found.problem else [*_status_lines(view, zone)]
     if view is not None and found.problem not in (None, view["trouble"]):
         lines.insert(1, f"  problem: {found.problem}")
     for run in runs:
-        lines += ["", *_run_lines(run)]
+        lines += ["", *_run_lines(run, zone)]
     value = {"rule": found.name, "now": view, "runs": [run.value() for run in runs]}
     console.answer(value, "\n".join(lines))
 
@@ -98,25 +101,25 @@ async def _ask(client: Client, rule: RuleView) -> Mapping[str, Any] | None:
     return None
 
 
-def _status_lines(view: Mapping[str, Any] | None) -> Iterator[str]:
+def _status_lines(view: Mapping[str, Any] | None, zone: tzinfo | None) -> Iterator[str]:
     if view is None:
         yield "now: the agent does not answer"
         return
     state = "active" if view["active"] else "not active"
     yield f"now: {state}; {view['trouble'] or view['says'] or 'waiting'}"
-    yield from _input_lines(view["inputs"])
+    yield from _input_lines(view["inputs"], zone)
     for path, other in view.get("held", {}).items():
         yield f"  {path} follows {other}"
     if view["next"] is not None:
-        yield f"  next check at {_clock(view['next'])}"
+        yield f"  next check at {_clock(view['next'], zone)}"
     if view.get("skipped"):
         yield ""
-        yield from _run_lines(TracedRun.from_value(view["skipped"]))
+        yield from _run_lines(TracedRun.from_value(view["skipped"]), zone)
 
 
-def _run_lines(run: TracedRun) -> Iterator[str]:
-    yield f"{_clock(run.time)}  {run.did}, {run.why}"
-    yield from _input_lines(run.inputs)
+def _run_lines(run: TracedRun, zone: tzinfo | None) -> Iterator[str]:
+    yield f"{_clock(run.time, zone)}  {run.did}, {run.why}"
+    yield from _input_lines(run.inputs, zone)
     yield from (f"  chose {case}" for case in run.chose)
     for path, value in run.wrote.items():
         waited = f", held back by {run.held[path]}" if path in run.held else ""
@@ -125,12 +128,12 @@ def _run_lines(run: TracedRun) -> Iterator[str]:
         yield f"  sent  {path}: {_plain(value)}"
 
 
-def _input_lines(inputs: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
+def _input_lines(inputs: Mapping[str, Mapping[str, Any]], zone: tzinfo | None) -> Iterator[str]:
     width = max(map(len, inputs), default=0)
     values = {name: _plain(found["value"]) for name, found in inputs.items()}
     wide = max(map(len, values.values()), default=0)
     for name, found in inputs.items():
-        parts = [found.get("author"), _clock(found["time"]) if found.get("time") else None, found.get("trouble")]
+        parts = [found.get("author"), _clock(found["time"], zone) if found.get("time") else None, found.get("trouble")]
         yield f"  {name:{width}}  {values[name]:{wide}}  {', '.join(part for part in parts if part)}".rstrip()
 
 
@@ -138,9 +141,9 @@ def _plain(value: Any) -> str:
     return json.dumps(to_data(value), ensure_ascii=False)
 
 
-def _clock(time: datetime) -> str:
-    """Format a time in the local zone."""
-    return time.astimezone().strftime("%Y-%m-%d %H:%M:%S")
+def _clock(time: datetime, zone: tzinfo | None) -> str:
+    """Format a time in the house's zone."""
+    return time.astimezone(zone).strftime("%Y-%m-%d %H:%M:%S")
 
 
 @rules.subcommand("pause", examples=("kv rules pause hall 2h", "kv rules pause hall --end"))
@@ -153,9 +156,12 @@ async def _pause(console: Console, rule: str, length: float | None, end: bool) -
         raise click.UsageError("give either a duration, such as 2h, or --end")
     async with console.client() as client:
         found = await _find(client, rule)
+        zone = await house_zone(client)
         until = None if length is None else datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=length)
         await _set_pause(console, client, found, until)
-    text = f"{found.name} is no longer paused" if until is None else f"{found.name} is paused until {_clock(until)}"
+    text = (
+        f"{found.name} is no longer paused" if until is None else f"{found.name} is paused until {_clock(until, zone)}"
+    )
     console.answer({"rule": found.name, "paused": None if until is None else until.isoformat()}, text)
 
 

@@ -100,6 +100,8 @@ class _Reader:
             domains=self._domains(),
             weeks=self._names.weeks(),
             recent=self._names.recent,
+            found=frozenset(self._names.found),
+            helpers=self._names.helpers(),
             problems=tuple(self._names.problems),
             warnings=tuple(self._names.warnings),
             written=self._config.written.get(self._path),

@@ -16,8 +16,9 @@ from kvagents.rules.catalogue import PARTS, Catalogue, Selection, pattern_of
 from kvagents.rules.never_true import NEVER_TRUE, never_true
 from kvagents.rules.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.rooms import HOME, Match
-from kvagents.rules.rule import AGGREGATES, ANSWER, CAUSE, FIELD, MAX_MEMBERS, OWN_NAMES, UNANSWERED, Aggregate
+from kvagents.rules.rule import AGGREGATES, ANSWER, CAUSE, FIELD, MAX_MEMBERS, OWN_NAMES, UNANSWERED, Aggregate, Found
 from kvnode.core.path import Path
+from kvnode.data._devices import Device
 from kvnode.data._devices.lookup import commanded_part
 from kvnode.data._times_of_day import time_text
 from kvnode.data._weeks import WEEK
@@ -55,6 +56,7 @@ class Names:
         self.problems: Final[list[Problem]] = []
         self.warnings: Final[list[Problem]] = []
         self.undeclared: Final[dict[Path, str]] = {}
+        self.found: Final[set[Found]] = set()
         self._mentioned: Final[set[str]] = set()
         self.answers: list[str | None] = []
         """The actions of the messages that have been read so far. A computed one is None."""
@@ -96,6 +98,11 @@ class Names:
         paths = (one for one in (*self.inputs.values(), *self.when.values()) if isinstance(one, Path))
         return {path: self.domain(path) for path in paths if self.catalogue.point(path).kind_name == WEEK}
 
+    def helpers(self) -> tuple[Path, ...]:
+        """Return the helpers among the inputs that were made with a value."""
+        paths = (path for path in self.inputs.values() if isinstance(path, Path))
+        return tuple(filter(self.catalogue.has_first_value, paths))
+
     def is_known(self, name: str) -> bool:
         """Return True if a name without dots is in ``use``, or is a declared point or a device of ``in``."""
         if name in self.use or self._in_room(name):
@@ -112,6 +119,8 @@ class Names:
             selection = self.catalogue.select(text)
         if len(selection.points) > MAX_MEMBERS:
             raise AttributeProblem(key, f"{text} matches {len(selection.points)} values, the limit is {MAX_MEMBERS}")
+        for device in selection.in_room:
+            self._note_found(text, device, needs_name=False)
         return selection
 
     def _used(self, name: str, given: Any) -> Path | Aggregate:
@@ -147,7 +156,13 @@ class Names:
         first, dot, _ = name.partition(".")
         if self._room is None or first in self.use or (dot and self.catalogue.is_top(first)):
             return []
-        return self._room.find(name, to_set=to_set)
+        matches = self._room.find(name, to_set=to_set)
+        for match in matches:
+            self._note_found(name, match.device, needs_name=self._room.needs_name(match.device, name))
+        return matches
+
+    def _note_found(self, word: str, device: Device, *, needs_name: bool) -> None:
+        self.found.add(Found(word, device.path, frozenset(part.path for part in device.parts), needs_name))
 
     def missing_part(self, name: str) -> str | None:
         """Describe the mistake if a name such as ``lamp.colour`` asks a device of the room for a part that it lacks."""

@@ -1,11 +1,12 @@
 """Lists, in the agent's status, the values that follow a week or a timer, and those that only rules need.
 
 The family may not read the rules. Pages learn from these lists what a thermostat does next, how long a valve stays
-open, and which values need no tile.
+open, and which values need no tile. The node learns which devices the family must not rename or move.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from itertools import takewhile
@@ -19,6 +20,7 @@ from kvagents.rules.weeks import followers
 from kvnode.core.path import Path
 
 MAX_LISTED: Final = 100
+MAX_FOUND: Final = 1_000
 SHORTEST_TIMER_S: Final = 10
 """A shorter delay is not worth a new status."""
 _CHOSEN: Final = ("setpoint", "brightness", "colour_temp", "cover", "percent", "duration")
@@ -33,10 +35,12 @@ class _Share(NamedTuple):
 
 
 class Outline:
-    """Keeps the fields ``weeks``, ``timers`` and ``scratch`` of one agent's status."""
+    """Keeps the fields ``weeks``, ``timers``, ``scratch``, ``by_room`` and ``by_name`` of one agent's status."""
 
     def __init__(self) -> None:
         self._shares: Final[dict[Path, _Share]] = {}
+        self._found: Final = {"by_room": Counter[str](), "by_name": Counter[str]()}
+        """How often the rules find each device in these ways."""
         self._timers: Final[dict[Path, list[dict[str, Any]]]] = {}
 
     @contextmanager
@@ -46,9 +50,11 @@ class Outline:
         if share.weeks or share.scratch:
             self._shares[rule.path] = share
             self._publish(link)
+        self._count_found(rule, 1, link)
         try:
             yield
         finally:
+            self._count_found(rule, -1, link)
             self.note_state(rule, {}, link)
             if self._shares.get(rule.path) is share:
                 del self._shares[rule.path]
@@ -61,6 +67,17 @@ class Outline:
             self._timers[rule.path] = timers
             listed = [timer for own in self._timers.values() for timer in own]
             link.facts(timers=listed[:MAX_LISTED] or None)
+
+    def _count_found(self, rule: Rule, step: int, link: Link) -> None:
+        if not rule.found:
+            return
+        for found in rule.found:
+            self._found["by_room"][str(found.device)] += step
+            if found.needs_name:
+                self._found["by_name"][str(found.device)] += step
+        for how, counts in self._found.items():
+            devices = sorted(device for device, count in counts.items() if count)
+            link.facts(**{how: devices[:MAX_FOUND] or None})
 
     def _publish(self, link: Link) -> None:
         shares = [self._shares[path] for path in sorted(self._shares, key=lambda path: path.key)]

@@ -14,6 +14,8 @@ from kvagents.rules.state import STATES, State
 from kvnode.core.path import Path
 from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import aware_time
+from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yamlout import to_flow
 
 RULES: Final = Path(("agent", "rules"))
 
@@ -124,4 +126,6 @@ def find(rules: list[RuleView], name: str) -> RuleView:
 
 
 def _text(value: Any) -> str:
-    return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
+    if isinstance(value, list):
+        return ", ".join(map(_text, value))
+    return to_flow(to_data(value)) if isinstance(value, dict | bool) else str(value)

@@ -18,6 +18,7 @@ from kvagents.rules.rule import Aggregate, Rule, Send, Step, Write
 from kvagents.rules.unused import UNUSED, unused_in_message
 from kvnode.core.path import Path
 from kvnode.data._channels import DEFAULT_EVENTS, channels_in
+from kvnode.data.about import HELPERS
 from kvnode.data.literals import UNMATCHED
 
 NO_CHANNEL: Final = "no_channel"
@@ -65,7 +66,10 @@ class References:
 
     def _is_between_rules(self, path: Path) -> bool:
         is_read = path in self._read or any(aggregate.matches(path) for aggregate in self._aggregates)
-        return path in self._computed or path in self._answers or (path in self._set and is_read)
+        if path in self._computed or path in self._answers:
+            return True
+        was_helper = path.is_below(HELPERS) or self._catalogue.is_deleted(path)
+        return path in self._set and is_read and not was_helper
 
     def _hint(self, path: Path) -> str:
         self._hints_left -= 1

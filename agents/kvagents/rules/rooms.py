@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from kvnode.core.path import Path
@@ -62,7 +63,7 @@ class Room:
     def find(self, name: str, *, to_set: bool = False) -> list[Match]:
         """Resolve a type, a device's name, a kind, or a word of a name. ``NAME.PART`` finds a part of the result."""
         first, _, part_name = name.casefold().partition(".")
-        for search in (self._by_type, self._by_name, self._by_kind, self._by_word):
+        for search in (self._by_type, self._by_name, self._by_kind, self._by_word, self._by_path):
             matches = search(first)
             if part_name:
                 parts = ((match.device, match.device.part(part_name)) for match in matches)
@@ -72,6 +73,11 @@ class Room:
             if matches:
                 return [match for match in matches if not match.device.members] or matches
         return []
+
+    def needs_name(self, device: Device, name: str) -> bool:
+        """Return True if `name`, which finds this device, might not find it if the device were called otherwise."""
+        alone = Room(self.name, [replace(device, name="")])
+        return bool(device.guesses) or not alone.find(name)
 
     def lacks(self, name: str) -> str:
         """Say that a name finds nothing."""
@@ -120,6 +126,12 @@ class Room:
             return []
         words = {name, "doorbell"} if name == "bell" else {name}
         return _wholes([device for device in self._devices if words & set(_slug(device.name).split("_"))])
+
+    def _by_path(self, name: str) -> list[Match]:
+        """Find a device by the name from which its path was made, so that a new name stops no rule."""
+        if name in _KINDS:
+            return []
+        return _wholes([device for device in self._devices if f"_{name}_" in f"_{_slug(str(device.path[-1]))}_"])
 
     def _names(self, device: Device) -> set[str]:
         return {str(device.path[-1]).casefold(), _slug(device.name), self._own_name(device)}

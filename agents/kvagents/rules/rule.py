@@ -164,6 +164,17 @@ class Order:
         return f"{self.path} follows {', then '.join(tiers)}{warning}"
 
 
+@dataclass(frozen=True, slots=True)
+class Found:
+    """A `word` of a rule has found a `device` in the rule's room."""
+
+    word: str
+    device: Path
+    parts: frozenset[Path] = field(compare=False)
+    needs_name: bool
+    """True if it depends on what the device is called."""
+
+
 @dataclass(frozen=True)
 class Rule:
     """One rule. A *state* has a condition or a span, a *change* has `when`, a *time* has `at` or both.
@@ -216,6 +227,9 @@ class Rule:
     """Those of its inputs that are weeks. Each reads as the value that is in force."""
     recent: Mapping[str, Recent] = field(default_factory=dict)
     """The names of those inputs that stand for a function of a value's past."""
+    found: frozenset[Found] = frozenset()
+    helpers: tuple[Path, ...] = ()
+    """Those of its inputs that have a value from the day on which they are made."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
     warnings: tuple[Problem, ...] = field(default=(), compare=False)

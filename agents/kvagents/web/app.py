@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
@@ -11,7 +12,21 @@ import anyio.to_thread
 import msgspec
 from aiohttp import web
 
-from kvagents.web import answers, calls, entries, house, owntracks, past, people, points, setup, streams, uses, weeks
+from kvagents.web import (
+    answers,
+    calls,
+    edits,
+    entries,
+    house,
+    owntracks,
+    past,
+    people,
+    points,
+    setup,
+    streams,
+    uses,
+    weeks,
+)
 from kvagents.web.arguments import MAX_BODY_BYTES, object_in
 from kvagents.web.assets import FOR_EVER, MANIFEST, Assets
 from kvagents.web.first_view import first_view
@@ -22,6 +37,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.remembered import KEPT_S
 from kvagents.web.visitors import COOKIE, Visitor, Visitors
 from kvnode.client import KvError
+from kvnode.client._house import house_zone
 from kvnode.data.schemas import schema_file
 
 Call = Callable[[web.Request, Visitor], Awaitable[web.StreamResponse]]
@@ -35,6 +51,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("GET", "/entries"): entries.select,
     ("GET", "/children/{path:.*}"): entries.children,
     ("POST", "/batch"): entries.batch,
+    ("POST", "/edits"): edits.edit,
     ("GET", "/points/{path:.*}"): points.get,
     ("POST", "/commands/{path:.*}"): points.command,
     ("PUT", "/weeks/{path:.*}"): weeks.put,
@@ -63,6 +80,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("POST", "/invitations"): people.invitation,
     ("POST", "/gateway-logins"): setup.gateway_login,
     ("POST", "/board-keys"): setup.board_key,
+    ("POST", "/test-messages"): setup.test_message,
     ("PUT", "/phones"): setup.serve_phones,
     ("DELETE", "/phones"): setup.stop_serving_phones,
     ("POST", "/qr-code"): people.qr_code,
@@ -128,6 +146,9 @@ def _add_session(app: web.Application, visitors: Visitors, *, is_https: bool) ->
                 raise
             return answer({"login": problem.code == "login_required", "user": None, "node": None, "may": []})
         session = {"login": False, "user": visitor.user, "node": visitor.kv.node or None}
+        with suppress(KvError):  # the page also opens while the node is away
+            if visitor.kv.is_connected and (zone := await house_zone(visitor.kv)):
+                session["zone"] = str(zone)
         response = answer(session | await _rights(visitor))
         if visitor.user is not None and COOKIE in request.cookies:
             set_cookie(request, response, request.cookies[COOKIE])  # it lasts from its last use

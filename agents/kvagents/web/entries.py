@@ -94,16 +94,19 @@ async def children(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def batch(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST batch``: apply several writes atomically."""
-    asked = await object_in(request)
-    writes = asked.get("writes")
+    ops = await writes_from((await object_in(request)).get("writes"))
+    visitor.count_write()
+    done = await visitor.kv.batch(ops, ack=ack_of(request), author=request.query.get("author"))
+    return answer({"written": [written_row(Path(op.path), w) for op, w in zip(ops, done, strict=True)]})
+
+
+async def writes_from(writes: Any) -> list[Put | Del]:
+    """Parse the writes of a batch. Raises Problem."""
     if not isinstance(writes, list) or not writes:
         raise Problem("bad_request", "writes must be a non-empty list")
     if len(writes) > MAX_BATCH:
         raise Problem("too_large", f"a batch may have at most {MAX_BATCH} writes")
-    ops = [await _op(write) for write in writes]
-    visitor.count_write()
-    done = await visitor.kv.batch(ops, ack=ack_of(request), author=request.query.get("author"))
-    return answer({"written": [written_row(Path(op.path), w) for op, w in zip(ops, done, strict=True)]})
+    return [await _op(write) for write in writes]
 
 
 async def _op(write: Any) -> Put | Del:

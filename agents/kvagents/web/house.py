@@ -12,6 +12,7 @@ import anyio.to_thread
 from aiohttp import web
 
 from kvagents.framework import Failed
+from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvagents.web.arguments import object_in, path_errors, path_of, value_from
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
@@ -65,7 +66,7 @@ async def agent_log(request: web.Request, visitor: Visitor) -> web.Response:
 
 
 async def drift(request: web.Request, visitor: Visitor) -> web.Response:
-    """``GET drift``: the entries that came from the files of the house, and were changed or deleted since."""
+    """``GET drift``: the entries that came from the files of the house, and that people have changed since."""
     record = await visible(visitor.kv, RECORD)
     try:
         hashes = {} if record is None else hashes_in(record.value)
@@ -75,7 +76,9 @@ async def drift(request: web.Request, visitor: Visitor) -> web.Response:
     for top in {Path(path[:2]) for path in hashes}:
         with suppress(Refused):
             async with visitor.kv.tree(top) as rows:
-                unchanged |= {row.path async for row in rows if not differs(hashes, row.path, row.value)}
+                async for row in rows:
+                    if is_by_its_agent(row) or not differs(hashes, row.path, row.value):
+                        unchanged.add(row.path)
     rights = None if visitor.user is None else await visitor.kv.trust.rights(visitor.user)
     changed = [path for path in hashes if path not in unchanged and (rights is None or rights.reads(path))]
     return answer({"paths": sorted(map(str, changed))})

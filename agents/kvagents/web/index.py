@@ -15,6 +15,7 @@ from kvagents.web.problem import Problem, problem_of
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data._devices import Devices, find_devices
+from kvnode.data._wording import Wording
 from kvnode.data.clock import SYSTEM
 from kvnode.data.points import SUBTREES, TYPES, Points
 
@@ -37,6 +38,7 @@ class Index:
         self.outline = Outline({})
         self.devices = self._found_devices()
         """They follow `points` after a moment."""
+        self.wording = Wording(self.points, self.devices)
         self._users: Final[list[tuple[OnEntry, Callable[[], None]]]] = []
         self._is_described_anew = anyio.Event()
         self._scope: Final = anyio.CancelScope(deadline=anyio.current_time() + LINGER_S)
@@ -92,7 +94,7 @@ class Index:
                     if isinstance(item, Change):
                         self._take(item)
                     elif isinstance(item, Uptodate) and not self._loaded.is_set():
-                        self.devices = self._found_devices()
+                        self._find_devices()
                         self._loaded.set()
         except KvError as error:
             self._problem = problem_of(error)
@@ -111,6 +113,10 @@ class Index:
         for on_entry, _ in self._users:
             on_entry(point)
 
+    def _find_devices(self) -> None:
+        self.devices = self._found_devices()
+        self.wording = Wording(self.points, self.devices)
+
     def _found_devices(self) -> Devices:
         return self.outline.without_scratch(find_devices(self.points))
 
@@ -120,7 +126,7 @@ class Index:
             await anyio.sleep(GATHER_S)
             self._is_described_anew = anyio.Event()
             began = time.process_time()
-            self.devices = self._found_devices()
+            self._find_devices()
             for _, on_devices in self._users:
                 on_devices()
             await anyio.sleep(REST_FACTOR * (time.process_time() - began))

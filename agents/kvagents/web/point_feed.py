@@ -19,7 +19,9 @@ from kvagents.web.week_rows import week_row
 from kvnode.client import MISSING, Change, Client, Gap, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data._weeks import WEEK
+from kvnode.data._wording import detail_of
 from kvnode.data.clock import SYSTEM
+from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.data.quality import AgentStatus, next_change
 from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import rfc3339
@@ -130,6 +132,8 @@ class PointFeed(Feed):
         if written is not None and path.is_below(STATUS) and (status := AgentStatus.from_value(written.value)):
             fields["status"] = _summary(status, now)
             self._deadlines[path] = next_change(None, written, status, now)
+        if written is not None and path.is_below(ERRORS) and (record := ErrorRecord.from_value(written.value)):
+            fields["explanation"] = self._index.wording.explain(record).row() | {"detail": detail_of(record)}
         self._judged[path] = fields
         return fields
 

@@ -1,16 +1,26 @@
-"""The part of the API that finishes setting up: logins for gateways, keys of boards, and the way in for phones."""
+"""The part of the API that finishes setting up: logins for gateways, keys of boards, messages, and phones."""
 
 from __future__ import annotations
 
+from typing import Any, Final
+
+import anyio
 from aiohttp import web
 
 from kvagents.framework import Failed, ask
 from kvagents.web.arguments import object_in, path_of
-from kvagents.web.house import AGENTS
+from kvagents.web.house import AGENTS, ANSWER_S
 from kvagents.web.people import PHONES, administering, check_operator
 from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.core.path import Path
+from kvnode.data._channels import CHANNELS
+
+STARTING_S: Final = 45.0
+RETRY_S: Final = 0.25
+DELIVERY_S: Final = 40.0
+"""A little longer than the agent waits for a server."""
 
 
 async def gateway_login(request: web.Request, visitor: Visitor) -> web.Response:
@@ -38,9 +48,49 @@ async def board_key(request: web.Request, visitor: Visitor) -> web.Response:
         async with ask(visitor.kv, f"{entry[1]}/{entry[2]}", f"key {entry}", {"key": key}) as parts:
             await anext(parts)
     except Failed as error:
-        code = {"denied": "denied", "no_answer": "timeout"}.get(error.code, "bad_request")
-        raise Problem(code, error.message) from None
+        raise _problem_of(error) from None
     return answer({"entry": str(entry)})
+
+
+async def test_message(request: web.Request, visitor: Visitor) -> web.Response:
+    """``POST test-messages``: hand a channel its `secret`, if one is given, and do as ``kv notify test`` does."""
+    given = await object_in(request)
+    entry = path_of(given.get("entry"))
+    secret = given.get("secret", {})
+    if not (entry.is_below(CHANNELS) and len(entry) > 2 and isinstance(secret, dict)):
+        raise Problem("bad_request", "entry must be the path of a channel, and secret a map")
+    await visitor.kv.get(entry)
+    visitor.count_write()
+    try:
+        await _hand_over(visitor, entry, secret)
+        await _ask_channel(visitor, entry, "test", {}, DELIVERY_S)
+    except Failed as error:
+        raise _problem_of(error) from None
+    return answer({"entry": str(entry)})
+
+
+async def _hand_over(visitor: Visitor, channel: Path, secret: dict[str, Any]) -> None:
+    """Ask until the channel answers. The house starts the agent of its first channel only now. Raises Failed."""
+    with anyio.move_on_after(STARTING_S):
+        while True:
+            try:
+                return await _ask_channel(visitor, channel, "secret", secret, ANSWER_S)
+            except Failed as error:
+                if error.code not in ("no_answer", "unknown_call"):
+                    raise
+            await anyio.sleep(RETRY_S)
+    raise Failed("no_answer", "the channel has not started; the inbox may say why")
+
+
+async def _ask_channel(visitor: Visitor, channel: Path, call: str, arguments: dict[str, Any], timeout_s: float) -> None:
+    name = Path(channel[len(CHANNELS) :])
+    async with ask(visitor.kv, f"notify/{name[0]}", f"{call} {name}", arguments, timeout_s=timeout_s) as parts:
+        await anext(parts)
+
+
+def _problem_of(error: Failed) -> Problem:
+    code = {"denied": "denied", "no_answer": "timeout"}.get(error.code, "bad_request")
+    return Problem(code, error.message)
 
 
 async def serve_phones(request: web.Request, visitor: Visitor) -> web.Response:

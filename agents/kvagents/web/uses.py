@@ -1,4 +1,4 @@
-"""``GET uses/PATH``: the bindings, rules and dashboards that read or write a path.
+"""``GET uses/PATH``: the bindings, rules and dashboards that read or write a path. Also what an edit does to them.
 
 The answer takes a plan of every agent. That imports all their code and may run for seconds, so a child process does it,
 once for each version of the configuration.
@@ -8,25 +8,24 @@ from __future__ import annotations
 
 import pickle
 import sys
-from contextlib import suppress
+from collections.abc import Mapping
 from hashlib import blake2b
 from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 from aiohttp import web
 
+from kvagents.framework.running.edits import Consequences, Edit, read_surroundings
 from kvagents.web.arguments import place_of
 from kvagents.web.house import entries_below
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
-from kvnode.client import Refused
 from kvnode.codec.value_bytes import pack
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
     from kvagents.framework.running.survey import Survey
 
-CONFIGURATION: Final = (Path(("agent",)), Path(("web", "board")))
 PLANNING_S: Final = 60.0
 MAX_KEPT: Final = 4
 """Users with different rights see different configurations."""
@@ -36,12 +35,21 @@ class Surveys:
     """The surveys of the latest configurations."""
 
     def __init__(self) -> None:
-        self._kept: Final[dict[bytes, Survey]] = {}
+        self._kept: Final[dict[bytes, Any]] = {}
         self._planning: Final = anyio.Lock()
 
     async def of(self, entries: dict[Path, Any]) -> Survey:
         """Return the uses in these entries. Raises Problem."""
-        given = pickle.dumps({str(path): pack(value) for path, value in entries.items()})
+        survey: Survey = await self._answer(pickle.dumps((_packed(entries), None)))
+        return survey
+
+    async def consequences(self, entries: dict[Path, Any], edit: Edit) -> Consequences:
+        """Return what an edit does to these entries. Raises Problem."""
+        question = _packed(entries), (_packed(edit.written), sorted(map(str, edit.deleted)))
+        result: Consequences = await self._answer(pickle.dumps(question))
+        return result
+
+    async def _answer(self, given: bytes) -> Any:
         key = blake2b(given).digest()
         async with self._planning:
             if key not in self._kept:
@@ -59,22 +67,22 @@ SURVEYS: Final = web.AppKey("surveys", Surveys)
 async def uses(request: web.Request, visitor: Visitor) -> web.Response:
     """The data behind ``kv uses``, from the configuration that the visitor may read."""
     path = place_of(request)
-    entries: dict[Path, Any] = {}
-    for top in CONFIGURATION:
-        with suppress(Refused):
-            entries |= await entries_below(visitor, top)
+    entries = await read_surroundings(visitor.kv)
     if not entries:
         return answer({"rows": []})
     survey = await request.app[SURVEYS].of(entries)
     touching = survey.touching(path, await entries_below(visitor, path))
-    found = sorted({(str(use.entry), use.mode, use.pattern.text) for use in touching})
+    found = sorted({use.row(path) for use in touching})
     return answer({"rows": [{"entry": entry, "mode": mode, "pattern": pattern} for entry, mode, pattern in found]})
 
 
-async def _survey_in_child(entries: bytes) -> Survey:
+def _packed(entries: Mapping[Path, Any]) -> dict[str, bytes]:
+    return {str(path): pack(value) for path, value in entries.items()}
+
+
+async def _survey_in_child(entries: bytes) -> Any:
     command = [sys.executable, "-P", "-m", "kvagents.web.surveyor"]
     with anyio.move_on_after(PLANNING_S):
         done = await anyio.run_process(command, input=entries, stderr=None)
-        survey: Survey = pickle.loads(done.stdout)  # noqa: S301  # written by our own child
-        return survey
+        return pickle.loads(done.stdout)  # noqa: S301  # written by our own child
     raise Problem("timeout", f"planning the agents took more than {PLANNING_S:g} s: use kv uses")

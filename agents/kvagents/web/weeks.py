@@ -8,12 +8,15 @@ from typing import Annotated
 import msgspec
 from aiohttp import web
 
+from kvagents.framework.toolbox.undoing import write_undoably
 from kvagents.web.arguments import ack_of, expect_of, object_in, place_of
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.client import Put
 from kvnode.client.rows import written_row
 from kvnode.data._weeks import WEEK, Slot, read_away, week_text
 from kvnode.data.literals import Domain
+from kvnode.data.text.value_text import to_data
 
 _Value = bool | int | float | str
 
@@ -52,4 +55,5 @@ async def put(request: web.Request, visitor: Visitor) -> web.Response:
     except ValueError as error:
         raise Problem("bad_value", str(error)) from None
     visitor.count_write()
-    return answer(written_row(path, await visitor.kv.set(path, text, ack=ack_of(request), expect=expect)))
+    (written,), undo = await write_undoably(visitor.kv, [Put(path, text, expect)], ack_of(request))
+    return answer(written_row(path, written) | {"undo": to_data(undo)})

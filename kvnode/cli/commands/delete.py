@@ -8,14 +8,15 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.errors import usage
+from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.hints import existing
-from kvnode.cli.recursive import delete_below
+from kvnode.cli.recursive import can_ask, delete_below
 from kvnode.cli.rows import ack_option, path_argument
 from kvnode.cli.session import CommandSession
-from kvnode.cli.writing import expect_option, expected, write_one
+from kvnode.cli.writing import expect_option, expected, write_and_print
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
+from kvnode.data.system.prompts import confirm
 
 if TYPE_CHECKING:
     from kvnode.client import Written
@@ -38,15 +39,19 @@ async def delete(console: Console, path: Path, ack: str, expect: tuple[Dot, ...]
     """Delete the value at PATH.
 
     A concurrent write on another node is kept, and shown as a conflict. If there is no value, the exit code is 1.
+    Rules that would lose a helper or a device are named first, and at a terminal you are then asked.
 
     --recursive also deletes everything below PATH, in atomic batches of up to 5000 values. Values written in the
     meantime may remain. It asks for confirmation unless --yes is given. Deleting the root keeps the system tree below
     @.
     """
+    from kvnode.cli.dependents import warn_of_deletion
+
     if recursive:
         if expect:
             raise usage("--expect and --recursive cannot be combined")
         async with console.session() as link:
+            await warn_of_deletion(link, path, below=True)
             await delete_below(link, console.output(), path, ack, sure=sure)
         return
 
@@ -56,4 +61,8 @@ async def delete(console: Console, path: Path, ack: str, expect: tuple[Dot, ...]
             await existing(link, path)
         return await link.client.delete(path, ack=ack, timeout=link.timeout_s, expect=wanted)
 
-    await write_one(console, path, write, f"{path} deleted")
+    async with console.session() as link:
+        is_in_use = await warn_of_deletion(link, path)
+        if is_in_use and not sure and can_ask() and not confirm(f"Delete {path}?"):
+            raise CliError("nothing was deleted", Exit.NOT_FOUND)
+        await write_and_print(link, console.output(), path, write, f"{path} deleted")

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
@@ -19,6 +21,26 @@ from kvnode.cli.table import Table, print_rows
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
 from kvnode.data.text.times import age, rfc3339
+
+if TYPE_CHECKING:
+    from kvnode.client import Client
+
+Explain = Callable[[ErrorRecord], str]
+
+
+async def explainer(client: Client) -> Explain:
+    """Return a function that words an error for people, with the record's own message as a detail."""
+    from kvnode.client._house import house_zone, read_wording
+    from kvnode.data._wording import detail_of
+
+    wording = await read_wording(client)
+    zone = await house_zone(client)
+
+    def explain(record: ErrorRecord) -> str:
+        text = wording.explain(record).text(record, datetime.now(UTC), zone)
+        return f"{text} Details: {detail_of(record)}" if text else detail_of(record)
+
+    return explain
 
 
 @click.pass_context
@@ -99,15 +121,15 @@ class Trouble:
             "acknowledged": known,
         }
 
-    def cells(self) -> tuple[str, ...]:
+    def cells(self, explain: Explain) -> tuple[str, ...]:
         """Return its row in a table."""
         r = self.record
-        return str(r.severity), self.state, age(r.last, datetime.now(UTC)), str(r.count), str(self.name), r.message
+        return str(r.severity), self.state, age(r.last, datetime.now(UTC)), str(r.count), str(self.name), explain(r)
 
-    def line(self) -> str:
+    def line(self, explain: Explain) -> str:
         """Return a human-readable line for streaming output."""
         time = self.record.resolved or self.record.last
-        text = f"{rfc3339(time)}  {self.state:8}  {self.record.severity!s:8}  {self.name}  {self.record.message}"
+        text = f"{rfc3339(time)}  {self.state:8}  {self.record.severity!s:8}  {self.name}  {explain(self.record)}"
         return text if self.known is None else f"{text} ({self.known.author}: {self.known.comment or 'known'})"
 
 
@@ -116,13 +138,12 @@ def place_of(name: Path) -> Path:
     return name if name.is_below(ERRORS) else ERRORS / name
 
 
-async def _troubles(console: Console, top: Path) -> list[Trouble]:
-    async with console.client() as client:
-        await require(client, top)
-        async with client.tree(ACKNOWLEDGED) as rows:
-            known = {ERRORS / row.path[len(ACKNOWLEDGED) :]: row.value async for row in rows}
-        async with client.tree(top) as rows:
-            found = [Trouble.of(row.path, row.value, known.get(row.path)) async for row in rows]
+async def _troubles(client: Client, top: Path) -> list[Trouble]:
+    await require(client, top)
+    async with client.tree(ACKNOWLEDGED) as rows:
+        known = {ERRORS / row.path[len(ACKNOWLEDGED) :]: row.value async for row in rows}
+    async with client.tree(top) as rows:
+        found = [Trouble.of(row.path, row.value, known.get(row.path)) async for row in rows]
     return [trouble for trouble in found if trouble is not None]
 
 
@@ -149,12 +170,14 @@ async def list_(console: Console, subsystem: Path, everything: bool, severity: s
     """
     out = console.output()
     least = Severity.parse(severity) or Severity.INFO
-    found = [t for t in await _troubles(console, place_of(subsystem)) if t.record.severity >= least]
-    shown = [t for t in found if everything or t.state == "open"]
+    async with console.client() as client:
+        found = [t for t in await _troubles(client, place_of(subsystem)) if t.record.severity >= least]
+        shown = [t for t in found if everything or t.state == "open"]
+        explain = await explainer(client) if shown and out.human else attrgetter("message")
     shown.sort(key=lambda t: (t.record.is_open, t.record.severity, t.record.last), reverse=True)
     headings = ("SEVERITY", "STATE", "LAST", "COUNT", "ERROR", "MESSAGE")
     hidden = 0 if everything else sum(t.state == "known" for t in found)
-    print_rows(out, headings, [(t.cells(), t.row()) for t in shown], empty="" if hidden else "no errors")
+    print_rows(out, headings, [(t.cells(explain), t.row()) for t in shown], empty="" if hidden else "no errors")
     if hidden and out.human:
         out.line(f"({hidden} acknowledged, see --all)")
 
@@ -183,11 +206,13 @@ async def show(console: Console, error: Path) -> None:
     out = console.output()
     async with console.session() as link:
         trouble = await _find(link, error)
-    if not out.human:
-        out.one(trouble.row(), str)
-        return
+        if not out.human:
+            out.one(trouble.row(), str)
+            return
+        with link.limit():
+            explain = await explainer(link.client)
     table = Table(out, ("FIELD", "VALUE"))
-    for key, value in trouble.row().items():
+    for key, value in (trouble.row() | {"message": explain(trouble.record)}).items():
         if key == "acknowledged" and value:
             value = f"{value['author']}, {value['at']}: {value['comment']}"
         table.add(key, "-" if value is None else str(value))

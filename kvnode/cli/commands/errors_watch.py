@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
+from functools import partial
 from typing import Any, Final
 
 import anyio
@@ -19,7 +20,7 @@ from kvnode.cli.stdout import while_read
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Severity
 
-from .errors import Trouble, place_of, severity_option
+from .errors import Explain, Trouble, explainer, place_of, severity_option
 
 
 class Board:
@@ -70,9 +71,10 @@ async def watch(console: Console, subsystem: Path, severity: str) -> None:
         with link.limit():
             await require(link.client, top)
             await tell_unseen(link.client, [top])
+            show = partial(_print, out, await explainer(link.client))
         # Read the acknowledgements first, so that acknowledged errors are not printed as open.
         read = anyio.Event()
-        tasks.start_soon(_follow_acknowledgements, link, ACKNOWLEDGED / top[len(ERRORS) :], board, out, read)
+        tasks.start_soon(_follow_acknowledgements, link, ACKNOWLEDGED / top[len(ERRORS) :], board, show, read)
         with link.limit():
             await read.wait()
         is_live = False
@@ -82,19 +84,19 @@ async def watch(console: Console, subsystem: Path, severity: str) -> None:
                 continue
             trouble = board.record(place, value)
             if is_live or (trouble is not None and trouble.state == "open"):
-                _print(out, trouble)
+                show(trouble)
         raise CliError("the node closed the watch", Exit.UNREACHABLE)
 
 
 async def _follow_acknowledgements(
-    link: CommandSession, top: Path, board: Board, out: Output, read: anyio.Event
+    link: CommandSession, top: Path, board: Board, show: Callable[[Trouble | None], None], read: anyio.Event
 ) -> None:
     """Follow acknowledgements, and set `read` after the initial snapshot."""
     async for place, value in _changes(link, top):
         if place is None:
             read.set()
         else:
-            _print(out, board.acknowledgement(ERRORS / place[len(ACKNOWLEDGED) :], value))
+            show(board.acknowledgement(ERRORS / place[len(ACKNOWLEDGED) :], value))
     read.set()  # the watch on the records ends too, and reports it
 
 
@@ -110,6 +112,6 @@ async def _changes(link: CommandSession, top: Path) -> AsyncIterator[tuple[Path 
                 yield item.path, None if item.deleted else item.value
 
 
-def _print(out: Output, trouble: Trouble | None) -> None:
+def _print(out: Output, explain: Explain, trouble: Trouble | None) -> None:
     if trouble is not None:
-        out.record(trouble.row(), trouble.line)
+        out.record(trouble.row(), partial(trouble.line, explain))

@@ -31,7 +31,8 @@ MAX_MIB: Final = 2
 
     The move is one atomic batch of up to {MAX_VALUES} values and {MAX_MIB} MiB. Nothing is moved if a destination
     has a value, or if a source has a conflict or changes meanwhile. Leases keep their remaining time. History stays
-    at the old paths, and references to them are not updated.""",
+    at the old paths, and references to them are not updated: the rules that would lose something are named first.
+    kv rename takes them along.""",
     examples=("kv move home.attic home.studio", "kv move home.draft home.plan --force"),
 )
 @click.argument("source", type=PATH)
@@ -40,13 +41,17 @@ MAX_MIB: Final = 2
 @ack_option
 async def move(console: Console, source: Path, dest: Path, force: bool, ack: str) -> None:
     """Move a subtree in one batch."""
-    from kvnode.client import AckTimeout, CasFailed
+    from kvnode.cli.dependents import known_to_agents, warn_of_edit
+    from kvnode.client import AckTimeout, CasFailed, Put
 
     if not source or source == dest:
         raise usage("SOURCE and DEST are the same" if source else "the root cannot be moved")
     out = console.output()
     sources, writes = await _plan(console, source, dest, force)
     async with console.session() as link:
+        if await known_to_agents(link, source, below=True):
+            written = {Path(write.path): write.value for write in writes if isinstance(write, Put)}
+            await warn_of_edit(link, written, sources - written.keys())
         try:
             with link.limit(extra_s=WRITE_GRACE_S):
                 await link.client.batch(writes, ack=ack, timeout=link.timeout_s)

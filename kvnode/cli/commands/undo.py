@@ -8,7 +8,8 @@ from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import DOT, ack_option, path_argument
-from kvnode.cli.writing import write_limit
+from kvnode.cli.session import CommandSession
+from kvnode.cli.writing import warn_of_dependents, write_limit
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 
@@ -28,8 +29,22 @@ async def undo(console: Console, path: Path, to: Dot | None, ack: str) -> None:
 
     out = console.output()
     async with console.session() as link:
+        if path[:1] in (("agent",), ("@",)):
+            await _warn_first(link, path, to)
         with write_limit(link, out, path):
             former, written = await link.client.undo(path, to, ack=ack, timeout=link.timeout_s)
     said = "deleted" if former.deleted else f"= {short_value(former.value)}"
     row = written_row(path, written) | {"undone_to": str(former.dot)}
     out.one(row, lambda: f"{path} {said}, as in {former.dot}  ({written.dot})")
+
+
+async def _warn_first(link: CommandSession, path: Path, to: Dot | None) -> None:
+    from kvnode.cli.dependents import warn_of_deletion
+    from kvnode.client.api import MOST_RECALLED
+
+    with link.limit():
+        former = (await link.client.history(path, limit=MOST_RECALLED)).former(to)
+    if former.deleted:
+        await warn_of_deletion(link, path)
+    else:
+        await warn_of_dependents(link, path, former.value)

@@ -19,7 +19,7 @@ from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 
 from .history import no_past, shown, time_in
-from .why_answer import answer, clock, house_zone, writer_of
+from .why_answer import answer, clock, writer_of
 from .why_cause import cause_of
 
 if TYPE_CHECKING:
@@ -70,6 +70,7 @@ async def why(console: Console, path: Path, at: str | None) -> None:
 
     With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
     """
+    from kvnode.client._house import house_zone
     from kvnode.client.points import main_part
 
     out = console.output()

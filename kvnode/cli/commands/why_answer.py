@@ -2,43 +2,17 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import datetime, tzinfo
-from typing import TYPE_CHECKING, Any, Final
-from zoneinfo import ZoneInfo
+from typing import TYPE_CHECKING
 
 from kvnode.cli.render import short_value
-from kvnode.core.path import Path
 from kvnode.data.holds import DEVICE
 from kvnode.data.outcomes import Outcome, unmarked
 
 from .why_cause import Cause, decider
 
 if TYPE_CHECKING:
-    from kvnode.client import Client, Sibling
-
-_AGENTS: Final = Path(("agent",))
-
-
-async def house_zone(client: Client) -> tzinfo | None:
-    """Return the zone in the house's files, or else that of an agent. None stands for the machine's."""
-    from kvnode.client import Refused
-    from kvnode.client.points import visible
-    from kvnode.data.applied import RECORD
-
-    record = await visible(client, RECORD)
-    if zone := _zone_in(record and record.value):
-        return zone
-    with suppress(Refused):
-        async with client.tree(_AGENTS, depth=2) as rows:
-            return next(filter(None, [_zone_in(row.value) async for row in rows]), None)
-    return None
-
-
-def _zone_in(entry: Any) -> tzinfo | None:
-    with suppress(KeyError, ValueError, TypeError, OSError):
-        return ZoneInfo(entry["zone"])
-    return None
+    from kvnode.client import Sibling
 
 
 def clock(time: datetime, now: datetime, zone: tzinfo | None) -> str:

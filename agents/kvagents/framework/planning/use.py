@@ -46,6 +46,10 @@ class Use(NamedTuple):
     """True for a setpoint that a second writer would fight over."""
     takes_commands: bool = False
     """True for a path at which the agent follows commands, and which it advertises for them."""
+    members: frozenset[Path] | None = None
+    """The only matches of its pattern that count, such as the windows of one room."""
+    found_as: str = ""
+    """The word by which a rule has found the path in its room. An item of ``use`` can tie that word to the path."""
 
     @property
     def pattern(self) -> Pattern:
@@ -53,6 +57,15 @@ class Use(NamedTuple):
         if isinstance(self.target, Pattern):
             return self.target
         return Pattern.below(self.target) if self.below else Pattern.exact(self.target)
+
+    def row(self, place: Path) -> tuple[str, str, str]:
+        """Return its entry, mode and pattern, for a list of the users of `place`. A member there names the pattern."""
+        member = min((str(path) for path in self.members or () if path.is_below(place)), default=None)
+        return str(self.entry), self.mode, member or self.pattern.text
+
+    def covers(self, path: Path) -> bool:
+        """Return True if it reads or writes this value."""
+        return self.pattern.matches(path) if self.members is None else path in self.members
 
     def names(self, path: Path) -> bool:
         """Return True if it names `path` or something below it, rather than matching it by a wildcard."""

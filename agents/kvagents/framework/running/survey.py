@@ -21,9 +21,10 @@ from kvagents.framework.planning.use import Use as Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.bindings import Planned
 from kvagents.framework.running.bindings import planned as planned
+from kvagents.framework.toolbox.adoption import USUAL_DEST, element_of, requested_places
 from kvagents.framework.toolbox.moved_in import device_names, namesakes
 from kvnode.core.path import Path, PathError, Pattern
-from kvnode.data.about import ABOUT
+from kvnode.data.about import ABOUT, About
 from kvnode.data.sources import SOURCES, Source
 
 BOARDS: Final = Path(("web", "board"))
@@ -38,6 +39,8 @@ class Survey:
     problems: list[Problem] = field(default_factory=list)
     points: dict[Path, Source] = field(default_factory=dict)
     uses: list[Use] = field(default_factory=list)
+    awaiting: set[Path] = field(default_factory=set)
+    """The paths of the rooms that have a device whose points are not known yet, such as ``home.hall``."""
 
     def ties(self, root: Path) -> set[Tie]:
         """Return the ties of an agent's kind and of its bindings."""
@@ -50,8 +53,7 @@ class Survey:
         return [
             use
             for use in self.uses
-            if use.names(path)
-            or ((use.below or isinstance(use.target, Pattern)) and any(map(use.pattern.matches, known)))
+            if use.names(path) or ((use.below or isinstance(use.target, Pattern)) and any(map(use.covers, known)))
         ]
 
     def unprovided(self, plain: Iterable[Path]) -> Iterator[tuple[Use, str]]:
@@ -75,7 +77,7 @@ class Survey:
         if not needed:
             return
         known, owned = self.provided(plain)
-        adopting = {use.target for use in self.uses if use.name == ADOPTS}
+        adopting = {use.target for use in self.uses if use.name == ADOPTS} | self.awaiting
         reported: set[tuple[Path, Path]] = set()
         for use in needed:
             path = use.target
@@ -122,17 +124,25 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = ()) -> Survey:
             found.uses += [Use(path, READS, tile) for tile in _tiles(value)]
     found.uses += list(_moving_in(entries, found))
     found.uses = list(dict.fromkeys(found.uses))
+    found.awaiting = set(_rooms_that_wait(entries, found))
     return found
+
+
+def _rooms_that_wait(entries: Mapping[Path, Any], found: Survey) -> Iterator[Path]:
+    present = {source.device.whole or source.device.path for source in found.points.values() if source.device}
+    for place in requested_places(entries) - present:
+        room = About.from_value(entries.get(ABOUT / place)).area
+        if room is not None:
+            yield USUAL_DEST / element_of(room.casefold())
 
 
 def _others(reads: Iterable[str], entries: Mapping[Path, Any], found: Survey) -> dict[Path, Any]:
     """Return the entries that a plan looks at, with the declarations that the other agents would write."""
     others: dict[Path, Any] = {}
     for pattern in map(Pattern, reads):
+        others |= {path: value for path, value in entries.items() if pattern.matches(path)}
         if pattern.prefix == SOURCES:
             others |= {Path(SOURCES + path): source.value() for path, source in found.points.items()}
-        else:
-            others |= {path: value for path, value in entries.items() if pattern.matches(path)}
     return others
 
 

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Container, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from kvnode.client import ABSENT
-from kvnode.core.path import Path
+from kvnode.client import ABSENT, Change, Reading
+from kvnode.core.path import Path, PathError
 from kvnode.data._devices.functions import FUNCTIONS
+from kvnode.data.outcomes import unmarked
 from kvnode.data.sources import PartOf
 
 if TYPE_CHECKING:
@@ -64,9 +66,33 @@ def device_of(whole: PartOf, platform: str | None, dest: Path, part: str) -> Par
     return whole if whole.path and dest.is_below(whole.path) else None
 
 
+def is_by_its_agent(entry: Reading | Change) -> bool:
+    """Return True for an entry that the agent which it configures has written itself, as when it adopts a device."""
+    path = entry.path
+    if len(path) < 3 or path[0] != "agent":
+        return False
+    if entry.principal is not None:
+        return entry.principal == f"{path[1]}-{path[2]}"
+    return unmarked(entry.author) == f"{path[1]}/{path[2]}"
+
+
 def dests_in(entries: Mapping[Path, Any]) -> set[Path]:
     """Return the places of the adopted devices."""
     return {Path.parse(str(one["dest"])) for one in entries.values() if "dest" in one and one.get("enabled", True)}
+
+
+def requested_places(entries: Mapping[Path, Any], *, enabled: bool = True) -> set[Path]:
+    """Return the paths of the devices that any of these entries ask for, or else of those that they have removed."""
+    places = set()
+    for entry in entries.values():
+        if (
+            isinstance(entry, dict)
+            and entry.keys() >= {"adopt_device", "dest"}
+            and entry.get("enabled", True) == enabled
+        ):
+            with suppress(PathError):  # its agent reports that
+                places.add(Path.parse(str(entry["dest"])))
+    return places
 
 
 def offers_for(found: Iterable[dict[str, Any]], top: Path, root: Path, entries: Mapping[Path, Any]) -> dict[Path, Any]:

@@ -27,6 +27,7 @@ from kvnode.data.errors import Severity
 from . import gateways, shelly
 from .devices import AnnouncedDevice, devices_in, places
 from .entries import EDITED, RENEWED, Adoption, area_of
+from .in_use import in_use
 from .lifecycle import Lifecycle, adopted_devices
 from .senders import Senders, Signature
 
@@ -190,13 +191,20 @@ class _Discoverer:
                 topic = self._topics.get(str(announced.get("id")), "")
             return bool(topic) and topic not in problems
 
+        staying = await in_use(self._link.kv, self._newly_named(devices))
         root, known = self._spec.root, dict(self._known)
-        for name, writes in Lifecycle(root, known, requests_in(Config(root, known)), devices, is_gone).changes():
+        lifecycle = Lifecycle(root, known, requests_in(Config(root, known)), devices, is_gone, staying)
+        for name, writes in lifecycle.changes():
             await self._write(name, writes)
         refused = await self._adopt_all(devices)
         self._release(refused)
         await self._annotate()
         self._report_errors(reported)
+
+    def _newly_named(self, devices: Sequence[AnnouncedDevice]) -> list[Path]:
+        adopted = adopted_devices(self._known)
+        pairs = ((adopted[device.id], device) for device in devices if device.id in adopted)
+        return [old.path for old, device in pairs if old.gets_first_name(device)]
 
     async def _read_lists(self) -> None:
         while self._lists:

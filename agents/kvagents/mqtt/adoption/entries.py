@@ -59,7 +59,10 @@ def main_path(entry: Mapping[str, Any]) -> Path | None:
 
 def area_of(device: AnnouncedDevice, dest: Path) -> dict[Path, Any]:
     """Return the annotation for a device that suggests an area."""
-    return {ABOUT / dest: {"name": device.name, "area": device.details["area"]}} if "area" in device.details else {}
+    if "area" not in device.details:
+        return {}
+    name = {} if is_address(device.name) else {"name": device.name}
+    return {ABOUT / dest: {**name, "area": device.details["area"]}}
 
 
 def without_announcements(entries: Mapping[Path, Any]) -> dict[Path, Any]:

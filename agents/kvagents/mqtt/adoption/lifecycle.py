@@ -7,7 +7,7 @@ and it remembers there:
 topic       the retained announcement, whose absence means that the entity is withdrawn
 withdrawn   the entity is no longer announced
 requested   a request names the device, and the entry goes when that request goes
-provisional the path is the device's address, and changes when the device gets a name
+provisional the path is the device's address, and changes with its first name unless it is in use
 replaces    the ids of the devices that had this path before, which no filter adopts again
 since       the time at which the unit changed; older messages are in the old unit
 =========== ====================================================================================
@@ -15,13 +15,14 @@ since       the time at which the unit changed; older messages are in the old un
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kvagents.framework import Config
 from kvagents.framework.toolbox.adoption import element_of, free_path
-from kvagents.mqtt.config import AdoptionRequest
+from kvagents.mqtt.config import AdoptionRequest, requests_in
 from kvagents.mqtt.discovery import (
     Entity,
     NotUnderstood,
@@ -31,12 +32,13 @@ from kvagents.mqtt.discovery import (
     parts_in,
     path_in,
 )
+from kvagents.mqtt.tree.paths import EXACT, topic_of
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 
-from .devices import AnnouncedDevice
+from .devices import AnnouncedDevice, devices_in
 from .entries import Adoption, main_path
-from .gateways import is_address
+from .gateways import DISCOVERY, is_address
 
 Writes = dict[Path, Any]
 
@@ -53,6 +55,10 @@ class AdoptedDevice:
     def is_marked(self, mark: str) -> bool:
         """Return True if any of its entries has this mark."""
         return any(entry["announced"].get(mark) for entry in self.entries.values())
+
+    def gets_first_name(self, announced: AnnouncedDevice) -> bool:
+        """Return True if it was adopted under its address, and is now announced with a name."""
+        return self.is_marked("provisional") and not is_address(announced.name)
 
     @property
     def replaces(self) -> set[str]:
@@ -86,7 +92,8 @@ def _marked(entry: Mapping[str, Any], **marks: Any) -> dict[str, Any]:
 class Lifecycle:
     """Compares the `known` entries with the requests among them, and with the announced `devices`.
 
-    `is_gone` judges the ``announced`` of an entry whose entity is not among them.
+    `is_gone` judges the ``announced`` of an entry whose entity is not among them. The paths `in_use` do not change
+    with a name.
     """
 
     def __init__(
@@ -96,7 +103,9 @@ class Lifecycle:
         requests: Sequence[AdoptionRequest],
         devices: Sequence[AnnouncedDevice],
         is_gone: Callable[[Mapping[str, Any]], bool],
+        in_use: Collection[Path] = (),
     ) -> None:
+        self._in_use: Final = in_use
         self._known: Final = known
         self._is_gone: Final = is_gone
         self._adoption: Final = Adoption(root, known)
@@ -148,17 +157,17 @@ class Lifecycle:
 
     def _move(self, old: AdoptedDevice) -> Writes:
         """Move a device to the path of its request, or from its address to its name."""
-        request, device = self._requests.get(old.id), self._announced.get(old.id)
+        request = self._requests.get(old.id)
+        device = self._announced.get(old.id)
         writes: Writes = {}
         home = None
         if request is not None and request.dest != old.path:
             dest = request.dest
-        elif old.is_marked("provisional") and device is not None and not is_address(device.name):
-            dest = self._adoption.free_dest(old.path.parent, element_of(device.name))
-            if request is None:
+        elif device is not None and old.gets_first_name(device):
+            dest = old.path
+            if request is None and old.path not in self._in_use:
+                dest = self._adoption.free_dest(old.path.parent, element_of(device.name))
                 home = self._adoption.free_home(str(dest[-1]))
-            else:
-                writes[request.path] = {**self._known[request.path], "dest": str(dest)}
         else:
             return {}
         for path, entry in old.entries.items():
@@ -168,7 +177,7 @@ class Lifecycle:
                     moved[key] = str(dest / point[len(old.path) :])
             writes[path] = ABSENT
             writes[path if home is None else free_path(home, str(path[-1]), self._known)] = moved
-        return old.values_deleted() | writes
+        return writes if dest == old.path else old.values_deleted() | writes
 
     def _replace(self, old: AdoptedDevice, heir: AnnouncedDevice) -> Writes:
         """Hand the entries to the heir's entities, with their paths and edits. Adoption then renews them."""
@@ -184,6 +193,18 @@ class Lifecycle:
             announced["replaces"] = sorted(old.replaces | {old.id})
             writes[path] = {**entry, "device": {**entry["device"], "id": heir.id}, "announced": announced}
         return writes
+
+
+def settled(root: Path, entries: Mapping[Path, Any], tree: Mapping[Path, Any]) -> dict[Path, Any]:
+    """Return an agent's entries as they will be once it has followed their requests. `tree` has the announcements."""
+    messages = {topic: str(payload) for path, payload in tree.items() if path[0] == EXACT and (topic := topic_of(path))}
+    devices, _ = devices_in(messages, DISCOVERY)
+    staying = [device.path for device in adopted_devices(entries).values()]
+    lifecycle = Lifecycle(root, entries, requests_in(Config(root, entries)), devices, lambda _: False, staying)
+    after = dict(entries)
+    for _, writes in lifecycle.changes():
+        after |= writes
+    return {path: entry for path, entry in after.items() if entry is not ABSENT}
 
 
 def _lacks_part(entity: Entity, entry: Mapping[str, Any]) -> bool:

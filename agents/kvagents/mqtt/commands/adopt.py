@@ -15,6 +15,7 @@ from kvagents.framework.cli.console import Console, command, parameters, usage_e
 from kvagents.framework.cli.into import INTO, write_devices
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.toolbox.moved_in import Awaited, load_awaited
+from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 
@@ -270,6 +271,8 @@ async def replace(console: Console, path: Path, device: str, prefix: str) -> tup
 
     DEVICE is a name or id from kv mqtt discovered --all. The running agent makes the change.
     """
+    from kvagents.framework.running.consequences import affected_by
+    from kvagents.framework.running.edits import Edit
     from kvagents.mqtt.adoption.devices import devices_in
     from kvagents.mqtt.adoption.lifecycle import adopted_devices
     from kvnode.client import Del, Put
@@ -289,5 +292,7 @@ async def replace(console: Console, path: Path, device: str, prefix: str) -> tup
         at = requests.get(old.id) or next(iter(old.entries)).parent
         writes: list[Put | Del] = [Put(at, {**known.get(at, {}), "adopt_device": ids[0], "dest": str(path)})]
         writes += [Del(requests[id]) for id in ids if id in requests]
+        for affected in await affected_by(session.client, Edit.of(writes)):
+            click.echo(f"kv: warning: {one_line(str(affected))}", err=True)
         await session.client.batch(writes, timeout=console.timeout_s)
     return old.id, ids[0]

@@ -20,6 +20,7 @@ from kvagents.rules.page.shapes import Form
 from kvagents.rules.page.writing import edited
 from kvagents.rules.rule import Rule
 from kvnode.client import Client
+from kvnode.client._house import house_zone
 from kvnode.core.path import Path, PathError
 from kvnode.data.text import yaml_text
 from kvnode.data.text.value_text import to_data
@@ -91,11 +92,13 @@ async def check(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         entry = _applied(draft, arguments)
     except (ValueError, RecursionError) as error:
         return {"problem": str(error), "is_unfinished": isinstance(error, msgspec.ValidationError)}
+    zone = await house_zone(client)
     plan, problems = draft.check(entry)
     for key in ("zone", "place"):
         if any(problem.key == key for problem in problems) and key not in entry:
             elsewhere = (other[key] for other in draft.entries.values() if isinstance(other, dict) and key in other)
-            if (known := next(elsewhere, arguments.get(key))) is not None:
+            known = str(zone) if zone and key == "zone" else next(elsewhere, arguments.get(key))
+            if known is not None:
                 entry[key] = known
                 plan, problems = draft.check(entry)
     mistakes = [problem for problem in problems if not problem.is_warning]

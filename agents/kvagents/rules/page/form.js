@@ -1,5 +1,6 @@
 // Making or changing a rule: from a recipe, in the form, or as text. The server checks each edit as `kv plan` would.
 
+import { deletion, edit, offerUndo } from "../../edits.js"; // web/static; this file is served below pages/NAME
 import { choices } from "./choices.js";
 import { emptyForm, ruleFields } from "./editor.js";
 import { RECIPES, recipeFields, recognise } from "./recipes.js";
@@ -163,14 +164,16 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
   const save = () =>
     busy(async () => {
       const rule = await soundRule();
-      await api.set(rule.path, rule.entry, row?.dots ?? []);
-      parts.say([t("Saved."), ...checked.rivals.map(rivalry), ...checked.warnings].join(" "));
+      const writes = [{ path: rule.path, value: rule.entry, expect: row?.dots ?? [] }];
+      const { undo } = await api.ask("edits", { method: "POST", body: { writes } });
+      const name = kv.values.title(kv.paths.split(rule.path));
+      offerUndo(row ? t("Changed {name}.", { name }) : t("Created {name}.", { name }), undo, [t("Saved."), ...checked.rivals.map(rivalry), ...checked.warnings].join(" "));
       close();
     });
 
   async function remove() {
-    if (!(await parts.confirm(t("Delete {name}?", { name: title }), nothing, t("Delete"), true))) return;
-    if (await parts.attempt(() => api.remove(row.path, row.dots))) close();
+    const question = { title: t("Delete {name}?", { name: title }), yes: t("Delete") };
+    if (await edit([deletion(row)], t("Deleted {name}.", { name: title }), question)) close();
   }
 
   // -- drawing ---------------------------------------------------------------------------------------------------

@@ -9,9 +9,11 @@ from itertools import count
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Failed, values_below
+from kvagents.framework.toolbox.undoing import write_undoably
 from kvagents.rules.catalogue import declarations
 from kvagents.rules.overview import RULES
 from kvnode.client import ABSENT, Client, Put
+from kvnode.client._house import house_zone
 from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
 from kvnode.data._devices import Device, Devices, Part, find_devices
@@ -90,8 +92,10 @@ def _slug(text: str) -> str:
     return re.sub(r"[\W_]+", "_", text.lower()).strip("_")[:60] or "new"
 
 
-async def _create(client: Client, entries: Mapping[Path, Any]) -> None:
-    await client.batch([Put(path, value, expect=ABSENT) for path, value in entries.items()], ack="disk")
+async def _create(client: Client, entries: Mapping[Path, Any]) -> list[dict[str, Any]]:
+    """Write new entries, and return the steps that undo this."""
+    _, undo = await write_undoably(client, [Put(path, value, expect=ABSENT) for path, value in entries.items()])
+    return undo
 
 
 async def scene(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
@@ -116,8 +120,9 @@ async def scene(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     slug = _slug(f"{room} {name}")
     button = house.free(Path((neighbours[0].path[0], "scenes")), slug)
     about = {"kind": "button", "name": name, "area": room}
-    await _create(client, {ABOUT / button: about, house.free(house.root, slug): {"when": str(button), "do": values}})
-    return {"path": str(button), "name": name, "left_out": left_out}
+    rule = {"when": str(button), "do": values}
+    undo = await _create(client, {ABOUT / button: about, house.free(house.root, slug): rule})
+    return {"path": str(button), "name": name, "left_out": left_out, "undo": undo}
 
 
 def _scene_parts(device: Device) -> dict[str, Part]:
@@ -182,10 +187,14 @@ async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     path = house.free(Path((device.path[0], "weeks")), slug)
     rule: dict[str, Any] = {"when": str(path), "do": {str(part.path): {"expr": "value"}}}
     if "zone" not in house.shared:
-        rule["zone"] = str(arguments.get("zone", "UTC"))
+        rule["zone"] = str(await house_zone(client) or arguments.get("zone", "UTC"))
     about = {key: value for key, value in about.items() if value is not None}
-    await _create(client, {ABOUT / path: about, path: text, house.free(house.root, _slug(f"{device.name} week")): rule})
-    return {"path": str(path)}
+    entries = {
+        ABOUT / path: about | {"initial": text},
+        path: text,
+        house.free(house.root, _slug(f"{device.name} week")): rule,
+    }
+    return {"path": str(path), "undo": await _create(client, entries)}
 
 
 async def remote(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
@@ -200,8 +209,7 @@ async def remote(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     entries = {house.root / (_slug(f"{sender.name} {lamp.name} {does}"),): rule for does, rule in rules.items()}
     if any(path in house.taken for path in entries):
         raise Failed("bad_request", f"{sender.name} controls {lamp.name} already")
-    await _create(client, entries)
-    return {"does": list(rules)}
+    return {"does": list(rules), "undo": await _create(client, entries)}
 
 
 def _keys(sender: Device) -> dict[str, dict[str, str]]:

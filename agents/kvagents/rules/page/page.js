@@ -77,7 +77,7 @@ export default function rules(kv) {
     const chain = [];
     for (let path = row.path; path.startsWith(PREFIX); path = paths.parent(path) ?? "") chain.push(path.slice(PREFIX.length));
     const attributes = Object.keys(row.value).map((key) => `${name}.${key}`);
-    const error = [...chain, ...attributes].map((one) => live.get(`@.errors.rules.${one}`)?.value).find((one) => one && !one.resolved);
+    const error = [...chain, ...attributes].map((one) => live.get(`@.errors.rules.${one}`)).find((one) => one?.value && !one.value.resolved);
     const enabled = chain.map((one) => live.get(PREFIX + one)?.value?.enabled).find((one) => one !== undefined);
     const status = live.get(`@.status.agent.rules.${chain.at(-1)}`)?.status;
     let word = "when" in row.value || "at" in row.value || "compute" in row.value ? "ready" : state?.active ? "active" : "waiting";
@@ -88,7 +88,7 @@ export default function rules(kv) {
     else if (!state && !row.value.compute) word = "new";
     const base = chain.map((one) => live.get(PREFIX + one)?.value?.in).find(Boolean);
     const said = explain(kv, { in: base, ...row.value }, (path) => points().get(path), resolve);
-    return { row, base, name, word, said, room: roomOf(row.value.in ?? base, said), problem: error?.message, runs: Array.isArray(state?.runs) ? state.runs : [] };
+    return { row, base, name, word, said, room: roomOf(row.value.in ?? base, said), problem: error, runs: Array.isArray(state?.runs) ? state.runs : [] };
   }
 
   /** The room that a rule names, or the one whose devices it sets, or else reads. It has none if it sets several. */
@@ -181,7 +181,7 @@ export default function rules(kv) {
       </div>
       <p>${said.text}</p>
       ${reason(rule) ? html`<p class="quiet small">${reason(rule)}</p>` : nothing}
-      ${problem ? html`<p class="rule-problem">${problem}</p>` : nothing}
+      ${problem ? html`<p class="rule-problem">${problem.explanation?.names?.other ? html`${values.headline(problem)}<br />` : nothing}<span class="small">${problem.value.message}</span></p>` : nothing}
       <div class="rule-foot">
         ${lastRuns(rule)}
         ${kv.may("write", row.path)

@@ -46,7 +46,7 @@ export async function ask(call, { method = "GET", body, exact = false, query = {
     throw new ApiError({ status: 0, code: "unavailable", detail: t("kv web is not responding"), outcome: method === "GET" ? undefined : "unknown" });
   }
   if (found?.code === "store_unavailable") window.dispatchEvent(new Event("unsaved"));
-  if (response.ok && method !== "GET" && /^(entries|batch|undo)/.test(call)) window.dispatchEvent(new Event("edited"));
+  if (response.ok && method !== "GET" && /^(entries|batch|edits|undo)/.test(call)) window.dispatchEvent(new Event("edited"));
   if (response.ok) return found;
   if (found.code === "login_required") refused.forEach((callback) => callback());
   throw new ApiError(found);

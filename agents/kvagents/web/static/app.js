@@ -174,7 +174,7 @@ function drift() {
   if (!drifted.length || ["", "rooms", "energy", "heat", "logbook"].includes(place.name)) return nothing;
   const more = drifted.length > LISTED ? ` ${t("and {count} more", { count: drifted.length - LISTED })}` : "";
   return html`<p class="notice offline" role="status">
-    ${t("This house is kept in files, and these entries now differ from them. Make the same change there:")}<span class="mono">${drifted.slice(0, LISTED).join(", ")}${more}</span>
+    ${t("This house is kept in files, and these entries now differ from them. To write them there, run kv export:")}<span class="mono">${drifted.slice(0, LISTED).join(", ")}${more}</span>
   </p>`;
 }
 

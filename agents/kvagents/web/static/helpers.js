@@ -1,11 +1,13 @@
 // Things that are made on the page and have no hardware: scenes, helpers, and the tie between a remote and a lamp.
 
-import { ask, batch } from "./api.js";
+import { ask } from "./api.js";
 import { House, roomsOf, spokenNames } from "./devices.js";
+import { deletion, edit, offerUndo, remember } from "./edits.js";
 import { changed, onFrame } from "./live.js";
 import { attempt, closeQuestion, confirm, entered, href, icon, lookOf, say } from "./parts.js";
+import { slug, split } from "./paths.js";
 import { entryAt, rowsBelow } from "./placing.js";
-import { about, plain } from "./values.js";
+import { about, plain, title } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { numberOf, t } from "./words.js";
 
@@ -33,6 +35,7 @@ export async function saveScene(room) {
   const made = await call("scene", { room, name: t("Scene") });
   if (!made) return;
   const without = made.left_out.length ? ` ${t("Left out, since their state is unknown: {names}.", { names: made.left_out.join(", ") })}` : "";
+  remember(t("Created {name}.", made), made.undo);
   say(t("Saved as {name}.", made) + without, t("Rename"), () => void rename(made));
 }
 
@@ -41,7 +44,7 @@ async function rename({ path, name }) {
   const field = html`<div class="field"><label for="scene-name">${t("Name")}</label><input id="scene-name" .value=${name} @focus=${(/** @type {any} */ event) => event.target.select()} /></div>`;
   const given = (await confirm(t("Scene"), field, t("Save"))) && entered("scene-name");
   const entry = given && (await entryAt(`@.about.${path}`));
-  if (entry) await attempt(() => batch([{ path: entry.path, value: { ...entry.value, name: given }, expect: entry.dots }]));
+  if (entry) await edit([{ path: entry.path, value: { ...entry.value, name: given }, expect: entry.dots }], t("Changed {name}.", { name: given }));
 }
 
 // -- remotes -----------------------------------------------------------------------------------------------------
@@ -54,7 +57,7 @@ export async function tieRemote(remote) {
     closeQuestion();
     const made = await call("remote", { remote: remote.path, lamp: lamp.path });
     const gaps = { remote: remote.name, lamp: name };
-    if (made) say(made.does.includes("darker") ? t("{remote} now switches and dims {lamp}.", gaps) : t("{remote} now switches {lamp}.", gaps));
+    if (made) offerUndo(made.does.includes("darker") ? t("{remote} now switches and dims {lamp}.", gaps) : t("{remote} now switches {lamp}.", gaps), made.undo);
   };
   const stop = onFrame(() => {
     const lamps = house.devices.filter((device) => device.isEveryday && device.main.kind === "light" && about(device.main.path).writes);
@@ -116,12 +119,12 @@ async function addHelper(devices) {
       say(helper);
       continue;
     }
-    const slug = helper.about.name.toLowerCase().replace(/[^\p{L}\p{N}]+/gu, "_").replace(/^_|_$/g, "").slice(0, 60) || "helper";
-    let path = `${HELPERS}.${slug}`;
-    for (let number = 2; devices.some((device) => device.path === path); number++) path = `${HELPERS}.${slug}_${number}`;
+    const wanted = `${HELPERS}.${slug(helper.about.name) || "helper"}`;
+    let path = wanted;
+    for (let number = 2; devices.some((device) => device.path === path); number++) path = `${wanted}_${number}`;
     const first = helper.initial === undefined ? [] : [{ path, value: helper.initial }];
-    const described = { ...helper.about, area: helper.about.area ?? t("House") };
-    if (await attempt(() => batch([{ path: `@.about.${path}`, value: described, expect: [] }, ...first]))) say(t("Created {name}.", helper.about));
+    const described = { ...helper.about, area: helper.about.area ?? t("House"), initial: helper.initial };
+    await edit([{ path: `@.about.${path}`, value: described, expect: [] }, ...first], t("Created {name}.", helper.about));
     return;
   }
 }
@@ -130,9 +133,9 @@ async function addHelper(devices) {
 export async function removeHelper({ name, main: { path } }) {
   const rules = (await rowsBelow("agent.rules").catch(() => [])).filter(({ value }) => plain(value?.when) === path && !value.at);
   const own = (await Promise.all([entryAt(path), entryAt(`@.about.${path}`)])).flatMap((row) => row ?? []);
-  const listed = rules.length ? html`<p>${t("The rules that it starts are deleted too:")}</p><ul class="mono small">${rules.map((rule) => html`<li>${rule.path}</li>`)}</ul>` : nothing;
-  if (!(await confirm(t("Delete {name}?", { name }), listed, t("Delete"), true))) return;
-  if (await attempt(() => batch([...own, ...rules].map((row) => ({ path: row.path, delete: true, expect: row.dots }))))) location.hash = "#/rooms";
+  const listed = rules.length ? html`<p>${t("The rules that it starts are deleted too:")}</p><ul>${rules.map((rule) => html`<li>${title(split(rule.path))}</li>`)}</ul>` : nothing;
+  const question = { title: t("Delete {name}?", { name }), body: listed, yes: t("Delete") };
+  if (await edit([...own, ...rules].map(deletion), t("Deleted {name}.", { name }), question)) location.hash = "#/rooms";
   changed();
 }
 

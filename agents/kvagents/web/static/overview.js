@@ -7,7 +7,7 @@ import { pattern, split } from "./paths.js";
 import { openQuestions } from "./questions.js";
 import { ALARMS, freshValue, stateWords } from "./states.js";
 import { described, tile } from "./tiles.js";
-import { about, acknowledgement, number, openErrors } from "./values.js";
+import { about, acknowledgement, headline, number, openErrors } from "./values.js";
 import { html, nothing, repeat } from "./vendor/lit.js";
 import { t } from "./words.js";
 
@@ -124,7 +124,7 @@ function concernOf(device) {
 }
 
 /** The texts of the questions and errors that wait in the inbox. @returns {string[]} */
-const messages = () => [...openQuestions(), ...openErrors().filter((error) => !acknowledgement(error))].map((row) => row.value.message);
+const messages = () => [...openQuestions(), ...openErrors().filter((error) => !acknowledgement(error))].map(headline);
 
 /** @type {(devices: Device[]) => Answer} */
 function attention(devices) {

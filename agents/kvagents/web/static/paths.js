@@ -128,3 +128,6 @@ export function matches(pattern, path) {
 export function escape(text) {
   return text === "" ? ":e" : text.replace(/[:. ]/g, (char) => ({ ":": "::", ".": ":.", " ": ":_" })[char] ?? char);
 }
+
+/** Turn a name into an element that rules can use in an expression. It may be empty. @param {string} name */
+export const slug = (name) => name.normalize().toLowerCase().slice(0, 60).replace(/[^\p{L}\p{N}]+/gu, "_").replace(/^_|_$/g, "");

@@ -1,11 +1,12 @@
 // The life of a device: naming and placing it, replacing it, and removing it. Also the order of rooms.
 
-import { ask, batch, set } from "./api.js";
+import { ask } from "./api.js";
 import { ROOM_ORDER } from "./devices.js";
+import { deletion, edit, editForGood } from "./edits.js";
 import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
 import { attempt, confirm, entered, icon, say } from "./parts.js";
-import { parent, split } from "./paths.js";
+import { parent, slug, split } from "./paths.js";
 import { may, session } from "./session.js";
 import { about, offeredIcons, plain, words } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
@@ -45,6 +46,26 @@ export async function askPlace(title, { name = "", room = "", model }, yes, more
   if (await confirm(title, fields, yes)) return { name: entered("device-name") || undefined, area: entered("device-room") || undefined };
 }
 
+/**
+ * The path for a new device, from its name and room. The `offered` one, which is made of the name in its gateway, stays
+ * if the user has kept that name, or if rules wait for it.
+ * @param {{name: string, dest: string}} offered
+ * @param {{name?: string, area?: string}} given
+ */
+export async function pathFor(offered, { name = "", area = "" }) {
+  if (!slug(name) || name === offered.name) return offered.dest;
+  const entries = await rowsBelow("agent");
+  const rules = JSON.stringify(entries.filter((row) => row.path.startsWith("agent.rules.")).map((row) => row.value));
+  if (rules.includes(`.${split(offered.dest).at(-1)}`)) return offered.dest;
+  const namesItsRoom = `_${slug(name)}_`.includes(`_${slug(area)}_`);
+  const wanted = `${parent(offered.dest)}.${slug(namesItsRoom ? name : `${area} ${name}`)}`;
+  for (let number = 1; ; number++) {
+    const path = number === 1 ? wanted : `${wanted}_${number}`;
+    const there = await Promise.all([path, `@.about.${path}`, `@.sources.${path}`].map(rowsBelow));
+    if (!there.flat().length && !entries.some((row) => plain(row.value?.dest) === path)) return path;
+  }
+}
+
 /** @param {Device} device */
 export const mayPlace = (device) => may("write", `@.about.${device.path}`);
 
@@ -71,7 +92,9 @@ export async function placeDevice(device, title = t("Name and room")) {
   const changes = {};
   const more = html`${iconField(device, changes)}${session.rules ? nothing : markFields(device, own?.value ?? {}, changes)}`;
   const given = await askPlace(title, { ...device, model: device.main.source?.device?.model }, t("Save"), more);
-  return !!given && !!(await attempt(() => set(entry, { ...own?.value, ...given, ...changes }, own?.dots ?? [])));
+  if (!given) return false;
+  const value = { ...own?.value, ...given, ...changes };
+  return edit([{ path: entry, value, expect: own?.dots ?? [] }], t("Changed {name}.", { name: given.name ?? device.name }));
 }
 
 /** Go through the devices until the user cancels. @param {Device[]} devices */
@@ -115,17 +138,21 @@ export async function replaceDevice(device) {
       <select id="successor"><option value=""></option>${others.map((one) => html`<option value=${one.id}>${[one.name, one.model].filter(Boolean).join(", ")}</option>`)}</select></div>`;
   const id = (await confirm(t("Replace {name}", device), fields, t("Replace"))) && entered("successor");
   if (!id) return;
-  const former = rows.filter((row) => row.value?.adopt_device === id).map((row) => ({ path: row.path, delete: /** @type {const} */ (true), expect: row.dots }));
-  if (await attempt(() => batch([...former, { ...request, value: { ...request.value, adopt_device: id } }]))) say(t("Replaced {name}.", device));
+  const former = rows.filter((row) => row.value?.adopt_device === id).map(deletion);
+  await editForGood([...former, { ...request, value: { ...request.value, adopt_device: id } }], t("Replaced {name}.", device));
 }
 
 /** @param {Device} device */
 export async function removeDevice(device) {
   const rows = await attempt(() => rowsBelow(adopterOf(device) ?? ""));
   const request = rows && requestOf(device, rows);
-  const warning = html`<p>${t("Rules that use it stop working. You can adopt it again under Set up.")}</p>`;
-  if (!request || !(await confirm(t("Remove {name}", device), warning, t("Remove"), true))) return;
-  if (await attempt(() => batch([{ ...request, value: { ...request.value, enabled: false } }]))) location.hash = "#/rooms";
+  if (!request) return;
+  // With its name left behind, rules would take its path for a plain value, and have no error.
+  const names = (await rowsBelow(`@.about.${plain(request.value.dest)}`)).map(deletion);
+  const writes = [{ ...request, value: { ...request.value, enabled: false } }, ...names];
+  const question = { title: t("Remove {name}", device), body: html`<p>${t("You can adopt it again under Set up.")}</p>`, yes: t("Remove") };
+  const write = request.expect.length ? edit : editForGood;
+  if (await write(writes, t("Removed {name}.", device), question)) location.hash = "#/rooms";
 }
 
 /** @param {string[]} names in their present order */
@@ -141,5 +168,5 @@ export async function orderRooms(names) {
   const draw = () => render(order.map(item), list);
   list.className = "order";
   draw();
-  if (await confirm(t("Order of rooms"), list, t("Save"))) await attempt(() => set(ROOM_ORDER, order, dots));
+  if (await confirm(t("Order of rooms"), list, t("Save"))) await edit([{ path: ROOM_ORDER, value: order, expect: dots }], t("Changed the order of rooms."));
 }

@@ -4,7 +4,7 @@ import { matches, split } from "./paths.js";
 
 /** @typedef {{mode: string, pattern: string, except: string[], everyday?: boolean}} Rule One for `everyday` use does not cover settings. */
 
-/** @type {{login: boolean, user: string | null, rules?: Rule[], role?: "child" | "guest"}} */
+/** @type {{login: boolean, user: string | null, zone?: string, rules?: Rule[], role?: "child" | "guest"}} */
 export const session = { login: false, user: null };
 
 /**

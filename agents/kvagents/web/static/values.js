@@ -239,11 +239,18 @@ export const clock = (time, hasSeconds = false) => (hasSeconds ? SECONDS : MINUT
 /** @param {string | number | Date} time */
 export const weekday = (time) => new Date(time).toLocaleDateString(locale, { weekday: "short" });
 
-/** @param {string | number | Date} time */
-export function when(time) {
-  const date = new Date(time);
-  const today = new Date(live.now()).toDateString() === date.toDateString();
-  return today ? clock(date, true) : `${date.toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric" })}, ${clock(date, true)}`;
+/** A time in the house's zone, with its date unless that is today. @param {string | number | Date} time */
+export function when(time, hasSeconds = true) {
+  const timeZone = session.zone;
+  const dayOf = (/** @type {typeof time} */ one) => new Date(one).toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric", timeZone });
+  const ofDay = new Date(time).toLocaleTimeString(locale, { hour: "2-digit", minute: "2-digit", second: hasSeconds ? "2-digit" : undefined, hourCycle: "h23", timeZone });
+  return dayOf(time) === dayOf(live.now()) ? ofDay : `${dayOf(time)}, ${ofDay}`;
+}
+
+/** What is wrong, in the family's words. @param {import("./live.js").Row} error */
+export function headline({ value, explanation }) {
+  if (!explanation?.headline) return explanation?.detail ?? value.message;
+  return t(explanation.headline, { ...explanation.names, time: when(plain(value.opened), false) });
 }
 
 // -- quality ---------------------------------------------------------------------------------------------------

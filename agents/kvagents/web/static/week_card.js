@@ -1,6 +1,7 @@
 // The week on a device's page: its grid, saving it, an absence, and the first week of a device that has none.
 
 import { ask, condition, place } from "./api.js";
+import { offerUndo } from "./edits.js";
 import { changed, focusSoon, live } from "./live.js";
 import { attempt, confirm, entered, icon, lookOf, say } from "./parts.js";
 import { mayMakeRules } from "./session.js";
@@ -70,13 +71,13 @@ export class WeekCard {
   async #put(slots, away, dots) {
     const written = await attempt(() => ask(`weeks/${place(this.#path)}`, { method: "PUT", body: { slots, away }, headers: condition(dots) }));
     if (written && String(dots) === String(this.#dots) && this.#grid.isEdited) this.#dots = [written.dot];
+    if (written) offerUndo(t("Changed {name}.", about(this.#path)), written.undo, t("Saved."));
     return !!written;
   }
 
   async #save() {
     if (!(await this.#put(this.#grid.slots, live.get(this.#path)?.week?.away, this.#dots ?? []))) return;
     this.#grid.isEdited = this.#isNew = false;
-    say(t("Saved."));
     focusSoon(".day-name[aria-pressed=true]");
   }
 
@@ -89,7 +90,7 @@ export class WeekCard {
     if (!made) return;
     this.#path = made.path;
     this.#discard();
-    say(t("Saved."));
+    offerUndo(t("Created {name}.", body), made.undo, t("Saved."));
   }
 
   #discard() {

@@ -1,5 +1,6 @@
 // The Agents page: status, values, and configuration forms generated from schemas.
 
+import { deletion, edit as editHouse } from "../edits.js";
 import { field } from "../form.js";
 
 const STATUS = "@.status.agent.";
@@ -159,10 +160,8 @@ export default function agents(kv) {
     mine.wrong = Object.fromEntries(atField.map((one) => [one.key, one.message]));
     problems = found.filter((one) => !atField.includes(one));
     if (found.length) return kv.focusSoon(".editor [aria-invalid=true], .editor .notice");
-    if (await parts.attempt(() => api.set(path, value, mine.dots))) {
-      parts.say(t("Saved."));
-      if (draft === mine) draft = null;
-    }
+    const isSaved = await editHouse([{ path, value, expect: mine.dots }], t("Saved."));
+    if (isSaved && draft === mine) draft = null;
     changed();
   }
 
@@ -182,9 +181,8 @@ export default function agents(kv) {
 
   /** @param {string} path */
   async function remove(path) {
-    const row = live.get(path);
-    if (!(await parts.confirm(t("Delete this entry?"), html`<p class="mono">${path}</p>`, t("Delete"), true))) return;
-    if (await parts.attempt(() => api.remove(path, row?.dots))) draft = null;
+    const question = { title: t("Delete this entry?"), body: html`<p class="mono">${path}</p>`, yes: t("Delete") };
+    if (await editHouse([deletion(live.get(path) ?? { path })], t("Deleted {name}.", { name: path }), question)) draft = null;
     changed();
   }
 

@@ -8,6 +8,8 @@ import { drawQuestions, openQuestions } from "../questions.js";
 
 const LOOK_MS = 5000;
 const SHOWN = 50;
+/** The pages on which errors are mended. @type {Record<string, string>} */
+const PLACES = { value: "Open the device", rules: "Open the rule", agents: "Open its settings", nodes: "Show the computers", setup: "Open Set up" };
 
 /** @param {import("../kvnode.js").Kv} kv */
 export default function inbox(kv) {
@@ -43,7 +45,7 @@ export default function inbox(kv) {
   async function acknowledge(error) {
     const yes = await parts.confirm(
       t("Acknowledge this error?"),
-      html`<p>${error.value.message}</p><div class="field"><label for="comment">${t("Comment")}</label><input id="comment" placeholder=${t("new cable is ordered")} /></div>`,
+      html`<p>${values.headline(error)}</p><div class="field"><label for="comment">${t("Comment")}</label><input id="comment" placeholder=${t("new cable is ordered")} /></div>`,
       t("Acknowledge"),
     );
     const comment = parts.entered("comment");
@@ -73,20 +75,27 @@ export default function inbox(kv) {
     </article>`;
   }
 
+  /** @param {import("../live.js").Explanation} explanation */
+  function mendingLink({ page, subject }) {
+    if (page !== "value" && !kv.may("read", "agent")) return nothing;
+    return html`<a class="button" href="#/${page}${subject && `/${encodeURIComponent(subject)}`}">${t(PLACES[page])}</a>`;
+  }
+
   /** @param {import("../live.js").Row} error */
   function drawError(error) {
-    const { value } = error;
+    const { value, explanation } = error;
     const known = values.acknowledgement(error);
     return html`<div class="item">
       <span class="dot ${value.severity}" role="img" aria-label=${t(value.severity)}></span>
       <div>
-        <h3>${value.message}</h3>
+        <h3>${values.headline(error)}</h3>
+        ${explanation?.advice ? html`<p>${t(explanation.advice)}</p><p class="quiet small">${explanation.detail}</p>` : nothing}
         <p class="quiet small">
           ${parts.agentLink(value.subsystem)}, ${values.plain(value.path)}, ${value.count === 1 ? t("once") : t("{count} times", value)}, ${values.ago(values.plain(value.last))}
         </p>
         ${known ? html`<p class="small">${known.author}: ${known.comment || t("acknowledged")}</p>` : nothing}
       </div>
-      <div class="actions">${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${value.message}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>
+      <div class="actions">${explanation ? mendingLink(explanation) : nothing}${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${value.message}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>
     </div>`;
   }
 

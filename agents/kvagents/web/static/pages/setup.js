@@ -1,11 +1,13 @@
-// Setting up: gateways, devices to adopt, devices that need attention, helpers, and people.
+// Setting up: gateways, devices to adopt, devices that need attention, helpers, messages, and people.
 
 import { Zigbee, boardKeys, isBridge } from "../connecting.js";
 import { House, roomsOf } from "../devices.js";
+import { recentChanges } from "../edits.js";
 import { Follower } from "../follower.js";
 import { helpersCard } from "../helpers.js";
+import { Messages } from "../messages.js";
 import { LOW_BATTERY, SILENT, batteryOf, patternsFor } from "../overview.js";
-import { askPlace, entryAt } from "../placing.js";
+import { askPlace, entryAt, pathFor } from "../placing.js";
 import presence from "../presence.js";
 import { changeRole, revoke, roleFields, roleInWords } from "../roles.js";
 
@@ -25,6 +27,7 @@ export default function setup(kv) {
   const readings = new Follower();
   const atHome = presence(kv);
   const zigbee = new Zigbee();
+  const messages = new Messages();
   /** @type {{devices: Device[] | null, paths: Set<string>}} */
   let followed = { devices: null, paths: new Set() };
   /** @type {import("../roles.js").Person[] | null} */
@@ -40,11 +43,14 @@ export default function setup(kv) {
   async function adopt(found) {
     const given = await askPlace(t("Adopt {name}", { name: found.name }), { name: found.name, room: found.area, model: found.model }, t("Adopt"));
     if (!given) return;
-    const place = `@.about.${found.adopt.value.dest}`;
+    const earlier = await entryAt(found.adopt.path);
+    const removed = earlier?.value?.enabled === false ? earlier : undefined;
+    // A device that comes back gets its former path, at which its rules wait.
+    const dest = values.plain(removed?.value.dest) ?? (await parts.attempt(() => pathFor({ name: found.name, dest: found.adopt.value.dest }, given)));
+    if (!dest) return;
+    const place = `@.about.${dest}`;
     const about = { ...(await entryAt(place))?.value, ...given };
-    const removed = await entryAt(found.adopt.path);
-    const expect = removed?.value?.enabled === false ? removed.dots : [];
-    const writes = [{ path: found.adopt.path, value: found.adopt.value, expect }, { path: place, value: about }];
+    const writes = [{ path: found.adopt.path, value: { ...found.adopt.value, dest }, expect: removed?.dots ?? [] }, { path: place, value: about }];
     if (await parts.attempt(() => api.batch(writes))) parts.say(t("Adopted {name}.", { name: about.name ?? found.name }));
   }
 
@@ -178,6 +184,7 @@ export default function setup(kv) {
     open() {
       house ??= new House();
       atHome.open();
+      messages.open();
       discovered ??= live.watch({ patterns: ["@.+.discovered.#"] });
       stop();
       if (!kv.session.rules) stop = kv.poll(look, LOOK_MS);
@@ -185,6 +192,7 @@ export default function setup(kv) {
     close() {
       stop();
       atHome.close();
+      messages.close();
       house?.close();
       readings.follow([]);
       zigbee.close();
@@ -192,6 +200,6 @@ export default function setup(kv) {
       house = discovered = followed.devices = null;
     },
     draw: () => html`<div class="stack"><div class="page-head"><h1>${t("Set up")}</h1></div>
-      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${helpersCard(house.devices)}` : nothing}${people()}${atHome.draw()}${attention()}</div>`,
+      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${helpersCard(house.devices)}` : nothing}${messages.draw()}${recentChanges()}${people()}${atHome.draw()}${attention()}</div>`,
   };
 }

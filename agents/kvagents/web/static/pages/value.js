@@ -2,6 +2,7 @@
 
 import { deviceOf, partOf } from "../devices.js";
 import { largeControl, levelOf } from "../dial.js";
+import { deletion, edit as editHouse } from "../edits.js";
 import { removeHelper, tieRemote } from "../helpers.js";
 import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
@@ -246,8 +247,8 @@ export default function value(kv) {
     </ul>`;
     if (found.next) {
       parts.say(t("More than {count} values are below {path}. Delete them with kv delete --recursive.", { count, path }));
-    } else if (await parts.confirm(title, body, t("Delete"), true)) {
-      if (await parts.attempt(() => api.batch(listed.map((one) => ({ path: one.path, delete: true, expect: one.dots }))))) parts.say(listed.length === 1 ? t("Deleted.") : t("Deleted {count} values.", { count }));
+    } else {
+      await editHouse(listed.map(deletion), count === 1 ? t("Deleted.") : t("Deleted {count} values.", { count }), { title, body, yes: t("Delete") });
     }
   }
 

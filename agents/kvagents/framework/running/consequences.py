@@ -1,0 +1,166 @@
+"""Answers "who uses this?" for an edit, before it is made. Pure but for :func:`affected_by`.
+
+The page, the commands and ``kv plan`` all ask here. An edit may break a rule that never names what is edited: with
+``in: Bath``, the word ``fan`` finds a device by its room and its name. So nothing is searched for. Instead, all agents
+are planned before and after the edit, and the values that each entry reaches are compared::
+
+    edit      @.about.home.plug   {name: Bath fan, area: Bath}  ->  {name: Bath fan, area: Hall}
+    before    agent.rules.house.airing   home.bath.humidity, home.plug
+    after     agent.rules.house.airing   home.bath.humidity
+    answer    The rule “Airing” will lose Bath fan (Bath)
+
+If only the device's name had changed, the rule would get ``use: {fan: home.plug}``, and lose nothing.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
+from typing import Any, Final
+
+from kvagents.framework.planning.use import ADOPTS, WRITES, Role, Use
+from kvagents.framework.running import registry
+from kvagents.framework.running.edits import Affected, Consequences, Edit, read_surroundings
+from kvagents.framework.running.survey import by_agent, survey
+from kvagents.framework.toolbox.adoption import requested_places
+from kvnode.client import Client
+from kvnode.core.path import Path
+from kvnode.data._channels import channels_in
+from kvnode.data._wording import Wording, entry_name
+from kvnode.data.about import ABOUT
+from kvnode.data.points import Points
+from kvnode.data.sources import SOURCES, Source
+
+Entries = Mapping[Path, Any]
+
+
+class _Wiring:
+    """The values and channels that each entry of a configuration reaches. Those in `emptied` count as gone."""
+
+    def __init__(self, entries: Entries, emptied: Collection[Path] = ()) -> None:
+        self.entries: Final = entries
+        self.survey: Final = survey(entries)
+        self._emptied: Final = emptied
+        self._channels: Final = channels_in(entries)
+        self._points: Final = Points()
+        for path, value in entries.items():
+            self._points.take(path, value)
+        for path, source in self.survey.points.items():
+            self._points.take(SOURCES / path, source.value())
+        self._commanded: Final = {source.set: path for path, source in self._points.sources.items()}
+        self.wording: Final = Wording(self._points)
+        self.reached: Final[defaultdict[Path, set[Path]]] = defaultdict(set)
+        for use in filter(self._is_of_a_user, self.survey.uses):
+            self.reached[use.entry].update(self._reached_by(use))
+        for path, about in self._points.abouts.items():
+            for member in about.members:
+                self.reached[ABOUT / path].update(self._value_at(member))
+
+    def _is_of_a_user(self, use: Use) -> bool:
+        """Return False for the use by which an entry provides a value, and for agents that take whatever there is."""
+        kind = self.survey.kinds.get(Path(use.entry[:3]))
+        if use.name == ADOPTS or (kind is not None and kind.role is Role.RECORDER):
+            return False
+        if not isinstance(use.target, Path):
+            return kind is not None and kind.role is Role.CONTROLLER
+        source = self._points.sources.get(self._commanded.get(use.target, use.target))
+        return source is None or source.config[:3] != use.entry[:3]
+
+    def _reached_by(self, use: Use) -> Iterator[Path]:
+        if not isinstance(use.target, Path):
+            known = self._points.sources.keys() | self._points.abouts.keys() if use.members is None else use.members
+            for path in filter(use.covers, known):
+                yield from self._value_at(path)
+            return
+        yield from self._value_at(use.target)
+        if use.mode == WRITES:
+            yield from (channel.path for channel in self._channels if channel.takes(use.target))
+
+    def _value_at(self, path: Path) -> Iterator[Path]:
+        point = self._points.main_of(self._commanded.get(path, path))
+        is_emptied = point in self._emptied and point not in self._points.sources
+        if self._points.is_point(point) and not is_emptied:
+            yield point
+
+    def room_of(self, point: Path) -> str | None:
+        """Return the room of a point's device."""
+        device = self.wording.devices.owner(point)
+        return None if device is None else device.room
+
+
+async def affected_by(kv: Client, edit: Edit) -> list[Affected]:
+    """Return the entries in the tree that an edit would affect. Raises KvError."""
+    entries = await read_surroundings(kv, edit) if edit.may_affect_others else {}
+    return consequences(entries, edit).affected if entries else []
+
+
+def consequences(entries: Entries, edit: Edit, *, may_follow: bool = False) -> Consequences:
+    """Work out what an edit does to the other `entries`, which :func:`~.edits.read_surroundings` has read.
+
+    With `may_follow`, the caller writes the rules that follow a new name, so these are not affected.
+    """
+    before = _Wiring(entries)
+    after = _Wiring(_edited(before, edit), edit.deleted)
+    following = _following(before, after, edit) if may_follow else {}
+    if following:
+        tied = _Wiring({**after.entries, **following}, edit.deleted)
+        following = {entry: rule for entry, rule in following.items() if tied.reached[entry] == before.reached[entry]}
+    others = (before.reached.keys() | after.reached.keys()) - edit.paths - following.keys()
+    affected = (_affected(entry, before, after) for entry in sorted(others, key=str) if entry in after.entries)
+    return Consequences([one for one in affected if one.loses or one.gains or one.stops], following)
+
+
+def after_rename(entries: Entries, renamed: Entries, new_path: Callable[[Path], Path]) -> list[Affected]:
+    """Return the entries that do not follow a change of paths, as when a device thereby leaves its room."""
+    before = _Wiring(entries)
+    after = _Wiring(renamed)
+    affected = []
+    for entry, paths in before.reached.items():
+        if lost := [path for path in paths if new_path(path) not in after.reached[new_path(entry)]]:
+            affected.append(Affected(entry, entry_name(entry), sorted(set(map(before.wording.name_of, lost))), []))
+    return affected
+
+
+def _edited(before: _Wiring, edit: Edit) -> dict[Path, Any]:
+    """Return the entries after an edit, once the agents have followed it."""
+    entries = {path: value for path, value in {**before.entries, **edit.written}.items() if path not in edit.deleted}
+    touched = {path[:3] for path in edit.paths}
+    for root, own in by_agent(entries).items():
+        if root in touched:
+            with suppress(registry.RegistryError):
+                settled = registry.load(str(root[1])).settled(root, own, entries)
+                entries = {path: value for path, value in entries.items() if path not in own} | dict(settled)
+    vacated = requested_places(before.entries) - requested_places(entries)
+    for path in [path for path in entries if path.is_below(SOURCES)]:
+        point = Path(path[len(SOURCES) :])
+        source = Source.from_value(entries[path])
+        is_removed = source is not None and source.config in edit.deleted
+        is_planned_anew = point in before.survey.points
+        if is_planned_anew or is_removed or any(map(point.is_below, vacated)):
+            del entries[path]
+    return entries
+
+
+def _following(before: _Wiring, after: _Wiring, edit: Edit) -> dict[Path, Any]:
+    """Tie the words of rules to the devices that they would lose, although these stay in their rooms."""
+    rules: dict[Path, Any] = {}
+    for use in before.survey.uses:
+        point = use.target
+        if not (isinstance(point, Path) and use.found_as.isidentifier()) or use.entry in edit.paths:
+            continue
+        if point not in after.reached[use.entry] and before.room_of(point) == after.room_of(point):
+            rule = rules.get(use.entry, before.entries[use.entry])
+            rules[use.entry] = rule | {"use": rule.get("use", {}) | {use.found_as: str(point)}}
+    return rules
+
+
+def _affected(entry: Path, before: _Wiring, after: _Wiring) -> Affected:
+    was = before.reached[entry]
+    will = after.reached[entry]
+    name = before.wording.name_of(Path(entry[len(ABOUT) :])) if entry.is_below(ABOUT) else entry_name(entry)
+    if was and not will and any(problem.path == entry for problem in after.survey.problems):
+        return Affected(entry, name, [], [], stops=True)
+    loses = sorted({before.wording.name_of(path) for path in was - will})
+    moved_in = (path for path in will - was if before.wording.devices.owner(path) is not None)
+    return Affected(entry, name, loses, sorted(set(map(before.wording.name_of, moved_in))))
