@@ -19,7 +19,7 @@ from kvagents.rules import meetings
 from kvagents.rules.acts import Act, Acts
 from kvagents.rules.asking import QUESTION, TWIN
 from kvagents.rules.evaluation import Evaluator
-from kvagents.rules.facts import Fact, Facts
+from kvagents.rules.facts import MISSING, Fact, Facts, Unknown
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
@@ -195,6 +195,9 @@ class Engine:
         return {path: self._trouble(running) for path, running in self._rules.items()}
 
     def _trouble(self, running: Running) -> Trouble | None:
+        for helper in running.rule.helpers:
+            if running.trouble is None and self._facts[helper].trouble == MISSING.trouble:
+                return Trouble(Unknown.code, f"{helper} is missing")
         if running.trouble is None and running.rule.moves_doors and self._stepped_at is not None:
             return self._upkeep.trouble(running, self._stepped_at)
         return running.trouble
