@@ -116,6 +116,8 @@ class Announced:
 
     def __init__(self) -> None:
         self._checksums: dict[Path, int | None] | None = None
+        self.vacated: Final[set[Path | None]] = set()
+        """The points that have been moved or removed. Their bindings run a moment longer, and must not write."""
         self._changed = anyio.Event()
 
     def update(self, checksums: dict[Path, int | None] | None) -> None:

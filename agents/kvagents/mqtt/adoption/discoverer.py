@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 import anyio
@@ -16,7 +16,7 @@ from kvagents.framework.toolbox.adoption import MOST_LISTED, USUAL_DEST, element
 from kvagents.framework.toolbox.moved_in import Awaited, load_awaited
 from kvagents.mqtt.adopted import Shared
 from kvagents.mqtt.config import AdoptionRequest, Discovery, requests_in
-from kvagents.mqtt.discovery import is_meant
+from kvagents.mqtt.discovery import is_meant, path_in
 from kvagents.mqtt.fields import message_of
 from kvagents.mqtt.tree.large import PARTS, is_head, joined
 from kvagents.mqtt.tree.paths import path_of, topic_of
@@ -116,6 +116,7 @@ class _Discoverer:
             _put(self._listed, item.path, item.value)
         elif isinstance(item, Change) and item.path.is_below(self._spec.root):
             _put(self._known, item.path, item.value)
+            self._shared.announced.vacated.difference_update(_points_in([item.value]))
             self._has_changed.set()
         elif isinstance(item, (Change, EventItem)) and (topic := topic_of(item.path)):
             payload = message_of(item.value)
@@ -280,6 +281,7 @@ class _Discoverer:
         return {row.path: row.entry for row in rows if row.entry is not None}
 
     async def _write(self, name: str, writes: Mapping[Path, Any]) -> bool:
+        points = _points_in(self._known.get(path) for path in writes)
         try:
             if await self._link.write(writes) is None:
                 self._has_changed.set()
@@ -290,6 +292,9 @@ class _Discoverer:
         for path, value in writes.items():
             if path.is_below(self._spec.root):
                 _put(self._known, path, value)
+            elif value is ABSENT and path in points:
+                self._shared.announced.vacated.add(path)
+                self._link.tell(path, ABSENT)  # this follows the readings that are still on their way
         return True
 
     async def _annotate(self) -> None:
@@ -316,6 +321,7 @@ class _Discoverer:
                     self._note_error(device.name, "withdrawn", what, Severity.ERROR)
         for path in refused & checksums.keys():
             self._link.reporter.doubt(path, Quality.UNKNOWN, "its entry does not follow the device")
+        self._shared.announced.vacated.difference_update(_points_in(self._known.values()))
         self._shared.announced.update(checksums)
         changing = (path for topic in self._changed for path in self._followers.get(topic, ()))
         self._shared.announced.hold_back([*refused, *changing])
@@ -335,6 +341,10 @@ class _Discoverer:
         if path not in self._logged:
             self._logged.add(path)
             log.warning("%s", note, extra={"path": str(path)})
+
+
+def _points_in(entries: Iterable[Any]) -> set[Path | None]:
+    return {path_in(entry, "dest") for entry in entries if isinstance(entry, dict)}
 
 
 def _put(found: dict[Any, Any], key: object, value: Any) -> None:
