@@ -35,6 +35,7 @@ _LACKING: Final = ("unprovided", "input", "week", "no_time")
 _PATH: Final = re.compile(r"(?<![\w./])\w+(?:\.[\w-]+)+")
 _GATEWAY: Final = re.compile(r"(Zigbee2MQTT|Z-Wave JS UI) is offline")
 _PYTHON: Final = (
+    (re.compile(r"^[A-Z]\w+(?:Error|Exception)\b"), "internal error"),
     (re.compile(r"\[Errno -?\d+\] "), ""),
     (re.compile(r"\('([\w.:-]+)', (\d+)(?:, \d+, \d+)?\)"), r"\1:\2"),
     (re.compile(r"\bPath(?:\.parse)?\('([^']*)'\)"), r"\1"),

@@ -243,7 +243,7 @@ class Tidying:
 
     def add_channel(self) -> None:
         server = self.house.url.split("/")[2]
-        channel = {"webhook": f"http://{server}/unused", "errors": "none"}
+        channel = {"webhook": f"http://{server}/unused", "errors": False}
         self.on_page({"@.allowed.notify": [server], f"agent.notify.house.{self.word()}": channel})
 
     def order_rooms(self) -> None:

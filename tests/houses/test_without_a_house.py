@@ -118,6 +118,7 @@ def test_a_command_that_a_cut_delays_is_reported_as_open(cut: str, outcome: Outc
         async with house.client("attic") as kv:
             result = await kv.command("home.pump", True, timeout=20)
             assert (result.outcome, result.is_open) == (outcome, True)
+            assert (await kv.point("home.pump")).result.outcome == outcome
             house.network.heal()
             await anyio.sleep(40)
             assert (await kv.get("home.pump")).value is True

@@ -196,7 +196,7 @@ class Engine:
 
     def _trouble(self, running: Running) -> Trouble | None:
         for helper in running.rule.helpers:
-            if running.trouble is None and self._facts[helper].trouble == MISSING.trouble:
+            if running.trouble is None and self.facts[helper].trouble == MISSING.trouble:
                 return Trouble(Unknown.code, f"{helper} is missing")
         if running.trouble is None and running.rule.moves_doors and self._stepped_at is not None:
             return self._upkeep.trouble(running, self._stepped_at)

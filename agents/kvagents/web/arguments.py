@@ -7,19 +7,23 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import anyio.lowlevel
 import anyio.to_thread
 from aiohttp import web
 
 from kvagents.web.problem import Problem
-from kvnode.client import ABSENT, Expect, KvError, Reading
+from kvnode.client import ABSENT, KvError, Reading
 from kvnode.client.rows import dot_of
 from kvnode.core.path import Path, PathError, typed
 from kvnode.data.text.times import DurationError, parse_duration
 from kvnode.data.text.typed_times import typed_time
 from kvnode.data.text.value_text import ValueTextError, parse_json
+
+if TYPE_CHECKING:
+    from kvnode.client.items import Absent
+    from kvnode.core.ticks import Dot
 
 MAX_BODY_BYTES: Final = 4 << 20
 MAX_ITEMS: Final = 250_000
@@ -160,7 +164,7 @@ def etag_of(reading: Reading) -> str:
     return f'"{",".join(sorted(map(str, reading.dots)))}"'
 
 
-def expect_of(request: web.Request) -> Expect:
+def expect_of(request: web.Request) -> frozenset[Dot] | Absent | None:
     """Convert ``If-Match`` or ``If-None-Match`` to a compare-and-set condition. Raises Problem."""
     match, none = request.headers.get("If-Match"), request.headers.get("If-None-Match")
     if none is not None:
@@ -175,7 +179,7 @@ def expect_of(request: web.Request) -> Expect:
     return dots_of(text[1:-1].split(","))
 
 
-def dots_of(texts: Iterable[Any]) -> Expect:
+def dots_of(texts: Iterable[Any]) -> frozenset[Dot] | Absent:
     """Parse the dots that a write expects. An empty list expects no value. Raises Problem."""
     try:
         return frozenset(dot_of(str(text)) for text in texts) or ABSENT

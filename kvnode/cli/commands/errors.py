@@ -212,7 +212,9 @@ async def show(console: Console, error: Path) -> None:
         with link.limit():
             explain = await explainer(link.client)
     table = Table(out, ("FIELD", "VALUE"))
-    for key, value in (trouble.row() | {"message": explain(trouble.record)}).items():
+    fields = trouble.row()
+    fields["message"] = explain(trouble.record)
+    for key, value in fields.items():
         if key == "acknowledged" and value:
             value = f"{value['author']}, {value['at']}: {value['comment']}"
         table.add(key, "-" if value is None else str(value))

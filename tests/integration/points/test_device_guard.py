@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path as FilePath
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from kvnode.client import Refused, sync
 from kvnode.core.path import Path
 from kvnode.data.sources import PartOf, Source
+from kvnode.data.text.value_text import parse_json
 from tests.support.commands import kv_here as kv_here
 from tests.support.secured_agents import SecuredHouse
 from tests.support.secured_agents import secured as secured
@@ -76,3 +78,19 @@ def test_a_family_member_cannot_reach_further_than_everyday_use(clients, secured
     guest.set("home.lamp.fade_in.set", True)
     secured.kv("grant", "guest", "write", "home.zigbee.#")
     guest.set("home.zigbee.join.set", True)
+
+
+def test_a_family_member_cannot_hide_a_device_from_the_rules(clients) -> None:
+    admin, guest = clients
+    status = parse_json((FilePath(__file__).parents[2] / "fixtures/house-entries/status-found.jsonl").read_text())
+    admin.set(status["path"], status["value"])
+    fan = {"kind": "switch", "name": "Bath fan", "area": "Bath"}
+    lamp = {"kind": "light", "name": "Ceiling", "area": "Bath"}
+    admin.set("@.about.home.plug", fan)
+    admin.set("@.about.home.one", lamp)
+    with pytest.raises(Refused, match="rename Bath fan, which a rule finds by that name"):
+        guest.set("@.about.home.plug", fan | {"name": "Extractor"})
+    with pytest.raises(Refused, match="out of Bath, where a rule looks for it"):
+        guest.set("@.about.home.one", lamp | {"area": "Hall"})
+    guest.set("@.about.home.one", lamp | {"name": "Mirror"})
+    admin.delete(status["path"])

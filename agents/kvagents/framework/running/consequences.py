@@ -41,6 +41,9 @@ class _Wiring:
     def __init__(self, entries: Entries, emptied: Collection[Path] = ()) -> None:
         self.entries: Final = entries
         self.survey: Final = survey(entries)
+        self.refused: Final = {problem.path for problem in self.survey.problems}
+        self.faulty: Final = self.refused | {one.path.parent for one in self.survey.problems if not one.is_warning}
+        """These also include the entries that run with a mistake in one attribute."""
         self._emptied: Final = emptied
         self._channels: Final = channels_in(entries)
         self._points: Final = Points()
@@ -150,7 +153,7 @@ def _following(before: _Wiring, after: _Wiring, edit: Edit) -> dict[Path, Any]:
         if not (isinstance(point, Path) and use.found_as.isidentifier()) or use.entry in edit.paths:
             continue
         if point not in after.reached[use.entry] and before.room_of(point) == after.room_of(point):
-            rule = rules.get(use.entry, before.entries[use.entry])
+            rule = rules.setdefault(use.entry, before.entries[use.entry])
             rules[use.entry] = rule | {"use": rule.get("use", {}) | {use.found_as: str(point)}}
     return rules
 
@@ -159,8 +162,11 @@ def _affected(entry: Path, before: _Wiring, after: _Wiring) -> Affected:
     was = before.reached[entry]
     will = after.reached[entry]
     name = before.wording.name_of(Path(entry[len(ABOUT) :])) if entry.is_below(ABOUT) else entry_name(entry)
-    if was and not will and any(problem.path == entry for problem in after.survey.problems):
+    if was and not will and entry in after.refused:
         return Affected(entry, name, [], [], stops=True)
     loses = sorted({before.wording.name_of(path) for path in was - will})
+    is_mended = not loses and entry in before.faulty
+    if is_mended:
+        return Affected(entry, name, [], [])
     moved_in = (path for path in will - was if before.wording.devices.owner(path) is not None)
     return Affected(entry, name, loses, sorted(set(map(before.wording.name_of, moved_in))))

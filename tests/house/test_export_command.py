@@ -1,0 +1,107 @@
+"""After ``kv export``, the files have all that was made elsewhere, and the plan is empty."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kvnode.testing.processes import NodeProcess
+from tests.support.commands import Result, kv_here
+
+__all__ = ["kv_here"]
+pytestmark = pytest.mark.integration
+
+Kv = Callable[..., Result]
+HOUSE = """\
+zone: Asia/Tokyo
+values:
+  home.armed: {kind: switch, name: Armed, initial: true}
+  home.heating: {kind: week, unit: °C, initial: mon 07:00 18}  # stays
+  home.door: {kind: open}
+"""
+ALARM = {"when": "home.door", "if": "home.armed", "do": {"event": {"home.siren": True}}}
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    (tmp_path / "house.yaml").write_text(HOUSE)
+    return tmp_path / "house.yaml"
+
+
+@pytest.fixture
+def kv(file: Path, kv_here: Kv, monkeypatch: pytest.MonkeyPatch) -> Iterator[Kv]:
+    def run(*words: Any) -> Result:
+        done = kv_here("--node", node.address, *(one if isinstance(one, str) else json.dumps(one) for one in words))
+        assert done.code == 0, done
+        return done
+
+    with NodeProcess("n", file.parent) as node:
+        monkeypatch.chdir(file.parent)
+        run("apply", "--yes")
+        yield run
+
+
+def exported(kv: Kv) -> str:
+    kv("export")
+    plan = kv("plan")
+    assert plan.out + plan.err == "no changes\n"
+    assert kv("export").out == "nothing to export\n"
+    return "".join(file.read_text() for file in Path().glob("*.yaml"))
+
+
+def test_first_values_weeks_and_the_order_of_rooms_are_exported(kv: Kv) -> None:
+    kv("set", "@.about.home.helpers.guests", {"kind": "switch"})
+    kv("set", "home.helpers.guests", True)
+    kv("set", "home.heating", "tue 06:00 21")
+    kv("set", "web.rooms", ["Hall", "Bath"])
+    kv("set", "agent.notify.house.eva", {"telegram": 1})
+    assert "not exported: the token or password of agent.notify.house.eva" in kv("export", "copy").err
+    for text in (Path("copy/house.yaml").read_text(), exported(kv)):
+        assert "home.helpers.guests: {kind: switch, initial: true}" in text
+        assert "tue 06:00 21" in text
+        assert "web.rooms: [Hall, Bath]" in text
+        assert "zone: Asia/Tokyo" in text
+
+
+def test_a_channel_survives_files_that_only_imply_its_agent(kv: Kv, file: Path) -> None:
+    kv("set", "agent.notify.house", {"webhook": "http://127.0.0.1/family"})
+    file.write_text(HOUSE + "hosts: {house: {notify: {allow: 127.0.0.1}}}")
+    kv("apply", "--yes")
+    kv("apply", "--yes", "--force")
+    assert "127.0.0.1/family" in exported(kv)
+
+
+def test_a_deleted_helper_is_announced_and_stays_missing_until_it_is_back(kv: Kv, file: Path) -> None:
+    kv("set", "agent.rules.house.alarm", ALARM)
+    file.write_text(HOUSE.replace("home.armed", "home.other"))
+    assert "the rule “Alarm” will lose Armed" in kv("apply", "--yes").err
+    file.write_text(HOUSE)
+    kv("apply", "--yes")
+    assert "the rule “Alarm” will lose Armed" in kv("move", "home.armed", "home.elsewhere").err
+    assert "the rule “Alarm” will lose Armed" in kv("delete", "@.about.home.armed").err
+    assert "home.armed: {missing: true}" in exported(kv)
+    assert "home.armed" not in kv("get", "@.house", "--format", "json").json["provided"]
+    kv("set", "@.about.home.armed", {"kind": "switch"})
+    assert "missing" not in exported(kv)
+
+
+def test_a_rule_that_the_files_place_beside_its_device_runs_only_there(kv: Kv, file: Path) -> None:
+    pump = "  home.pump: {kind: switch, set: true, gpio: {chip: gpiochip0, line: relay, mode: write}}\n"
+    file.write_text(HOUSE + pump + "hosts: {house: {}, shed: {gpio: {}}}")
+    kv("apply", "--yes")
+    kv("set", "agent.rules.house.pump", {"when": "home.door", "do": {"home.pump": True}})
+    kv("export")
+    assert kv("plan").out == "no changes\n"
+    assert [rule["rule"] for rule in kv("rules", "list", "--format", "jsonl").lines] == ["shed.pump"]
+
+
+def test_a_pause_is_shown_in_the_zone_of_the_house(kv: Kv) -> None:
+    kv("set", "agent.rules.house.alarm", ALARM)
+    said = kv("rules", "pause", "alarm", "2h").out
+    end = datetime.fromisoformat(kv("get", "agent.rules.house.alarm", "--format", "json").json["paused"])
+    assert f"{end + timedelta(hours=9):%Y-%m-%d %H:%M}" in said
