@@ -79,8 +79,8 @@ class Household:
                 waiting += device.members
         return list(affected.values())
 
-    def found_by_rules(self, how: Literal["by_room", "by_name"]) -> set[Path]:
-        """Return the devices that rules find by their room or by their name, according to the rules agents."""
+    def found_by_rules(self, how: Literal["by_room", "by_name", "helpers"]) -> set[Path]:
+        """Return the devices that rules find by their room or by their name, or the helpers that they read."""
         return {path for status in self.points.statuses.values() for path in paths_in(status.entry.get(how))}
 
     def _followers_of(self, week: Path) -> Iterator[Path]:

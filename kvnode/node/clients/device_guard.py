@@ -44,6 +44,8 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
         path = checked_path(elements)
         if path[:2] in DESCRIPTIONS and not any(rule.covers(path, WRITE) for rule in rights.rules):
             described[path] = unpacked(value)
+        if value is None and _is_needed_helper(index, rights, path):
+            return "delete a helper that a rule reads; an admin can"
         is_value = path[:1] != ("@",)
         if is_value and rights.depends_on_devices and (reason := refusal(index.household, rights, path)):
             return reason
@@ -54,6 +56,11 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
         if entry[:2] == SOURCES and rights.is_for_everyday_use(subject):
             return f"declare where {subject} comes from; an admin can"
     return _lost_protection(index, rights, described) if described else None
+
+
+def _is_needed_helper(index: DeviceIndex, rights: Rights, path: Path) -> bool:
+    helper = Path(path[len(ABOUT) :]) if path.is_below(ABOUT) else path
+    return rights.is_for_everyday_use(helper) and helper in index.household.found_by_rules("helpers")
 
 
 def _lost_protection(index: DeviceIndex, rights: Rights, described: Mapping[Path, Any]) -> str | None:
