@@ -61,7 +61,8 @@ def _lacking_first_values(tree: Tree) -> Iterator[Path]:
         if entry.is_below(ABOUT) and isinstance(about, dict):
             path = Path(entry[len(ABOUT) :])
             has_state = not describe(path, None, About.from_value(about)).is_event
-            if about.get("kind") == WEEK or (path.is_below(HELPERS) and has_state and "initial" not in about):
+            is_old_helper = path.is_below(HELPERS) and has_state and "initial" not in about
+            if is_old_helper or about.get("kind") == WEEK:
                 yield path
 
 

@@ -137,6 +137,7 @@ async def test_the_status_lists_the_devices_that_rules_find_by_room_and_name() -
     async with running(Rules(), tree, wait_s=90):
         status = tree.at("@.status.agent.rules.house")
         assert status["by_room"] == ["home.bath_heater", "home.one", "home.plug", "home.w1"]
+        assert status["helpers"] == ["home.armed"]
         assert status["by_name"] == ["home.plug"]
         tree.put("agent.rules.house.airing", ABSENT)
         await anyio.sleep(90)

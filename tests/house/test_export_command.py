@@ -92,12 +92,14 @@ def test_a_deleted_helper_is_announced_and_stays_missing_until_it_is_back(kv: Kv
 
 def test_a_rule_that_the_files_place_beside_its_device_runs_only_there(kv: Kv, file: Path) -> None:
     pump = "  home.pump: {kind: switch, set: true, gpio: {chip: gpiochip0, line: relay, mode: write}}\n"
-    file.write_text(HOUSE + pump + "hosts: {house: {}, shed: {gpio: {}}}")
+    lamp = "  home.lamp: {kind: light, set: true, mqtt: {command_topic: lamp}}\n"
+    file.write_text(HOUSE + pump + lamp + "hosts: {house: {}, shed: {gpio: {}}}")
     kv("apply", "--yes")
+    kv("set", "agent.rules.house.lamp", {"when": "home.door", "do": {"home.lamp": True}})
     kv("set", "agent.rules.house.pump", {"when": "home.door", "do": {"home.pump": True}})
     kv("export")
     assert kv("plan").out == "no changes\n"
-    assert [rule["rule"] for rule in kv("rules", "list", "--format", "jsonl").lines] == ["shed.pump"]
+    assert [rule["rule"] for rule in kv("rules", "list", "--format", "jsonl").lines] == ["house.lamp", "shed.pump"]
 
 
 def test_a_pause_is_shown_in_the_zone_of_the_house(kv: Kv) -> None:

@@ -19,7 +19,7 @@ from kvnode.data._channels import CHANNELS
 from kvnode.data._devices import Device, Devices, find_devices
 from kvnode.data._devices.functions import FUNCTIONS
 from kvnode.data._devices.roles import role_of
-from kvnode.data.about import ABOUT
+from kvnode.data.about import ABOUT, HELPERS
 from kvnode.data.applied import RECORD, hashes_in, provided_in
 from kvnode.data.kinds import device_types, kind
 from kvnode.data.points import Point, Points
@@ -159,7 +159,10 @@ class Catalogue:
     def has_first_value(self, path: Path) -> bool:
         """Return True for a helper that was made with a value."""
         about = self._tree.get(ABOUT / path)
-        return isinstance(about, dict) and "initial" in about
+        if not isinstance(about, dict):
+            return False
+        is_from_page = path.is_below(HELPERS) and not self.point(path).is_event  # release 0.5 noted no first value
+        return is_from_page or "initial" in about
 
     def exists(self, path: Path) -> bool:
         """Return True for a point, for the path that takes its commands, and for a listed value."""

@@ -1,7 +1,7 @@
 """Lists, in the agent's status, the values that follow a week or a timer, and those that only rules need.
 
 The family may not read the rules. Pages learn from these lists what a thermostat does next, how long a valve stays
-open, and which values need no tile. The node learns which devices the family must not rename or move.
+open, and which values need no tile. The node learns which devices the family must leave as they are.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ class _Share(NamedTuple):
 
 
 class Outline:
-    """Keeps the fields ``weeks``, ``timers``, ``scratch``, ``by_room`` and ``by_name`` of one agent's status."""
+    """Keeps the fields ``weeks``, ``timers``, ``scratch``, ``by_room``, ``by_name`` and ``helpers`` of a status."""
 
     def __init__(self) -> None:
         self._shares: Final[dict[Path, _Share]] = {}
-        self._found: Final = {"by_room": Counter[str](), "by_name": Counter[str]()}
-        """How often the rules find each device in these ways."""
+        self._found: Final = {field: Counter[str]() for field in ("by_room", "by_name", "helpers")}
+        """How often the rules need each device or helper, by field."""
         self._timers: Final[dict[Path, list[dict[str, Any]]]] = {}
 
     @contextmanager
@@ -69,8 +69,10 @@ class Outline:
             link.facts(timers=listed[:MAX_LISTED] or None)
 
     def _count_found(self, rule: Rule, step: int, link: Link) -> None:
-        if not rule.found:
+        if not rule.found and not rule.helpers:
             return
+        for helper in rule.helpers:
+            self._found["helpers"][str(helper)] += step
         for found in rule.found:
             self._found["by_room"][str(found.device)] += step
             if found.needs_name:

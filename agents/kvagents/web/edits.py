@@ -31,7 +31,7 @@ async def edit(request: web.Request, visitor: Visitor) -> web.Response:
     change = Edit.of(writes)
     entries = await read_surroundings(visitor.kv, change) if change.may_affect_others else {}
     result = await request.app[SURVEYS].consequences(entries, change) if entries else Consequences([], {})
-    affected = [one.row() for one in result.affected]
+    affected = [user.row() for user in result.affected]
     if given.get("dry_run") or any(row["entry"] not in accepted for row in affected):
         return answer({"done": False, "affected": affected})
     for path, rule in result.following.items():

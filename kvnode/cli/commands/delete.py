@@ -63,6 +63,7 @@ async def delete(console: Console, path: Path, ack: str, expect: tuple[Dot, ...]
 
     async with console.session() as link:
         is_in_use = await warn_of_deletion(link, path)
-        if is_in_use and not sure and can_ask() and not confirm(f"Delete {path}?"):
+        must_ask = is_in_use and not sure and can_ask()
+        if must_ask and not confirm(f"Delete {path}?"):
             raise CliError("nothing was deleted", Exit.NOT_FOUND)
         await write_and_print(link, console.output(), path, write, f"{path} deleted")

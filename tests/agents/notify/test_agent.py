@@ -309,7 +309,7 @@ async def test_a_dead_host_is_reported_at_once_and_its_symptoms_are_not(phone: P
         for name, code in (("host", "host_down"), ("rule", "input")):
             record = ErrorRecord(name, Path((name,)), code, "down", Severity.ERROR, 1, wall(), wall(), wall(), None)
             phone.tree.put(f"@.errors.{name}", record.value())
-        assert await phone.after(15) == ["Error host: down"]
+        assert [told.splitlines()[1] for told in await phone.after(15)] == ["host: down"]
         assert await phone.after(300) == []
 
 
@@ -320,7 +320,8 @@ async def test_the_death_of_another_host_is_news(phone: Phone):
                 times = wall(), wall(), wall(), resolved
                 record = ErrorRecord("host", Path(("host",)), "host_down", text, Severity.ERROR, 1, *times)
                 phone.tree.put("@.errors.host", record.value())
-                assert await phone.after(15) == ([] if resolved else [f"Error host: {text}"] * news)
+                details = [told.splitlines()[1] for told in await phone.after(15)]
+            assert details == ([] if resolved else [f"host: {text}"] * news)
 
 
 @pytest.mark.parametrize(

@@ -29,6 +29,8 @@ ATTEMPTS = {
     ("GET", "/entries"): (None, 200),
     ("GET", "/children/{path:.*}"): (None, 200),
     ("POST", "/batch"): ({"writes": [{"path": "home.lamp", "value": 1}, {"path": HIDDEN, "value": 1}]}, 403),
+    ("POST", "/edits"): ({"writes": [{"path": "home.lamp", "value": 1}, {"path": HIDDEN, "value": 1}]}, 403),
+    ("POST", "/test-messages"): ({"entry": "agent.notify.house.phone"}, 403),
     ("GET", "/history/{path:.*}"): (None, 403),
     ("POST", "/undo/{path:.*}"): ({}, 403),
     ("GET", "/series/{path:.*}"): (None, 403),

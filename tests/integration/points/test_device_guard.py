@@ -93,4 +93,7 @@ def test_a_family_member_cannot_hide_a_device_from_the_rules(clients) -> None:
     with pytest.raises(Refused, match="out of Bath, where a rule looks for it"):
         guest.set("@.about.home.one", lamp | {"area": "Hall"})
     guest.set("@.about.home.one", lamp | {"name": "Mirror"})
+    for path in ("home.armed", "@.about.home.armed"):
+        with pytest.raises(Refused, match="delete a helper that a rule reads"):
+            guest.delete(path)
     admin.delete(status["path"])

@@ -41,8 +41,9 @@ class _Wiring:
     def __init__(self, entries: Entries, emptied: Collection[Path] = ()) -> None:
         self.entries: Final = entries
         self.survey: Final = survey(entries)
+        mistakes = [problem for problem in self.survey.problems if not problem.is_warning]
         self.refused: Final = {problem.path for problem in self.survey.problems}
-        self.faulty: Final = self.refused | {one.path.parent for one in self.survey.problems if not one.is_warning}
+        self.faulty: Final = self.refused | {problem.path.parent for problem in mistakes}
         """These also include the entries that run with a mistake in one attribute."""
         self._emptied: Final = emptied
         self._channels: Final = channels_in(entries)
@@ -111,7 +112,7 @@ def consequences(entries: Entries, edit: Edit, *, may_follow: bool = False) -> C
         following = {entry: rule for entry, rule in following.items() if tied.reached[entry] == before.reached[entry]}
     others = (before.reached.keys() | after.reached.keys()) - edit.paths - following.keys()
     affected = (_affected(entry, before, after) for entry in sorted(others, key=str) if entry in after.entries)
-    return Consequences([one for one in affected if one.loses or one.gains or one.stops], following)
+    return Consequences([user for user in affected if user.loses or user.gains or user.stops], following)
 
 
 def after_rename(entries: Entries, renamed: Entries, new_path: Callable[[Path], Path]) -> list[Affected]:

@@ -48,7 +48,12 @@ function warning(affected) {
  * @returns {Promise<Step[] | undefined>} undefined if nothing was written
  */
 async function send(edit, question) {
-  const post = (/** @type {object} */ more) => attempt(() => ask("edits", { method: "POST", body: { ...edit, ...more }, exact: true }));
+  const post = async (/** @type {object} */ more) => {
+    document.body.classList.add("checking"); // on a small board, this takes seconds
+    const answer = await attempt(() => ask("edits", { method: "POST", body: { ...edit, ...more }, exact: true }));
+    document.body.classList.remove("checking");
+    return answer;
+  };
   const { title, body = nothing, yes } = question ?? { title: t("This is in use"), yes: t("Change it anyway") };
   let answer = await post({ dry_run: !!question });
   while (answer && !answer.done) {
