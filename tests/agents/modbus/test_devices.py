@@ -278,7 +278,7 @@ def test_what_cannot_be_read_is_only_set():
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"title": None}, "own: title: expected a text of at most 100 characters, not None"),
+        ({"title": None}, "own: title: expected a text of at most 100 characters, not null"),
         ({"colour": "red"}, "own: colour: unknown key; known are"),
         ({"points": {"a": {"register": -1}}}, "own: a: register: expected an integer from 0 to 65535, not -1"),
         ({"points": {"a": {"register": 1, "dest": "x"}}}, "own: a: dest: unknown key; known are"),

@@ -73,7 +73,7 @@ def test_to_the_device(attributes: dict[str, Any], value: Any, raw: Any) -> None
         pytest.param({"expr": "value + 1"}, 10**5000, "the number is too large", id="expr"),
         ({"scale": 2}, float("nan"), "nan is not a number"),
         (DOOR, 7, "the table has no entry for 7; it has 0, 1"),
-        (LEVEL, None, "None is not a number"),
+        (LEVEL, None, "null is not a number"),
         ({"expr": "1 / value"}, 0, "has no result for 0"),
         ({"expr": "'x'", "digits": 1}, 0, "'x' is not a number"),
     ],
