@@ -167,7 +167,7 @@ async def test_a_coil_that_resets_itself_is_written_once(device, monkeypatch):
     async with running(bell={"register": 1, "register_type": "coil", "dest": "bell", "src": True}) as world:
         world.kv.put("bell.set", True, author="rules/house.bell [wish]")
         await anyio.sleep(100)
-        assert (device.writes, world.kv.errors()) == ([[1]], ["bell.set: was set to True but reports False"])
+        assert (device.writes, world.kv.errors()) == ([[1]], ["bell.set: was set to true but reports false"])
 
 
 @pytest.mark.parametrize("exception", [5, 6, 11])

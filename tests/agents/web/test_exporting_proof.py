@@ -1,7 +1,5 @@
 """A week and a scene that were made on the page go into the files of the house."""
 
-import re
-
 import pytest
 
 from tests.support.houses import real_house
