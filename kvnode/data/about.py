@@ -18,6 +18,8 @@ from kvnode.core.path import Path, PathError
 from kvnode.data.text.times import DurationError, parse_duration
 
 ABOUT: Final = Path(("@", "about"))
+HELPERS: Final = Path(("home", "helpers"))
+"""The page makes its helpers below this path."""
 
 
 @dataclass(frozen=True, slots=True)

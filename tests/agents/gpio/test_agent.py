@@ -204,7 +204,7 @@ async def test_pulses_are_counted_while_no_node_is_there(chip: SimulatedChip):
         ({"mode": "write"}, "on", "a line takes true or false, not 'on'"),
         ({"mode": "pwm"}, 50, "pwm takes a fraction from 0 to 1, not 50; for percent, set scale to 100"),
         ({"mode": "oneshot"}, -1, "a oneshot takes true, false or a number of seconds, not -1"),
-        ({"mode": "count", "dest": "n"}, True, "a counter takes a non-negative number, not True"),
+        ({"mode": "count", "dest": "n"}, True, "a counter takes a non-negative number, not true"),
     ],
 )
 async def test_a_command_that_means_nothing_is_an_error(
