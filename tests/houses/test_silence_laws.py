@@ -36,7 +36,11 @@ BUGS = {
     "a rule reports an input that it has": Bug(
         0,
         "sound_is_quiet",
-        {"kvagents.rules.house._report": lambda _: lambda rule, _: rule.link.failed(rule.rule.path, "input", "lost")},
+        {
+            "kvagents.rules.member.Member.report": lambda _: (
+                lambda rule, _: rule.link.failed(rule.rule.path, "input", "lost")
+            )
+        },
     ),
 }
 

@@ -16,7 +16,7 @@ from tests.houses.test_planted_bugs import Bug, plant, returns
 
 STORIES = Path(__file__).parent / "stories"
 BUGS = [
-    ("evening", "cut-long-old-clock", "kvagents.rules.running.Running.recall", None),
+    ("evening", "cut-long-old-clock", "kvagents.rules.deadlines.recall", None),
     ("evening", "standby-first", "kvagents.rules.meetings._borrowed_notes", {}),
     ("people", "two-leads", "kvagents.framework.tree.follower.is_inferred", False),
     ("people", "two-leads-across-an-input", "kvagents.rules.meetings.question_of", None),

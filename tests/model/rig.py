@@ -181,7 +181,7 @@ class Rig:
         for point in self.points.values():
             self._show_record(point)
         for path, fact in self.tree.items():
-            self.engine.hear(path, fact, self.wall)
+            self.engine.on_change(path, fact, self.wall)
         for name, rule in self.rules.items():
             self.engine.add(rule, State.from_value(states[name]), self.wall)
 
@@ -219,7 +219,7 @@ class Rig:
         self.ticks += 1
         self.now += 1e-3
         self.tree[path] = Fact(value, self.wall, author, trouble, dot=str(self.ticks))
-        self.engine.hear(path, self.tree[path], self.wall)
+        self.engine.on_change(path, self.tree[path], self.wall)
 
     def _command(self, point: Point, value: Any, author: str) -> None:
         self._put(point.traits.src, value, author)
@@ -230,12 +230,12 @@ class Rig:
         record = point.record
         if record.decision is not None:
             last = {"last": record.last.value()} if record.last else {}
-            self.engine.hear_record(COMMANDS / ("mqtt", "bus") / point.traits.src, last | record.decision.value())
+            self.engine.on_record(COMMANDS / ("mqtt", "bus") / point.traits.src, last | record.decision.value())
 
     def _lose_readings(self) -> None:
         for point in self.points.values():
             self.tree[point.path] = replace(self.tree[point.path], trouble="lost", is_explained=True)
-            self.engine.hear(point.path, self.tree[point.path], self.wall)
+            self.engine.on_change(point.path, self.tree[point.path], self.wall)
 
     # -- the agents --------------------------------------------------------------------------------------------------
 

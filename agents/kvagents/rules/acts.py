@@ -12,7 +12,7 @@ from kvnode.core.path import Path
 
 @dataclass(slots=True)
 class Act:
-    """The commands and events that one rule produced. Write its state in the same batch, unless it `may_lead`."""
+    """The commands and events that one rule produced. They are normally written in one batch with its state."""
 
     rule: Rule
     writes: dict[Path, Any] = field(default_factory=dict)
@@ -21,7 +21,7 @@ class Act:
     """The questions that it no longer waits for."""
     authors: dict[Path, str] = field(default_factory=dict)
     """The author of each write, which marks the wishes."""
-    may_lead: bool = False
+    may_precede_state: bool = False
     """True if the writes may be stored before the state. If that is lost, the next instance makes the same wishes."""
 
 

@@ -57,6 +57,11 @@ class Bid:
         return self.running.state.active and not self.want.is_restored and not self.is_loan
 
     @property
+    def is_lasting(self) -> bool:
+        """True for a claim or a loan. Any other bid acts once."""
+        return self.is_loan or (self.running.state.active and not self.want.is_restored)
+
+    @property
     def is_else(self) -> bool:
         """True for the value that a state rule has set at its end."""
         return self.rule.is_state and not self.running.state.active
@@ -64,13 +69,13 @@ class Bid:
     @property
     def is_mid_run(self) -> bool:
         """True if a later step of the same run will set the device again."""
-        later = (act for step in self.running.steps for act in step.acts if isinstance(act, Write))
+        later = (act for step in self.running.run.steps for act in step.acts if isinstance(act, Write))
         return any(write.device == self.write.device for write in later)
 
     @property
     def can_wait(self) -> bool:
         """True if the value is still wanted after it has been held back for long."""
-        return self.is_claim or self.is_loan or self.want.is_scheduled or self.is_mid_run
+        return self.is_lasting or self.want.is_scheduled or self.is_mid_run
 
     @property
     def needs_cause(self) -> bool:
@@ -81,10 +86,12 @@ class Bid:
     def power(self) -> bool | None:
         """True if the value switches the device on, False if off, and None if neither. Within a rule, off wins."""
         power = self.write.habits.power(self.want.value)
+        if not power:
+            return power
         for write in self.rule.devices.get(self.write.device, ()):
             want = self.running.state.wants.get(write.path)
             is_same_step = want is not None and want.time == self.want.time
-            if power and want and is_same_step and write.habits.power(want.value) is False:
+            if want and is_same_step and write.habits.power(want.value) is False:
                 return False
         return power
 
@@ -120,8 +127,8 @@ class Arbiter:
     def __init__(self, bids: Sequence[Bid], now: datetime) -> None:
         self.bids: Final = [bid for bid in bids if not (bid.want.held and bid.is_paused(now))]
         self._now: Final = now
-        self.claims: Final = _strongest([bid for bid in self.bids if bid.is_claim], _standing, _excludes)
-        self.loans: Final = _strongest([bid for bid in self.bids if bid.is_loan], _standing, _excludes)
+        self.claims: Final = _strongest([bid for bid in self.bids if bid.is_claim], _precedence, _excludes)
+        self.loans: Final = _strongest([bid for bid in self.bids if bid.is_loan], _precedence, _excludes)
 
     def blocker(self, bid: Bid) -> Bid | None:
         """Return the claim or loan that holds a bid back."""
@@ -151,7 +158,7 @@ class Arbiter:
         return [bid for bid in free if bid.want.held or self._inherits(bid, ended)]
 
     def _inherits(self, bid: Bid, ended: Sequence[Bid]) -> bool:
-        if not (bid.is_claim or bid.is_loan):
+        if not bid.is_lasting:
             return False
         for gone in ended:
             gives_back = any(other.running is gone.running and other.want.is_restored for other in self.bids)
@@ -205,8 +212,8 @@ def _predates_pause(bid: Bid, now: datetime) -> bool:
     return rule.written is None or bid.want.time < rule.written
 
 
-def _standing(bid: Bid) -> tuple[Any, ...]:
-    return bid.running.standing(bid.write.path)
+def _precedence(bid: Bid) -> tuple[Any, ...]:
+    return bid.running.precedence(bid.write.path)
 
 
 def _are_rivals(bid: Bid, other: Bid) -> bool:

@@ -41,32 +41,32 @@ class Asking:
         """Return a message with the ID and the end of its question. Raises AttributeProblem."""
         expires = Question.of(message, now).expires
         id = secrets.token_hex(16)
-        if running.steps and any(reads_answer(running.rule, one) for one in running.rule.expressions):
-            waits_until = now + timedelta(seconds=_waiting_s(running.rule, running.steps))
+        if running.run.steps and any(reads_answer(running.rule, expression) for expression in running.rule.expressions):
+            waits_until = now + timedelta(seconds=_waiting_s(running.rule, running.run.steps))
             expires = min(expires, waits_until) if "expires" in message else waits_until
-            running.given = {**running.given, **UNANSWERED, QUESTION: entry_of(path, id)}
+            running.run.given = {**running.run.given, **UNANSWERED, QUESTION: entry_of(path, id)}
         return {**message, QUESTION: id, "expires": expires}
 
     def receive(self, running: Running) -> None:
         """Give a run the answer to its question, if there is one, and note in its trace who has answered."""
-        if QUESTION not in running.given or not running.steps:
+        if QUESTION not in running.run.given or not running.run.steps:
             return
-        entries = [running.given[key] for key in (QUESTION, TWIN) if key in running.given]
+        entries = [running.run.given[key] for key in (QUESTION, TWIN) if key in running.run.given]
         answered = next((entry for entry in entries if entry in self._answers), None)
         if answered is None:
             return
         answer = self._answers[answered]
-        if answered == running.given[QUESTION]:  # or else it is withdrawn when the wait ends
+        if answered == running.run.given[QUESTION]:  # or else it is withdrawn when the wait ends
             end(running)
-        running.given = {**running.given, ANSWER: answer.action, ANSWERED: True}
+        running.run.given = {**running.run.given, ANSWER: answer.action, ANSWERED: True}
         running.state.runs[0].inputs[ANSWER] = answer_input(answer.action, answer.by, answer.via, answer.time)
 
 
 def end(running: Running) -> Path | None:
     """Make a run stop listening, and return the question that was still open."""
-    entry: Path | None = running.given.get(QUESTION)
+    entry: Path | None = running.run.given.get(QUESTION)
     if entry is not None:
-        running.given = {name: value for name, value in running.given.items() if name not in (QUESTION, TWIN)}
+        running.run.given = {name: value for name, value in running.run.given.items() if name not in (QUESTION, TWIN)}
     return entry
 
 

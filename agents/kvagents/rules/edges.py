@@ -16,17 +16,20 @@ from kvagents.rules.running import Running, Trouble
 def reached_edges(running: Running, facts: Facts, now: datetime) -> list[Edge]:
     """Update the marks and the timer of a rule's edges, and return those that trigger it now."""
     rule = running.rule
-    before, running.state.edges = running.state.edges, {}
+    before = running.state.edges
+    running.state.edges = {}
     if running.trouble is running.edge_trouble:
         running.trouble = None
     running.watch_clock(now)
-    reached, timers = [], []
+    reached = []
+    timers = []
     for edge in rule.edges:
         mark = before.get(edge.key)
         try:
             mark = _next_mark(rule, edge, mark, facts, now)
         except Unknown as error:
-            running.trouble = running.edge_trouble = Trouble(error.code, str(error))
+            running.trouble = Trouble(error.code, str(error))
+            running.edge_trouble = running.trouble
         else:
             if isinstance(mark, datetime) and mark > now:
                 timers.append(mark)
@@ -35,7 +38,7 @@ def reached_edges(running: Running, facts: Facts, now: datetime) -> list[Edge]:
                 mark = True
         if mark is not None:
             running.state.edges[edge.key] = mark
-    running.edge_at = min(timers, default=None)
+    running.timers.edge_at = min(timers, default=None)
     return reached
 
 

@@ -2,8 +2,16 @@
 
 ::
 
-    engine.hear(path, fact, now)            # for every change
+    engine.on_change(path, fact, now)       # for every change
     for act in engine.step(now): ...        # afterwards, and at engine.due()
+
+A change only marks the rules that depend on it as *dirty*. A step evaluates those, and the rules whose timers have
+expired. For example, with ``while: motion, linger: 2 min, do: {lamp: true}, else: {lamp: false}``::
+
+    time    input           step() returns      due() afterwards
+    10:00   motion = true   lamp = true         None
+    10:01   motion = false  nothing             10:03
+    10:03                   lamp = false        None
 
 ``replay`` runs recorded history through the same code.
 """
@@ -15,17 +23,20 @@ from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework.planning.stored_times import StoredTimes
-from kvagents.rules import meetings
+from kvagents.rules import deadlines, meetings
 from kvagents.rules.acts import Act, Acts
-from kvagents.rules.asking import QUESTION, TWIN
+from kvagents.rules.asking import QUESTION, TWIN, Asking
 from kvagents.rules.evaluation import Evaluator
+from kvagents.rules.executor import Executor
 from kvagents.rules.facts import MISSING, Fact, Facts, Unknown
 from kvagents.rules.outputs import Outputs
+from kvagents.rules.reconciler import Reconciler
+from kvagents.rules.recovery import Recovery
 from kvagents.rules.rule import AUTHOR, Aggregate, Rule
 from kvagents.rules.running import Running, Trigger, Trouble
 from kvagents.rules.state import Heard, State
 from kvagents.rules.steps import Steps
-from kvagents.rules.upkeep import Upkeep
+from kvagents.rules.tracing import trace
 from kvnode.core.path import Path
 from kvnode.data.holds import SafetyHold
 
@@ -51,8 +62,11 @@ class Engine:
         """The value of each path that the next one is compared with. It is kept while the path has a fault."""
         acts = Acts()
         self._outputs: Final = Outputs(self._rules, self.facts, acts.write)
-        self._upkeep: Final = Upkeep(self._outputs, self.facts)
-        self._steps: Final = Steps(self.facts, self._outputs, acts)
+        self._reconciler: Final = Reconciler(self._outputs, self.facts)
+        self._questions: Final = Asking()
+        executor = Executor(self.facts, self._outputs, acts, self._questions)
+        self._steps: Final = Steps(self.facts, self._outputs, acts, executor, self._questions)
+        self._recovery: Final = Recovery(self.facts, self._steps, executor)
         self._evaluator: Final = Evaluator(self._rules, self.facts, self._outputs, self._steps)
         self._triggers: list[_Firing] = []
         self._dirty: dict[Path, None] = {}
@@ -71,17 +85,18 @@ class Engine:
     # -- rules -------------------------------------------------------------------------------------------------
 
     def add(self, rule: Rule, state: State | None, now: datetime, *, may_be_outdated: bool = False) -> None:
-        """Add a rule, after its inputs have been passed to :meth:`hear`. `state` is None for a new rule."""
+        """Add a rule, after its inputs have been passed to :meth:`on_change`. `state` is None for a new rule."""
         running = Running(rule, State(done=now) if state is None else state, is_new=state is None)
         self._times = self._times or StoredTimes(now)
         if rule.path not in self._started_at:
             self._started_at[rule.path] = now
-            running.recall(self._times, now)
+            deadlines.recall(running, self._times, now)
             if may_be_outdated and state is not None:
                 running.distrust(now)
         running.read_times(self.facts, now)
-        for source in _followed_inputs(self._rules[rule.path].rule) if rule.path in self._rules else ():
-            self._dependents[source].pop(rule.path, None)
+        if rule.path in self._rules:
+            for source in _followed_inputs(self._rules[rule.path].rule):
+                self._dependents[source].pop(rule.path, None)
         self._rules[rule.path] = running
         for source in _followed_inputs(rule):
             self._dependents.setdefault(source, {})[rule.path] = None
@@ -93,7 +108,7 @@ class Engine:
         self._dirty[rule.path] = None
         self._outputs.begin(running)
         if state is not None:
-            self._steps.resume(running, now)
+            self._recovery.resume(running, now)
             self._resumed.append(running)
 
     def remove(self, path: Path, now: datetime) -> list[Act]:
@@ -126,21 +141,22 @@ class Engine:
         """Deactivate a rule as if its condition had ended, because this instance may no longer run it."""
         running = self._rules.get(path)
         if running is not None and running.state.active:
-            self._evaluator.flip(running, False, "this instance may no longer run it", now)
+            self._evaluator.deactivate(running, "this instance may no longer run it", now)
 
-    def overrule(self, path: Path, void: State, now: datetime) -> None:
+    def merge(self, path: Path, other: State, now: datetime) -> None:
         """Merge a deposed instance's state, and save the result over it. A run that only it has decided is undone."""
         running = self._rules[path]
         self._dirty[path] = None
-        if meetings.goes_on_from(running.rule, running.state, void, self._started_at[path]):
-            corrections = meetings.corrections(running, void, self._started_at[path])
-            self.add(running.rule, void, now)
-            self._steps.take_back(self._rules[path], corrections, now)
+        if meetings.continues_from(running.rule, running.state, other, self._started_at[path]):
+            corrections = meetings.corrections(running, other, self._started_at[path])
+            self.add(running.rule, other, now)
+            self._recovery.take_back(self._rules[path], corrections, now)
             self._outputs.reconsider(self._rules[path])
             return
-        meetings.take_facts(running, void, self._started_at[path])
-        if not running.steps and not running.rule.is_state and void.runs[:1] != running.state.runs[:1]:
-            running.state.finish = void.finish
+        meetings.take_facts(running, other, self._started_at[path])
+        last_runs_differ = other.runs[:1] != running.state.runs[:1]
+        if last_runs_differ and not running.run.steps and not running.rule.is_state:
+            running.state.finish = other.finish
             self._steps.abandon(running, now)
         running.saved = None
         self._evaluated.add(path)
@@ -149,7 +165,7 @@ class Engine:
         """Correct the commands that another instance of a state rule wrote during a partition."""
         running = self._rules[path]
         if running.rule.is_state:
-            self._upkeep.repair(running, now, only_own=True)
+            self._reconciler.repair(running, now, only_own=True)
 
     def holds(self, path: Path) -> list[SafetyHold]:
         """Return the safety holds that a rule wants to have in the tree."""
@@ -158,7 +174,9 @@ class Engine:
     def is_ignored(self, hold: SafetyHold, rule: Rule) -> bool:
         """Return True if the hold is for a device, but no agent enforces it."""
         is_device = any(write.command == hold.src != write.path for write in rule.writes)
-        return (is_device or hold.src in self._outputs.listeners) and not self._outputs.listeners.enforces(hold.src)
+        return (is_device or hold.src in self._outputs.device_agents) and not self._outputs.device_agents.enforces(
+            hold.src
+        )
 
     def shift(self, size: timedelta, now: datetime) -> None:
         """Note that the clock has been stepped, to `now`. Delays keep their length, and time without power counts."""
@@ -167,10 +185,10 @@ class Engine:
         step = self._times.step(size, now)
         self._outputs.shift(step)
         for path, running in self._rules.items():
-            running.shift(step)
+            deadlines.shift(running, step)
             self._started_at[path] += size
             if step.is_first_setting:
-                self._steps.end_if_late(running, now)
+                self._recovery.end_if_late(running, now)
             self._dirty[path] = None
 
     @property
@@ -203,7 +221,7 @@ class Engine:
             if running.trouble is None and self.facts[helper].trouble == MISSING.trouble:
                 return Trouble(Unknown.code, f"{helper} is missing")
         if running.trouble is None and running.rule.moves_doors and self._stepped_at is not None:
-            return self._upkeep.trouble(running, self._stepped_at)
+            return self._reconciler.trouble(running, self._stepped_at)
         return running.trouble
 
     def explain(self, path: Path, now: datetime) -> dict[str, Any]:
@@ -216,7 +234,7 @@ class Engine:
             "active": running.state.active,
             "cause": running.cause,
             "says": running.reason,
-            "inputs": running.record("", "", self.facts, now, {}).inputs,
+            "inputs": trace(running, "", "", self.facts, now, {}).inputs,
             "trouble": None if trouble is None else trouble.message,
             "next": running.due(now),
             "skipped": None if running.skipped is None else running.skipped.value(),
@@ -224,7 +242,9 @@ class Engine:
 
     # -- inputs ------------------------------------------------------------------------------------------------
 
-    def hear(self, path: Path, fact: Fact, now: datetime, *, is_event: bool = False, is_quiet: bool = False) -> None:
+    def on_change(
+        self, path: Path, fact: Fact, now: datetime, *, is_event: bool = False, is_quiet: bool = False
+    ) -> None:
         """Record the current value of a path.
 
         With `is_event`, it triggers rules even if it is unchanged. With `is_quiet`, it triggers none.
@@ -232,7 +252,8 @@ class Engine:
         before = self.facts[path]
         self.facts.take(path, fact, now)
         if not fact.trouble:
-            if not is_quiet and (is_event or self._last_values.get(path, fact.value) != fact.value):
+            is_trigger = is_event or self._last_values.get(path, fact.value) != fact.value
+            if is_trigger and not is_quiet:
                 age_s = 0.0 if fact.time is None else (now - fact.time).total_seconds()
                 elsewhere = fact.time if fact.is_remote else None
                 trigger = Trigger(
@@ -242,43 +263,39 @@ class Engine:
             self._last_values[path] = fact.value
         elif fact.value is not None:
             self._last_values.setdefault(path, fact.value)
-        self._outputs.heard(path, fact)
-        if before.dot != fact.dot and path in self._outputs.listeners:
+        self._outputs.on_change(path, fact)
+        if before.dot != fact.dot and path in self._outputs.device_agents:
             self._review(path)
         is_new = (before.dot, before.time, before.value) != (fact.dot, fact.time, fact.value)
         was_foreseen = is_new and path in self.facts.own_writes  # perhaps with another value
         if was_foreseen:
-            self.facts.own_writes.heard(path, fact.author)
+            self.facts.own_writes.on_change(path, fact.author)
         has_occurred = is_new and fact.at_rest is not None
-        if (
-            was_foreseen
-            or has_occurred
-            or (before.value, before.trouble, before.is_explained)
-            != (
-                fact.value,
-                fact.trouble,
-                fact.is_explained,
-            )
-        ):
-            chain = self._outputs.chains.leading_to(path, now, fact.value)
-            sources: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
-            for dependent in (rule for source in sources for rule in self._dependents.get(source, ())):
+        differs = (before.value, before.trouble, before.is_explained) != (fact.value, fact.trouble, fact.is_explained)
+        if was_foreseen or has_occurred or differs:
+            self._mark_dependents(path, fact, now)
+
+    def _mark_dependents(self, path: Path, fact: Fact, now: datetime) -> None:
+        chain = self._outputs.chains.leading_to(path, now, fact.value)
+        sources: list[Path | Aggregate] = [path, *self.facts.aggregates(path)]
+        for source in sources:
+            for dependent in self._dependents.get(source, ()):
                 running = self._rules[dependent]
                 is_following = running.rule.is_state or running.rule.computes or bool(running.rule.edges)
                 if is_following or running.awaits_inputs:
                     running.mark_dirty(chain if is_following else ())
                     self._dirty[dependent] = None
 
-    def hear_event(
-        self, path: Path, value: Any, now: datetime, author: str = "", *, only_on_trial: bool = False
-    ) -> None:
+    def on_event(self, path: Path, value: Any, now: datetime, author: str = "", *, only_on_trial: bool = False) -> None:
         """Trigger the rules that wait for events at `path`."""
         self._trigger(path, Trigger(value, None, is_event=True), now, author, only_on_trial=only_on_trial)
 
-    def hear_missed(self, rule: Path, seen: Mapping[Path, Any], now: datetime) -> None:
+    def trigger_missed(self, rule: Path, seen: Mapping[Path, Any], now: datetime) -> None:
         """Trigger one rule for each value of its ``when`` that differs from the last one that another host has seen."""
         running = self._rules[rule]
-        for path in (path for path in running.rule.when.values() if path in seen and path not in running.rule.weeks):
+        for path in running.rule.when.values():
+            if path not in seen or path in running.rule.weeks:
+                continue
             fact = self.facts[path]
             if fact.trouble:
                 self._last_values[path] = seen[path]  # it is compared once it can be trusted
@@ -289,13 +306,13 @@ class Engine:
         """Return the value with which the next one at a path is compared, or None."""
         return self._last_values.get(path)
 
-    def hear_record(self, path: Path, value: Any, *, is_void: bool = False) -> bool:
+    def on_record(self, path: Path, value: Any, *, is_fenced: bool = False) -> bool:
         """Note an entry below ``@.commands``. Returns True if a rule sets its output."""
-        return self._review(self._outputs.listeners.take(path, value, is_void=is_void))
+        return self._review(self._outputs.device_agents.take(path, value, is_fenced=is_fenced))
 
-    def hear_hidden_records(self, path: Path, values: Iterable[Any]) -> None:
+    def on_hidden_records(self, path: Path, values: Iterable[Any]) -> None:
         """Note the versions of an entry below ``@.commands`` that a conflict hides."""
-        self._outputs.listeners.take_hidden(path, values)
+        self._outputs.device_agents.take_hidden(path, values)
 
     def _review(self, command: Path) -> bool:
         device = self._outputs.device_at.get(command)
@@ -303,11 +320,11 @@ class Engine:
             self._outputs.to_review[device] = None
         return device is not None
 
-    def hear_question(self, entry: Path, value: Any, now: datetime) -> None:
+    def on_question(self, entry: Path, value: Any, now: datetime) -> None:
         """Note an entry below ``@.inbox``, and wake the run that waits for it."""
-        self._steps.asking.take(entry, value, now)
+        self._questions.take(entry, value, now)
         for path, running in self._rules.items():
-            if entry in (running.given.get(QUESTION), running.given.get(TWIN)):
+            if entry in (running.run.given.get(QUESTION), running.run.given.get(TWIN)):
                 self._dirty[path] = None
 
     def _trigger(
@@ -315,16 +332,16 @@ class Engine:
     ) -> None:
         chain = self._outputs.chains.leading_to(path, now, trigger.value)
         trigger = trigger._replace(path=path, is_foreign=not chain and author.startswith(AUTHOR))
-        dependents = (self._rules[dependent] for dependent in self._dependents.get(path, ()))
-        rules = [
-            one
-            for one in dependents
-            if path in one.rule.when.values() and path not in one.rule.weeks and one.rule.matches(trigger.value)
-        ]
-        if only_on_trial:
-            rules = [running for running in rules if running.rule.is_on_trial]
-        for running in (one for one in rules if one.rule.takes_first):
-            running.state.heard.setdefault(path, Heard(trigger.value, now))
+        rules = []
+        for dependent in self._dependents.get(path, ()):
+            running = self._rules[dependent]
+            rule = running.rule
+            is_triggered = path in rule.when.values() and path not in rule.weeks and rule.matches(trigger.value)
+            if not is_triggered or (only_on_trial and not rule.is_on_trial):
+                continue
+            rules.append(running)
+            if rule.takes_first:
+                running.state.heard.setdefault(path, Heard(trigger.value, now))
         if rules:
             self._triggers.append(_Firing(trigger, rules, chain))
 
@@ -332,14 +349,15 @@ class Engine:
 
     def due(self, now: datetime) -> datetime | None:
         """Return when :meth:`step` must be called next, unless an input changes first."""
-        times = (now if self.has_work else self._next_timer, self._upkeep.due())
-        return min((time for time in times if time is not None), default=None)
+        times = (now if self.has_work else self._next_timer, self._reconciler.due())
+        return min(filter(None, times), default=None)
 
     def step(self, now: datetime) -> list[Act]:
         """Evaluate the rules that are due, and return their actions. Call :meth:`changed` for the states to save."""
         self._stepped_at = now
         self.facts.own_writes.expire(now)
-        firings, self._triggers = self._triggers, []
+        firings = self._triggers
+        self._triggers = []
         if not firings:
             return self._evaluate(now)
         acts = []
@@ -353,7 +371,8 @@ class Engine:
         return acts
 
     def _evaluate(self, now: datetime) -> list[Act]:
-        paths, self._dirty = self._dirty, {}
+        paths = self._dirty
+        self._dirty = {}
         if self._next_timer is not None and self._next_timer <= now:
             paths |= {path: None for path, time in self._timers.items() if time <= now}
         explained = set(self.facts.explained)
@@ -369,10 +388,11 @@ class Engine:
         for computed in explained ^ self.facts.explained:  # the rules that lack it may have been evaluated first
             self._dirty |= self._dependents.get(computed, {})
         self._outputs.settle(now)
-        resumed, self._resumed = self._resumed, []
+        resumed = self._resumed
+        self._resumed = []
         for running in resumed:
-            self._upkeep.repair(running, now)
-        for device in self._upkeep.review(now):
+            self._reconciler.repair(running, now)
+        for device in self._reconciler.review(now):
             self._evaluated.update(running.rule.path for running in self._outputs.writers(device))
         acts = self._steps.take(now)
         self._evaluated.update(act.rule.path for act in acts)
@@ -389,16 +409,17 @@ class Engine:
 
     def changed(self) -> list[Path]:
         """Return the rules whose state has changed since the last call."""
-        found = []
-        evaluated, self._evaluated = {path for path in self._evaluated if path in self._rules}, set()
+        changed = []
+        evaluated = {path for path in self._evaluated if path in self._rules}
+        self._evaluated = set()
         outputs = {device for path in evaluated for device in self._rules[path].rule.devices}
         for path in evaluated | {rival.rule.path for output in outputs for rival in self._outputs.writers(output)}:
             running = self._rules[path]
             value = running.state.value()
             if value != running.saved:
                 running.saved = value
-                found.append(path)
-        return found
+                changed.append(path)
+        return changed
 
 
 def _followed_inputs(rule: Rule) -> tuple[Path | Aggregate, ...]:

@@ -296,12 +296,16 @@ def time_values(place: Place, names: Set[str], now: datetime) -> dict[str, Any]:
 
 def _fields(event: Any, names: Iterable[str]) -> Iterator[tuple[str, Any]]:
     """Yield those of the names, such as ``value.args.level``, that are fields of the event. A list reads as JSON."""
-    for name in names if isinstance(event, dict) else ():
-        found = event if name.startswith(FIELD) else None
+    if not isinstance(event, dict):
+        return
+    for name in names:
+        if not name.startswith(FIELD):
+            continue
+        content: Any = event
         for key in name.split(".")[1:]:
-            found = found.get(key) if isinstance(found, dict) else None
-        if found is not None:
-            yield name, json.dumps(found, default=str) if isinstance(found, list) else found
+            content = content.get(key) if isinstance(content, dict) else None
+        if content is not None:
+            yield name, json.dumps(content, default=str) if isinstance(content, list) else content
 
 
 def _fitted(fact: Fact, domain: Domain) -> Fact:

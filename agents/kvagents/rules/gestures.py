@@ -74,7 +74,8 @@ def signs_of_others(gesture: Gesture, facts: Facts, outputs: Outputs) -> frozens
 
 def is_over(running: Running, facts: Facts, outputs: Outputs, now: datetime) -> bool:
     """Return True if a rule's gesture must not go on. None outlasts a restart."""
-    gesture, start = running.rule.gesture, running.gesture_start
+    gesture = running.rule.gesture
+    start = running.gesture_start
     if gesture is None:
         return False
     if start is None or (gesture.awaits_release and now - start.time > LONGEST):

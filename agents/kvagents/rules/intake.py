@@ -47,7 +47,7 @@ class Intake:
         self._now: Final = now
         self._wake: Final = wake
         self._starting: Final = starting
-        self._heard: Final[dict[Path, object]] = {}
+        self._last_dots: Final[dict[Path, object]] = {}
         self._events: Final[OrderedDict[tuple[int, int], None]] = OrderedDict()
         """The last change at each path, and the IDs of recent events, because several rules report the same one."""
         self._early: dict[Hashable, Occurrence] | None = {}
@@ -59,26 +59,27 @@ class Intake:
 
     def end_startup(self) -> list[Occurrence]:
         """Stop holding events back, and return those that have come so far, the oldest first."""
-        early, self._early = self._early or {}, None
-        return sorted(early.values(), key=lambda one: (-one.age_s, one.number))
+        early = self._early or {}
+        self._early = None
+        return sorted(early.values(), key=lambda event: (-event.age_s, event.number))
 
     def take(self, inputs: Inputs, known: Mapping[str, Known], link: Link) -> None:
         """Pass the current inputs and their freshness to the engine."""
-        for name, one in known.items():
-            if one.change is not None:
-                self._hear(inputs, one.change, one, link)
+        for name, current in known.items():
+            if current.change is not None:
+                self._on_change(inputs, current.change, current, link)
                 continue
             path = as_path(name)
-            is_explained = one.is_explained or one.freshness is Quality.UNKNOWN
-            fact = replace(MISSING, is_explained=is_explained, at_rest=_at_rest(one))
+            is_explained = current.is_explained or current.freshness is Quality.UNKNOWN
+            fact = replace(MISSING, is_explained=is_explained, at_rest=_at_rest(current))
             before = self._engine.facts[path]
             has_changed = (before.is_explained, before.at_rest) != (fact.is_explained, fact.at_rest)
-            if self._heard.pop(path, None) is not None or has_changed:
-                self._engine.hear(path, fact, self._now(link))
+            if self._last_dots.pop(path, None) is not None or has_changed:
+                self._engine.on_change(path, fact, self._now(link))
 
-    def _hear(self, inputs: Inputs, change: Change, known: Known, link: Link) -> None:
-        is_new = self._heard.get(change.path) != change.dot
-        self._heard[change.path] = change.dot
+    def _on_change(self, inputs: Inputs, change: Change, known: Known, link: Link) -> None:
+        is_new = self._last_dots.get(change.path) != change.dot
+        self._last_dots[change.path] = change.dot
         point = inputs.point(str(change.path))
         is_event = is_new and point.is_event and known.change is not None
         is_sign_of_life = is_event and not self._starting and known.freshness is not Quality.STALE
@@ -96,24 +97,25 @@ class Intake:
             _at_rest(known),
         )
         is_quiet = point.is_release(known.value)
-        if is_event and not is_quiet and self._early is not None and _was_missed(change, link):
+        is_press = is_event and not is_quiet
+        if is_press and self._early is not None and _was_missed(change, link):
             self._early[change.dot.tick] = Occurrence(change.path, known.value, change.author, change.dot.tick)
             is_quiet = True
-        self._engine.hear(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet)
+        self._engine.on_change(change.path, fact, self._now(link), is_event=is_event, is_quiet=is_quiet)
 
     def listen(self, path: Path, inputs: Inputs, link: Link) -> Callable[[], None]:
         """Subscribe to every change and event at `path`, since polling `inputs` would merge quick changes."""
 
-        def hear(item: WatchItem) -> None:
+        def on_item(item: WatchItem) -> None:
             if isinstance(item, Change) and not item.deleted:
-                self._hear(inputs, item, inputs.now()[str(path)], link)
+                self._on_change(inputs, item, inputs.now()[str(path)], link)
             elif isinstance(item, EventItem):
-                self._hear_event(item, inputs.point(str(path)), link)
+                self._on_event(item, inputs.point(str(path)), link)
             self._wake.set()
 
-        return link.subscribe(path, hear)
+        return link.subscribe(path, on_item)
 
-    def _hear_event(self, event: EventItem, point: Point, link: Link) -> None:
+    def _on_event(self, event: EventItem, point: Point, link: Link) -> None:
         key = event.session, event.seq
         if key in self._events:
             return
@@ -122,14 +124,16 @@ class Intake:
             self._events.popitem(last=False)
         early = None if link.taken_over is None else self._early
         if (tick := echoed_tick(event.author)) is not None:
-            if early is not None and event.node == link.node and point.is_event and not point.is_release(event.value):
+            if early is None or event.node != link.node:
+                return
+            if point.is_event and not point.is_release(event.value):
                 early[tick] = Occurrence(event.path, event.value, event.author, tick)
         elif point.repeats_a_write(event.author):
             return
         elif early is not None:
             early[key] = Occurrence(event.path, event.value, event.author, event.seq, event.age)
         else:
-            self._engine.hear_event(event.path, event.value, self._now(link), event.author)
+            self._engine.on_event(event.path, event.value, self._now(link), event.author)
 
 
 async def follow_pattern(aggregate: Aggregate, inputs: Inputs, link: Link, stack: AsyncExitStack) -> None:
@@ -137,7 +141,7 @@ async def follow_pattern(aggregate: Aggregate, inputs: Inputs, link: Link, stack
     complete = anyio.Event()
     members: set[Path] = set()
 
-    def hear(item: WatchItem) -> None:
+    def on_item(item: WatchItem) -> None:
         if isinstance(item, Change) and aggregate.matches(item.path) and item.path not in members:
             members.add(item.path)
             if len(members) <= MAX_MEMBERS:
@@ -145,7 +149,7 @@ async def follow_pattern(aggregate: Aggregate, inputs: Inputs, link: Link, stack
         elif not isinstance(item, Change):
             complete.set()
 
-    stack.callback(link.subscribe(aggregate.pattern.prefix, hear, below=True))
+    stack.callback(link.subscribe(aggregate.pattern.prefix, on_item, below=True))
     await complete.wait()
     if len(members) > MAX_MEMBERS:
         raise Failed("too_many", f"{aggregate} matches {len(members)} values, the limit is {MAX_MEMBERS}")

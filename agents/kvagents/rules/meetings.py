@@ -2,6 +2,9 @@
 
 What the other host did as the only lead has happened, and so has a question that a person may have seen. Those are
 facts, which this host takes over. What it did beside this host's instance is a decision, which is made again here.
+
+For example, attic lowers a setpoint from 21 to 7 for an open window, and loses power. cellar starts on an older copy,
+runs the same rule, and notes 7 as the value to restore. When attic returns, cellar takes over its note of 21.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ from kvagents.rules.state import State
 from kvnode.core.path import Path
 
 
-def goes_on_from(rule: Rule, own: State, other: State, started: datetime) -> bool:
+def continues_from(rule: Rule, own: State, other: State, started: datetime) -> bool:
     """Return True if a rule continues from the `other` state. This instance has run since `started`."""
     known = {run.time for run in own.runs}
     if not other.runs or other.runs[0].time in known:
@@ -58,11 +61,12 @@ def take_facts(running: Running, other: State, started: datetime) -> None:
             own.earlier[path] = other.earlier.get(path, stored)
     running.unsure_notes = {}
     has_started_alone = running.unsure_until is not None
-    if has_started_alone and other.since == own.since and other.waits is not None and other.waits < started:
+    was_waiting_there = other.waits is not None and other.waits < started
+    if has_started_alone and other.since == own.since and was_waiting_there:
         own.waits = other.waits  # its ``for`` or ``linger`` has begun there
     question = question_of(other) or _answered_question(own, other)
-    if question is not None and running.given.get(QUESTION) not in (None, question):
-        running.given = {**running.given, TWIN: question}
+    if question is not None and running.run.given.get(QUESTION) not in (None, question):
+        running.run.given = {**running.run.given, TWIN: question}
 
 
 def question_of(state: State) -> Path | None:
@@ -88,11 +92,8 @@ def _borrowed_notes(own: State, other: State) -> dict[Path, object]:
     notes = {}
     for path, value in other.earlier.items():
         loan = other.wants.get(path)
-        if (
-            loan is not None
-            and not loan.is_restored
-            and path in own.earlier
-            and own.earlier[path] in (None, loan.value)
-        ):
+        if loan is None or loan.is_restored:
+            continue
+        if path in own.earlier and own.earlier[path] in (None, loan.value):
             notes[path] = value
     return notes

@@ -73,10 +73,10 @@ class Outline:
             return
         for helper in rule.helpers:
             self._found["helpers"][str(helper)] += step
-        for found in rule.found:
-            self._found["by_room"][str(found.device)] += step
-            if found.needs_name:
-                self._found["by_name"][str(found.device)] += step
+        for match in rule.found:
+            self._found["by_room"][str(match.device)] += step
+            if match.needs_name:
+                self._found["by_name"][str(match.device)] += step
         for how, counts in self._found.items():
             devices = sorted(device for device, count in counts.items() if count)
             link.facts(**{how: devices[:MAX_FOUND] or None})

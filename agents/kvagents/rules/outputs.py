@@ -4,7 +4,14 @@ A step only records its values, with :meth:`Outputs.want`. :meth:`Outputs.settle
 it is at each device, and sends those values. A value that takes effect replaces the older ones that conflict with it.
 A wish takes effect when it is sent, and a command once the device's agent has carried it out.
 
-That agent has the last word: it knows of people's choices, and enforces holds. ``upkeep`` follows its answers.
+That agent has the last word: it knows of people's choices, and enforces holds. The ``reconciler`` follows it.
+
+For example, two state rules set one blind, and the wind rule has the higher rank::
+
+    event               bid of shade    bid of wind     sent
+    the sun comes out   30                              30
+    the wind rises      30, held        100             100
+    the wind drops      30                              30
 """
 
 from __future__ import annotations
@@ -17,8 +24,8 @@ from kvagents.framework.planning.habits import MAIN
 from kvagents.framework.planning.stored_times import ClockStep
 from kvagents.rules.arbiter import Arbiter, Bid, winners
 from kvagents.rules.chains import Chains
+from kvagents.rules.device_agents import DeviceAgents
 from kvagents.rules.facts import Fact, Facts
-from kvagents.rules.listeners import Listeners
 from kvagents.rules.rule import AUTHOR, Rule, Write
 from kvagents.rules.running import Running
 from kvagents.rules.state import State, Want
@@ -39,7 +46,7 @@ class Outputs:
         self._rules: Final = rules
         self._facts: Final = facts
         self._queue: Final = queue
-        self.listeners: Final = Listeners(facts)
+        self.device_agents: Final = DeviceAgents(facts)
         self.chains: Final = Chains()
         self.device_at: Final[dict[Path, Path]] = {}
         """The device behind each command path that a rule writes to."""
@@ -57,16 +64,17 @@ class Outputs:
 
     def begin(self, running: Running) -> None:
         """Register a rule's outputs, and take earlier manual changes into account."""
-        rule, state = running.rule, running.state
+        rule = running.rule
+        state = running.state
         paths = {write.path for write in rule.writes}  # the rule may have been edited
         state.wants = {path: want for path, want in state.wants.items() if path in paths}
         for write in rule.writes:
             self._writers.setdefault(write.device, {})[rule.path] = None
             self.device_at[write.command] = write.device
             self.to_review[write.device] = None
-            self.heard(write.command, self._facts[write.command])
+            self.on_change(write.command, self._facts[write.command])
 
-    def heard(self, path: Path, fact: Fact) -> None:
+    def on_change(self, path: Path, fact: Fact) -> None:
         """Record a write as a manual change if no rule made it. For a device, only its agent's record counts."""
         if path not in self.device_at or fact.time is None or fact.trouble == "missing":
             return
@@ -76,7 +84,7 @@ class Outputs:
     def shift(self, step: ClockStep) -> None:
         """Keep the durations across a step of the clock."""
         self.chains.clear()
-        self.listeners.shift(step)
+        self.device_agents.shift(step)
         for command, time in self._manual_at.items():
             self._manual_at[command] = step.past(time)
         self.to_review.update(dict.fromkeys(self._writers))
@@ -93,14 +101,14 @@ class Outputs:
         for running in self.writers(device):
             for write in running.rule.devices.get(device, ()):
                 want = running.state.wants.get(write.path)
-                if want is not None and not (want.is_hold and write.command in self.listeners):
+                if want is not None and not (want.is_hold and write.command in self.device_agents):
                     bids.append(Bid(running, write, want))
         return bids
 
     def in_force(self, device: Path, now: datetime) -> list[Bid]:
         """Return the bids that say what the rules want at a device."""
         bids = self.bids(device)
-        times = [self.listeners.decided_at(bid.write.command) for bid in bids if bid.want.replaced]
+        times = [self.device_agents.decided_at(bid.write.command) for bid in bids if bid.want.replaced]
         return Arbiter(bids, now).in_force(max(filter(None, times), default=None))
 
     def held_back_by(self, running: Running, write: Write, now: datetime) -> str | None:
@@ -137,8 +145,8 @@ class Outputs:
             command = self._facts[write.command]
             is_by_twin = command.is_remote and command.author == rule.author
             is_reaction = command.time is not None and since <= command.time <= since + REACTION_TIME
-            is_helper = write.command == write.path and write.command not in self.listeners
-            has_had_effect = is_helper or (write.is_action and self.listeners.have_carried_out(write.command))
+            is_helper = write.command == write.path and write.command not in self.device_agents
+            has_had_effect = is_helper or (write.is_action and self.device_agents.have_carried_out(write.command))
             if is_by_twin and is_reaction and has_had_effect:
                 done.add(write.path)
         return frozenset(done)
@@ -160,7 +168,7 @@ class Outputs:
 
     def chosen_at(self, command: Path) -> datetime | None:
         """Return when a person last chose a value for the output that takes these commands."""
-        return self.listeners.chosen_at(command) if command in self.listeners else self._manual_at.get(command)
+        return self.device_agents.chosen_at(command) if command in self.device_agents else self._manual_at.get(command)
 
     # -- the value below the loans -----------------------------------------------------------------------------
 
@@ -173,18 +181,18 @@ class Outputs:
             before = self._facts.before_race(running.rule, write.path)
             return self._facts[write.path].value if before is None else before
         wishes = [
-            bid for bid in self.in_force(write.device, now) if self.listeners.will_grant(bid.write, bid.want, now)
+            bid for bid in self.in_force(write.device, now) if self.device_agents.will_grant(bid.write, bid.want, now)
         ]
         unechoed = [bid for bid in self.bids(write.device) if self._is_on_its_way(bid, now)]
         for bid in (*unechoed, *wishes):
             if (value := _implied(bid, write)) is not None:
                 return value
-        return self.listeners.own_value(write, now)
+        return self.device_agents.own_value(write, now)
 
     def _is_on_its_way(self, bid: Bid, now: datetime) -> bool:
         command = bid.write.command
         written = self._facts[command].time
-        if bid.want.held or bid.want.postponed or self.listeners.is_held(command, now):
+        if bid.want.held or bid.want.postponed or self.device_agents.is_held(command, now):
             return False
         return self.is_unechoed(command) and (written is None or written < bid.want.time)
 
@@ -212,7 +220,7 @@ class Outputs:
             if ends_loan or (before.time != want.time and old.conflicts_with(bid)):
                 old.drop()
         running.state.wants[write.path] = want
-        if want.is_hold and write.command in self.listeners:
+        if want.is_hold and write.command in self.device_agents:
             bid.update(held=False)
 
     def end(self, running: Running, devices: Container[Path]) -> None:
@@ -227,7 +235,7 @@ class Outputs:
                 if want is None or (bid := Bid(running, write, want)).is_loan:
                     continue
                 bid.drop()
-                is_enforced = want.is_hold and write.command in self.listeners  # then it goes back by itself
+                is_enforced = want.is_hold and write.command in self.device_agents  # then it goes back by itself
                 if not want.held and not is_enforced:
                     ended.append(bid)
 
@@ -257,13 +265,13 @@ class Outputs:
     def _settle(self, device: Path, ended: list[Bid], now: datetime) -> None:
         bids = []
         for bid in self.bids(device):
-            if self._is_over(bid, ended, now):
+            if self._has_expired(bid, ended, now):
                 bid.drop()
             else:
                 bids.append(bid)
         arbiter = Arbiter(bids, now)
         for bid in bids:
-            if not bid.want.held and (bid.is_claim or bid.is_loan) and arbiter.blocker(bid):
+            if not bid.want.held and bid.is_lasting and arbiter.blocker(bid):
                 bid.update(held=True, postponed=None)
                 self.to_review[device] = None
         due = [bid for bid in arbiter.due(ended) if not bid.is_paused(now)]
@@ -278,28 +286,29 @@ class Outputs:
             if bid in caused:
                 self.grant(bid, arbiter, now)
             else:
-                bid.update(after=self.listeners.choices(bid.write.command), is_withheld=True)
+                bid.update(after=self.device_agents.choices(bid.write.command), is_withheld=True)
 
-    def _is_over(self, bid: Bid, ended: list[Bid], now: datetime) -> bool:
+    def _has_expired(self, bid: Bid, ended: list[Bid], now: datetime) -> bool:
         """Return True for a single bid that has waited too long, or that has only echoed a claim which has ended."""
         want = bid.want
-        if want.time == now or bid.is_claim or bid.is_loan:
+        if want.time == now or bid.is_lasting:
             return False
         if not want.held:
             return not bid.can_wait and any(gone.agrees_with(bid) for gone in ended)
         chosen_at = self._chosen_at(bid)
-        if bid.needs_cause or want.is_restored or (chosen_at is not None and chosen_at > want.time):
+        has_newer_choice = chosen_at is not None and chosen_at > want.time
+        if bid.needs_cause or want.is_restored or has_newer_choice:
             return True
-        return not bid.can_wait and now - want.time > self.listeners.command_age(bid.write.command)
+        return not bid.can_wait and now - want.time > self.device_agents.command_age(bid.write.command)
 
     def grant(self, bid: Bid, arbiter: Arbiter, now: datetime) -> None:
         """Carry out a bid whose turn has come, unless ``hands`` postpones it or a loan covers it."""
         command = bid.write.command
-        if not bid.want.is_wish and self._must_stand(bid, arbiter, now):
+        if not bid.want.is_wish and self._needs_wish(bid, arbiter, now):
             bid.update(is_wish=True)
         until = self.hands_off_until(bid)
         if arbiter.cover(bid) is not None:
-            is_refused = not bid.want.is_wish and self.listeners.is_held(command, now)
+            is_refused = not bid.want.is_wish and self.device_agents.is_held(command, now)
             if not (bid.needs_cause or bid.want.is_restored or is_refused):
                 self.take_effect(bid, now)
             elif not bid.is_claim:
@@ -309,14 +318,14 @@ class Outputs:
             self.to_review[bid.write.device] = None
         else:
             self.send(bid, now)
-            if bid.want.is_wish or command not in self.listeners:
+            if bid.want.is_wish or command not in self.device_agents:
                 self.take_effect(bid, now)
 
-    def _must_stand(self, bid: Bid, arbiter: Arbiter, now: datetime) -> bool:
+    def _needs_wish(self, bid: Bid, arbiter: Arbiter, now: datetime) -> bool:
         """Return True if a command goes out as a wish: to outlast a hold, or to keep up a claim of the same value."""
         if bid.needs_cause or bid.is_loan:
             return False
-        if self.listeners.is_held(bid.write.command, now):
+        if self.device_agents.is_held(bid.write.command, now):
             return bid.want.is_scheduled
         return any(claim.agrees_with(bid) for claim in arbiter.claims)
 
@@ -335,12 +344,16 @@ class Outputs:
             is_newer = bid.want.time < other.want.time <= now
             if other.running is bid.running or is_newer or not other.conflicts_with(bid):
                 continue
-            if other.is_claim or other.is_loan:
-                if not other.want.held and not (other.is_loan and is_covered):
+            if other.is_lasting:
+                is_covering_loan = other.is_loan and is_covered
+                if not other.want.held and not is_covering_loan:
                     _replace(other, now)
-            elif bid.is_claim and arbiter.blocker(other) and (other.want.held or other.is_mid_run):
+                continue
+            is_unfinished = other.want.held or other.is_mid_run
+            is_given_back = bid.want.is_restored and other.is_mid_run and other.agrees_with(bid)
+            if bid.is_claim and is_unfinished and arbiter.blocker(other):
                 other.update(held=True)
-            elif not (bid.want.is_restored and other.is_mid_run and other.agrees_with(bid)):
+            elif not is_given_back:
                 other.drop()
         if not bid.want.is_hold and not bid.want.is_restored:
             self._lend(bid)
@@ -349,10 +362,11 @@ class Outputs:
 
     def send(self, bid: Bid, now: datetime) -> None:
         """Write a bid's value. It must not replace a hold that the device's agent has yet to see."""
-        running, write = bid.running, bid.write
+        running = bid.running
+        write = bid.write
         if bid.want.is_wish and bid.want.after is None:
-            bid.update(after=self.listeners.known_choices(write.command), is_withheld=False)
-        if self.listeners.has_unseen_hold(write.command, now):
+            bid.update(after=self.device_agents.known_choices(write.command), is_withheld=False)
+        if self.device_agents.has_unseen_hold(write.command, now):
             if not bid.want.is_wish:
                 bid.drop()
             return
@@ -368,7 +382,7 @@ class Outputs:
     def _author_of(self, bid: Bid) -> str:
         """Mark a wish. It is a lapse if its rule, or one that would override it, has ended for lack of inputs."""
         rule = bid.rule
-        if not bid.want.is_wish or bid.write.command not in self.listeners:
+        if not bid.want.is_wish or bid.write.command not in self.device_agents:
             return rule.author
         after = bid.want.after or ()
         if any(other.state.lapsed and other.rule.priority >= rule.priority for other in self.writers(bid.write.device)):
@@ -378,7 +392,7 @@ class Outputs:
 
 def _replace(bid: Bid, now: datetime) -> None:
     """End a bid in favour of a newer one. A claim or a loan keeps its place in the order."""
-    if bid.is_claim or bid.is_loan:
+    if bid.is_lasting:
         bid.update(held=False, postponed=None, replaced=now, after=bid.want.after or ())
     else:
         bid.drop()

@@ -53,7 +53,7 @@ class OwnWrites:
             if value is not ABSENT:
                 self._shared[path] = OwnWrite(value, now, rule.author)
 
-    def heard(self, path: Path, author: str) -> None:
+    def on_change(self, path: Path, author: str) -> None:
         """Note a new write in the tree. One by these rules may be older than their last."""
         if path in self._shared and agent_of(author) != agent_of(self._shared[path].author):
             del self._shared[path]

@@ -73,21 +73,27 @@ class Record:
 
     def note(self, value: Any, written: datetime | None, now: datetime, *, is_event: bool = False) -> None:
         """Extend the record to `now`, at which the value can be trusted. Each report of an event is a change."""
-        time, reported = now.timestamp(), (written or now).timestamp()
+        time = now.timestamp()
+        reported = (written or now).timestamp()
         is_report = reported != self.reported or value != self.value
         if value != self.value or (is_event and is_report):
             self.changed = reported if SET_SINCE_S <= reported < time else time
         if self.period_s and isinstance(value, (int, float)):
             if is_report and self.value is not None and self.time <= reported < time:  # it has arrived late
                 self._summarise(value, reported, is_report)
-                self.value, self.time, is_report = value, reported, False
+                self.value = value
+                self.time = reported
+                is_report = False
             self._summarise(value, time, is_report)
-        self.value, self.time, self.reported = value, time, reported
+        self.value = value
+        self.time = time
+        self.reported = reported
 
     def _summarise(self, value: float, time: float, is_report: bool) -> None:
         before = self.value
         if not isinstance(before, (int, float)) or abs(time - self.time) > max(self.period_s / 10, _MIN_GAP_S):
-            self.began, self.summaries = time, {}
+            self.began = time
+            self.summaries = {}
             self._summary(self._number(time), value)
             return
         for number in range(max(self._number(self.time), self._number(time) - _PARTS), self._number(time) + 1):
@@ -112,7 +118,8 @@ class Record:
     def _summary(self, number: int, value: float) -> _Summary:
         """Return a summary, with `value` within its range."""
         summary = self.summaries.setdefault(number, _Summary(value, value))
-        summary.low, summary.high = min(summary.low, value), max(summary.high, value)
+        summary.low = min(summary.low, value)
+        summary.high = max(summary.high, value)
         return summary
 
     def result(self, how: str) -> float | None:
@@ -123,12 +130,13 @@ class Record:
             return None
         oldest = self._number(self.time - self.period_s + self._width_s / 2)
         summaries = [summary for number, summary in self.summaries.items() if number >= oldest]
+        length_s = sum(summary.length_s for summary in summaries)
         results = {
-            "sum_over": sum(one.total for one in summaries),
-            "mean_over": sum(one.area for one in summaries) / (sum(one.length_s for one in summaries) or 1),
-            "min_over": min(one.low for one in summaries),
-            "max_over": max(one.high for one in summaries),
-            "change_over": sum(one.change for one in summaries),
+            "sum_over": sum(summary.total for summary in summaries),
+            "mean_over": sum(summary.area for summary in summaries) / (length_s or 1),
+            "min_over": min(summary.low for summary in summaries),
+            "max_over": max(summary.high for summary in summaries),
+            "change_over": sum(summary.change for summary in summaries),
         }
         return round(results[how], 9)
 

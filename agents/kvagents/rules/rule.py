@@ -301,7 +301,7 @@ class Rule:
         """The author recorded with the rule's writes."""
         return AUTHOR + ".".join(map(str, self.path[2:]))
 
-    @property
+    @cached_property
     def is_state(self) -> bool:
         """True for a rule that stays active for a period, false for one that acts on a trigger."""
         return not self.when and not self.edges and not self.at and not self.computes

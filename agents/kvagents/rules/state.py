@@ -152,8 +152,8 @@ class TracedRun:
 
 def input_of(what: object, fact: Fact) -> dict[str, Any]:
     """Describe an input for the trace."""
-    found = {"of": str(what), "value": fact.value, "time": fact.time, "author": fact.author, "trouble": fact.trouble}
-    return {key: value for key, value in found.items() if value not in (None, "") or key == "value"}
+    fields = {"of": str(what), "value": fact.value, "time": fact.time, "author": fact.author, "trouble": fact.trouble}
+    return {key: value for key, value in fields.items() if value not in (None, "") or key == "value"}
 
 
 def answer_input(action: str, by: str, via: str, time: datetime) -> dict[str, Any]:
@@ -221,7 +221,7 @@ class State:
             "lapsed": self.lapsed,
             "repeat": self.repeat and self.repeat.entry(),
             "earlier": {str(path): value for path, value in self.earlier.items()},
-            "heard": {str(path): one._asdict() for path, one in self.heard.items()},
+            "heard": {str(path): last._asdict() for path, last in self.heard.items()},
             "past": self.past,
             "edges": dict(self.edges),
         }
@@ -247,7 +247,7 @@ class State:
                 repeat=PendingSteps.from_entry(value["repeat"]) if "repeat" in value else None,
                 earlier=_paths(value.get("earlier")),
                 heard={
-                    path: Heard(one["value"], _time(one["time"])) for path, one in _paths(value.get("heard")).items()
+                    path: Heard(last["value"], _time(last["time"])) for path, last in _paths(value.get("heard")).items()
                 },
                 past=dict(value.get("past", {})),
                 edges=dict(value.get("edges", {})),
@@ -267,7 +267,7 @@ def _time(value: Any) -> datetime:
 
 
 def _paths(value: Mapping[str, Any] | None) -> dict[Path, Any]:
-    return {Path.parse(path): found for path, found in (value or {}).items()}
+    return {Path.parse(path): item for path, item in (value or {}).items()}
 
 
 Run = TracedRun  # its former name

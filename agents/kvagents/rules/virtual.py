@@ -56,7 +56,7 @@ class VirtualHouse:
         self.now = off_until or self.now
         self._values.update(changes or {})
         for path, fact in self._values.items():
-            self.engine.hear(path, fact, self.now)
+            self.engine.on_change(path, fact, self.now)
         self.begin(list(self._rules.values()), {path: state for path, state in states.items() if state is not None})
 
     def tell(
@@ -72,12 +72,12 @@ class VirtualHouse:
     ) -> None:
         """Set a value, and run the rules. It may have been `written` before now."""
         self._values[path] = fact = Fact(value, written or self.now, author, trouble)
-        self.engine.hear(path, fact, self.now, is_event=is_event, is_quiet=is_quiet)
+        self.engine.on_change(path, fact, self.now, is_event=is_event, is_quiet=is_quiet)
         self._step()
 
     def send(self, path: Path, value: Any) -> None:
         """Send an event, and run the rules."""
-        self.engine.hear_event(path, value, self.now)
+        self.engine.on_event(path, value, self.now)
         self._step()
 
     def value(self, path: Path) -> Any:
@@ -106,15 +106,15 @@ class VirtualHouse:
             path = places.get(command, command)
             if value is ABSENT:
                 self._values.pop(path, None)
-                self.engine.hear(path, MISSING, self.now)
+                self.engine.on_change(path, MISSING, self.now)
                 continue
             self.done.append(Done(self.now, act.rule.name, path, value))
             for place, author in ((command, act.rule.author), (path, act.rule.author if path == command else "device")):
                 self._values[place] = fact = Fact(value, self.now, author)
-                self.engine.hear(place, fact, self.now)
+                self.engine.on_change(place, fact, self.now)
         for path, value in act.events:
             self.done.append(Done(self.now, act.rule.name, path, value, is_event=True))
-            self.engine.hear_event(path, value, self.now)
+            self.engine.on_event(path, value, self.now)
 
 
 def _engine() -> Engine:

@@ -11,7 +11,7 @@ import pytest
 from kvagents.framework.claims.process import Process
 from kvagents.framework.cli.named_entries import open_errors
 from kvagents.framework.link import Link
-from kvagents.rules import house
+from kvagents.rules import cleanup
 from kvagents.rules.agent import Rules
 from kvagents.rules.home_assistant import Entities, translate
 from kvnode.client import ABSENT
@@ -264,7 +264,7 @@ async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatc
     tree = VirtualNode({RULE: FOLLOW, **{f"{group}.r{n}": FOLLOW | {"in": f"room{n}"} for n in range(10)}})
     async with running(Rules(), tree):
         await anyio.sleep(10)
-        monkeypatch.setattr(house, "values_below", reads := AsyncMock(wraps=house.values_below))
+        monkeypatch.setattr(cleanup, "values_below", reads := AsyncMock(wraps=cleanup.values_below))
         await change(tree, group, {"hands": 5}, 10)
         assert reads.await_count == 2  # the entries and the states
 

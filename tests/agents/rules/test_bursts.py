@@ -110,7 +110,7 @@ def engine_with(do, **values) -> Engine:
     (rule,) = plan({"door": {"in": "home", "when": "bell", "do": do}}, sources={"home.door": door}).bindings.values()
     engine = Engine()
     for name, value in values.items():
-        engine.hear(Path.parse(f"home.{name}"), Fact(value, NOW, dot="attic:1"), NOW)
+        engine.on_change(Path.parse(f"home.{name}"), Fact(value, NOW, dot="attic:1"), NOW)
     engine.add(rule, None, NOW)
     return engine
 
@@ -123,24 +123,24 @@ def writes(engine: Engine, after_s: float) -> list[str]:
 def test_a_write_that_never_arrives_is_forgotten(after_s, count):
     engine = engine_with({"rings": {"expr": "rings + 1"}}, rings=0)
     for now in (NOW, NOW + timedelta(seconds=after_s)):
-        engine.hear_event(BELL, True, now)
+        engine.on_event(BELL, True, now)
         (act,) = engine.step(now)
     assert act.writes == {Path.parse("home.rings"): count}
 
 
 def test_a_step_waits_for_a_flag_to_be_cleared_even_if_it_was_never_reported_as_set():
     engine = engine_with([{"busy": True}, "until not busy", {"lamp": True}], busy=False)
-    engine.hear_event(BELL, True, NOW)
+    engine.on_event(BELL, True, NOW)
     assert writes(engine, 0) == ["home.busy"]
-    engine.hear(Path.parse("home.busy"), Fact(False, NOW, "person", dot="attic:3"), NOW)
+    engine.on_change(Path.parse("home.busy"), Fact(False, NOW, "person", dot="attic:3"), NOW)
     assert writes(engine, 0.1) == ["home.lamp"]
 
 
 @pytest.mark.parametrize(("outcome", "paths"), [("sent", ["home.lamp"]), ("failed", ["home.door.set", "home.lamp"])])
 def test_an_action_that_the_other_side_has_carried_out_is_left_out(outcome, paths):
     engine = engine_with({"door": True, "lamp": True})
-    engine.hear(BELL, Fact(True, NOW, "knx/house", is_remote=True), NOW, is_event=True)
-    engine.hear(COMMAND, Fact(True, NOW, "rules/house.door", dot="cellar:7", is_remote=True), NOW)
+    engine.on_change(BELL, Fact(True, NOW, "knx/house", is_remote=True), NOW, is_event=True)
+    engine.on_change(COMMAND, Fact(True, NOW, "rules/house.door", dot="cellar:7", is_remote=True), NOW)
     record = {"last": {"dot": "cellar:7", "outcome": outcome}}
-    engine.hear_record(Path.parse(f"@.commands.knx.house.{COMMAND}"), record)
+    engine.on_record(Path.parse(f"@.commands.knx.house.{COMMAND}"), record)
     assert writes(engine, 0) == paths

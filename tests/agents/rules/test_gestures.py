@@ -32,7 +32,7 @@ class Room(VirtualHouse):
         for key in ("down", "up", "stop", "arrow", "down_hold"):
             path = f"home.remote.{key}"
             sources[path] = Source("mqtt/a", P(path), kind="button", event=True, device=PartOf(P("home.remote")))
-            self.engine.hear(P(path), Fact(trouble="missing", at_rest=False), self.now)
+            self.engine.on_change(P(path), Fact(trouble="missing", at_rest=False), self.now)
         shared = {"use": {"level": f"home.{target}.brightness"}, "repeat": "400 ms", "until": "home.remote.stop"}
         rules: dict[str, Any] = {"scene": {"when": "home.scene", "do": {"home.large.brightness": 70}}}
         for key, step in STEPS.items():
@@ -41,7 +41,7 @@ class Room(VirtualHouse):
         self.begin(plan(rules, sources=sources, about=about).bindings.values())
 
     def press(self, key: str, then_s: float = 0.1) -> None:
-        self.engine.hear(P(f"home.remote.{key}"), Fact(True, self.now, at_rest=False), self.now, is_event=True)
+        self.engine.on_change(P(f"home.remote.{key}"), Fact(True, self.now, at_rest=False), self.now, is_event=True)
         self.wait(then_s)
 
     def wait(self, seconds: float) -> None:

@@ -30,7 +30,7 @@ def step_clock(home: House, **by: float) -> None:
 def test_a_change_that_arrives_late_triggers_nothing(more, runs):
     home = House({"door": {"in": "home", "when": "button", "do": {"opener": True}, **more}}, button=0)
     for press, complaint in ((1, None), (2, None if runs else "late")):
-        home.engine.hear(P("home.button"), Fact(press, home.now - timedelta(seconds=73)), home.now)
+        home.engine.on_change(P("home.button"), Fact(press, home.now - timedelta(seconds=73)), home.now)
         home.advance(home.now)
         assert trouble(home) == complaint
     assert len(home.log()) == runs

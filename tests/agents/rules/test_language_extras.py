@@ -89,7 +89,7 @@ def test_expressions_read_the_fields_of_an_event():
 def test_an_input_that_is_only_read_during_a_run_wakes_no_rule():
     rule = {"if": "home.lux < 20", "do": {"home.lamp": True}}
     home = House({"dusk": {"at": "sunset", **rule}, "door": {"when": "home.door", **rule}}, lux=50, door=False)
-    home.engine.hear(Path.parse("home.lux"), Fact(10), home.now)
+    home.engine.on_change(Path.parse("home.lux"), Fact(10), home.now)
     assert home.engine.due(home.now) > home.now
     home.set("01:00", "home.door", True)
     assert home.log() == ["01:00:00 home.lamp = True"]

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from kvagents.rules.evaluation import MAX_CHAIN, MAX_RUNS_A_MINUTE, SUSPENSION
 from kvagents.rules.facts import Fact
+from kvagents.rules.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE, SUSPENSION
 from kvagents.rules.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
@@ -208,7 +208,7 @@ def lamp_with_hands():
 
 
 def record(home, **decision):
-    home.engine.hear_record(Path.parse("@.commands.knx.house.home.hall.lamp.set"), {"choice": None, **decision})
+    home.engine.on_record(Path.parse("@.commands.knx.house.home.hall.lamp.set"), {"choice": None, **decision})
 
 
 @pytest.mark.parametrize(("is_choice", "acts_at"), [(True, "11:00"), (False, "10:10")])
@@ -272,7 +272,7 @@ def test_a_circle_through_another_agents_rules_is_stopped():
 def test_a_suspended_rule_drops_the_rest_of_a_burst():
     home = House({"door": {"in": "home", "when": "bell", "do": [{"opener": True}, "3 s", {"opener": False}]}})
     for _ in range(MAX_RUNS_A_MINUTE + 2):
-        home.engine.hear_event(Path.parse("home.bell"), True, home.now, "rules/other.ring")
+        home.engine.on_event(Path.parse("home.bell"), True, home.now, "rules/other.ring")
     home.until("00:05")
     assert home.value(Path.parse("home.opener")) is False
 

@@ -131,7 +131,7 @@ class Observer:
         for path, value in act.events:
             if path.is_below(NOTIFY) or asks(path, value):
                 keep_unsent(self._links[rule.path], path, value, rule.author)
-            self._engine.hear_event(path, value, now, rule.author, only_on_trial=True)
+            self._engine.on_event(path, value, now, rule.author, only_on_trial=True)
         act.events = []
 
     async def run(self) -> None:

@@ -2,6 +2,9 @@
 
 A command path holds only its last write. So a wish is written again when something else has replaced it in vain, and
 it is marked as ended when no rule backs it any more. A door gets no second write: its rule has an error instead.
+
+For example, a rule wishes a lamp on, and another rule's command to switch it off fails. The command path now says
+"off", which no rule wants any more. The review drops the failed command, and writes the wish again.
 """
 
 from __future__ import annotations
@@ -25,12 +28,12 @@ NOT_MOVED: Final = "not_moved"
 """The code of the error for a door that is not where an active rule wants it."""
 
 
-class Upkeep:
+class Reconciler:
     """Reviews the devices of one engine."""
 
     def __init__(self, outputs: Outputs, facts: Facts) -> None:
         self._outputs: Final = outputs
-        self._listeners: Final = outputs.listeners
+        self._device_agents: Final = outputs.device_agents
         self._facts: Final = facts
         self._timers: Final[dict[Path, datetime]] = {}
 
@@ -49,7 +52,7 @@ class Upkeep:
                 if bid.running.state.wants.get(bid.write.path) is not bid.want or bid.want.held:
                     continue
                 if bid.want.postponed is not None:
-                    self._mind_hands(bid, bid.want.postponed, now)
+                    self._review_postponed(bid, bid.want.postponed, now)
                 elif not bid.want.is_done and (not bid.want.is_wish or bid.needs_cause):
                     self._follow_outcome(bid, now)
             wishes = [bid for bid in outputs.in_force(device, now) if bid.want.is_wish]
@@ -63,10 +66,10 @@ class Upkeep:
     def _wake_at(self, device: Path, time: datetime) -> None:
         self._timers[device] = min(time, self._timers.get(device, time))
 
-    def _mind_hands(self, bid: Bid, until: datetime, now: datetime) -> None:
+    def _review_postponed(self, bid: Bid, until: datetime, now: datetime) -> None:
         """Carry out a postponed value once ``hands`` is over, or ``kv release`` has ended it."""
         parts = bid.rule.devices[bid.write.device]
-        is_released = any(self._listeners.is_released(part.command, since=bid.want.time) for part in parts)
+        is_released = any(self._device_agents.is_released(part.command, since=bid.want.time) for part in parts)
         if until > now and not is_released:
             self._wake_at(bid.write.device, until)
         elif bid.needs_cause:
@@ -78,14 +81,14 @@ class Upkeep:
     def _follow_outcome(self, bid: Bid, now: datetime) -> None:
         """Let a command take effect once it is carried out, and forget it if it is not."""
         command = bid.write.command
-        result = self._listeners.final_result(command) if self._is_in_tree(bid) else None
+        result = self._device_agents.final_result(command) if self._is_in_tree(bid) else None
         if result is None or bid.want.is_withheld:
             return
         if bid.want.is_wish:
             bid.update(is_done=result.is_carried_out)
         elif result.is_carried_out:
             self._outputs.take_effect(bid, now)
-        elif bid.want.is_scheduled and not bid.needs_cause and self._listeners.is_held(command, now):
+        elif bid.want.is_scheduled and not bid.needs_cause and self._device_agents.is_held(command, now):
             self._outputs.grant(bid, Arbiter(self._outputs.bids(bid.write.device), now), now)
         else:
             self._forget(bid, now)
@@ -95,7 +98,7 @@ class Upkeep:
         outputs = self._outputs
         failed.drop()
         for wish in outputs.in_force(failed.write.device, now):
-            is_displaced = wish.conflicts_with(failed) and self._listeners.is_outdated(wish.write.command)
+            is_displaced = wish.conflicts_with(failed) and self._device_agents.is_outdated(wish.write.command)
             if is_displaced and wish.want.is_wish and not wish.needs_cause:
                 outputs.send(wish, now)
         if failed.is_loan:
@@ -112,30 +115,32 @@ class Upkeep:
             return False
         if not bid.needs_cause:
             return True
-        is_recent = now - bid.want.time <= self._listeners.command_age(bid.write.command)
+        is_recent = now - bid.want.time <= self._device_agents.command_age(bid.write.command)
         return is_recent and not bid.want.is_done and not bid.want.is_withheld
 
     def _resend(self, wish: Bid, now: datetime) -> None:
         """Write a wish again, if something else has replaced it and has had no lasting effect."""
-        command, want = wish.write.command, wish.want
+        command = wish.write.command
+        want = wish.want
         if want.after is None or self._outputs.is_unechoed(command) or not self._may_repeat(wish, now):
             return
         if want.replaced is not None:
-            if self._listeners.is_left_to_rules(command, want.after) and not wish.needs_cause:
+            if self._device_agents.is_left_to_rules(command, want.after) and not wish.needs_cause:
                 wish.update(replaced=None)
                 self._outputs.send(wish, now)
             return
         present = self._facts[command]
         mark = Mark.of(present.author)
-        is_void = False  # a deposed instance's wish, which the device's agent ignores
+        is_fenced = False  # a deposed instance's wish, which the device's agent ignores
         if mark.intent is Intent.WISH:
-            if unmarked(present.author).partition(".")[0] != wish.rule.author.partition(".")[0]:
+            is_by_other_agent = unmarked(present.author).partition(".")[0] != wish.rule.author.partition(".")[0]
+            if is_by_other_agent:
                 return
-            is_void = present.is_remote and not self._listeners.have_admitted(command)
+            is_fenced = present.is_remote and not self._device_agents.have_admitted(command)
             is_same = present.value == want.value and {*want.after} <= {*mark.after} and ENDED not in mark.after
-            if is_same and not is_void:
+            if is_same and not is_fenced:
                 return
-        if is_void or (not wish.needs_cause and self._listeners.awaits_wish(command, want.after)):
+        if is_fenced or (not wish.needs_cause and self._device_agents.awaits_wish(command, want.after)):
             self._outputs.send(wish, now)
 
     def _withdraw(self, running: Running, write: Write, wishes: list[Bid], now: datetime) -> None:
@@ -149,14 +154,17 @@ class Upkeep:
         present = self._facts[command]
         mark = Mark.of(present.author)
         is_own_wish = mark.intent is Intent.WISH and unmarked(present.author) == running.rule.author
-        if not is_own_wish or ENDED in mark.after or present.time is None or not self._listeners.keeps_wish(command):
+        if not is_own_wish or ENDED in mark.after:
+            return
+        if present.time is None or not self._device_agents.keeps_wish(command):
             return
         ended = Bid(running, write, Want(present.value, present.time))
         if ended.needs_cause or any(wish.conflicts_with(ended) for wish in wishes):
             return  # the device's agent ends it
-        result = self._listeners.final_result(command)
-        expires = present.time + self._listeners.command_age(command)
-        if (result is None or result.outcome is Outcome.SENT) and present.time <= now < expires:
+        result = self._device_agents.final_result(command)
+        expires = present.time + self._device_agents.command_age(command)
+        is_unconfirmed = result is None or result.outcome is Outcome.SENT
+        if is_unconfirmed and present.time <= now < expires:
             self._wake_at(write.device, expires)
             return
         author = Mark(Intent.WISH, (*mark.after, ENDED)).on(running.rule.author)
@@ -196,9 +204,10 @@ class Upkeep:
         return None
 
     def _is_left_behind(self, bid: Bid, now: datetime) -> bool:
-        write, want = bid.write, bid.want
+        write = bid.write
+        want = bid.want
         reading = self._facts[write.path]
-        if reading.trouble or not self._listeners.is_left_to_rules(write.command, want.after or ()):
+        if reading.trouble or not self._device_agents.is_left_to_rules(write.command, want.after or ()):
             return False
         if not want.is_withheld and self._is_under_way(bid, now):
             return False
@@ -211,11 +220,11 @@ class Upkeep:
     def _is_under_way(self, bid: Bid, now: datetime) -> bool:
         """Return True if the door may still arrive, or if its agent reports on it."""
         command = bid.write.command
-        if command not in self._listeners or self._outputs.is_unechoed(command):
+        if command not in self._device_agents or self._outputs.is_unechoed(command):
             return True
         if not self._is_in_tree(bid):
             return False
-        result = self._listeners.final_result(command)
+        result = self._device_agents.final_result(command)
         if result is None or (result.outcome is Outcome.FAILED and result.took is not None):
             return True
         return result.is_carried_out and now - bid.want.time < timedelta(seconds=TRAVEL_S)

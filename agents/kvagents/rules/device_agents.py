@@ -24,7 +24,7 @@ class _Record(NamedTuple):
     """The time of a person's last choice. It stays when a rule or the end of a hold ends that, but not at a release."""
 
 
-class Listeners:
+class DeviceAgents:
     """The agents that take wishes and holds, by the command path that they listen to."""
 
     def __init__(self, facts: Facts) -> None:
@@ -34,12 +34,13 @@ class Listeners:
         self._carried_out: Final[dict[Path, str]] = {}
         """The ID of the last command that has reached each device. This covers actions too, which take no wishes."""
 
-    def take(self, path: Path, value: Any, *, is_void: bool = False) -> Path:
+    def take(self, path: Path, value: Any, *, is_fenced: bool = False) -> Path:
         """Note a record, or that it is gone. Returns its command path.
 
-        A deposed lead's record `is_void`. A choice that only its rules have ended is still in force.
+        A deposed lead's record `is_fenced`. A choice that only its rules have ended is still in force.
         """
-        agent, command = Path(path[len(COMMANDS) :][:2]), Path(path[len(COMMANDS) + 2 :])
+        agent = Path(path[len(COMMANDS) :][:2])
+        command = Path(path[len(COMMANDS) + 2 :])
         last = Last.from_record(value)
         if last is not None and last.result.is_carried_out:
             self._carried_out[command] = last.dot
@@ -47,7 +48,7 @@ class Listeners:
             records = self._records.setdefault(command, {})
             known = records.get(agent)
             has_same_choice = known is not None and known.decision.choice and known.decision.since == decision.since
-            if is_void and has_same_choice and not decision.choice:
+            if is_fenced and has_same_choice and not decision.choice:
                 return command
             records[agent] = _Record(decision, last, _time_of_choice(decision, known))
         elif command in self._records:
@@ -68,7 +69,7 @@ class Listeners:
 
     def choices(self, command: Path) -> tuple[str, ...]:
         """Return the IDs of the choices that are in force."""
-        return tuple(sorted({one.decision.choice for one in self._of(command) if one.decision.choice}))
+        return tuple(sorted({record.decision.choice for record in self._of(command) if record.decision.choice}))
 
     def chosen_at(self, command: Path) -> datetime | None:
         """Return when a person last chose a value for the device, as its agent has judged."""
@@ -97,7 +98,7 @@ class Listeners:
 
     def enforces(self, command: Path) -> bool:
         """Return True if an agent enforces some safety hold, be it one of a higher rank."""
-        return any(one.decision.safety is not None for one in self._of(command))
+        return any(record.decision.safety is not None for record in self._of(command))
 
     def is_held(self, command: Path, now: datetime) -> bool:
         """Return True if a hold or a safety rule keeps the rules from the device."""
@@ -109,7 +110,9 @@ class Listeners:
         """Return True if the command path has a hold that waits for the device's agent."""
         present = self._facts[command]
         hold_s = Mark.of(present.author).hold_s
-        if not hold_s or present.time is None or command not in self or self.have_heard(command):
+        if not hold_s or present.time is None:
+            return False
+        if command not in self or self.have_received(command):
             return False
         return now < present.time + timedelta(seconds=hold_s)
 
@@ -128,12 +131,13 @@ class Listeners:
 
     def own_value(self, write: Write, now: datetime) -> Any:
         """Return the value that a part has or is about to get, leaving out safety holds and refused commands."""
-        reading, command = self._facts[write.path], self._facts[write.command]
+        reading = self._facts[write.path]
+        command = self._facts[write.command]
         is_newer = command.time is not None and (reading.time is None or command.time > reading.time)
         if write.command not in self:
             return command.value if is_newer else reading.value
         is_recent = command.time is not None and now - command.time <= self.command_age(write.command)
-        is_pending = is_newer and is_recent and not self.have_heard(write.command)
+        is_pending = is_newer and is_recent and not self.have_received(write.command)
         if is_pending and Mark.of(command.author).intent is Intent.COMMAND and not self.is_held(write.command, now):
             return command.value
         goals = [record.decision.goal for record in self._of(write.command) if record.decision.goal is not None]
@@ -142,8 +146,10 @@ class Listeners:
     def awaits_wish(self, command: Path, after: tuple[str, ...]) -> bool:
         """Return True if an agent would carry out a wish, and has finished with the write at `command`."""
         return any(
-            one.decision.admits(after) and one.decision.outdated is None and _is_over(one, self._facts[command])
-            for one in self._of(command)
+            record.decision.admits(after)
+            and record.decision.outdated is None
+            and _is_over(record, self._facts[command])
+            for record in self._of(command)
         )
 
     def is_outdated(self, command: Path) -> bool:
@@ -164,13 +170,15 @@ class Listeners:
                 return record.last.result
         return None
 
-    def have_heard(self, command: Path) -> bool:
+    def have_received(self, command: Path) -> bool:
         """Return True if an agent has recorded an outcome for the write at `command`."""
-        return any(one.last is not None and one.last.dot == self._facts[command].dot for one in self._of(command))
+        return any(
+            record.last is not None and record.last.dot == self._facts[command].dot for record in self._of(command)
+        )
 
     def have_admitted(self, command: Path) -> bool:
         """Return True if an agent has heard the write at `command`, and has not refused it as a deposed lead's."""
-        return self.have_heard(command) and self.final_result(command) != DEPOSED
+        return self.have_received(command) and self.final_result(command) != DEPOSED
 
     def have_carried_out(self, command: Path) -> bool:
         """Return True if an agent has sent its device the write at `command`."""
