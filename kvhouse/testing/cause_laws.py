@@ -13,6 +13,8 @@ from .mechanism_laws import ARRIVED, TRAVEL_S
 from .wiring import Channel, Move
 
 OUTPUTS: Final = ("relay", "setpoint", "action", "blind", "tilt", "door", "pulse", "group")
+BLIND_ANSWER_S: Final = 120.0
+"""Some blinds report only when they have arrived, so a command is not repeated before this time."""
 LOOK_S: Final = 15.0
 """The longest time between two looks at the errors."""
 
@@ -53,7 +55,7 @@ LAWS: Final = (writes_have_causes, causes_have_writes)
 
 
 def _fits(output: Demands, cause: Cause, write: Move) -> bool:
-    if not cause.time <= write.time <= cause.until + _wait_s(output.channel):
+    if not cause.time <= write.time <= cause.until + _wait_s(output.channel, cause):
         return False
     if cause.sensor and output.is_cut_from_rules(cause.time, write.time):
         return False
@@ -76,8 +78,10 @@ def _wanted_lately(output: Demands, time: float) -> list[Any]:
     return [*output.wanted(time), *output.wanted(time - 1)]
 
 
-def _wait_s(channel: Channel) -> float:
-    """Return the time for which a write may rightly wait: slats wait for their blind."""
+def _wait_s(channel: Channel, cause: Cause) -> float:
+    """Return the time for which a write may rightly wait: slats wait for their blind, and a silent blind gets time."""
+    if channel.role == "blind" and any(cause.time <= write.time <= cause.until for write in channel.ignored):
+        return BLIND_ANSWER_S
     return 3 * TRAVEL_S if channel.role == "tilt" else 0.0
 
 
@@ -164,7 +168,7 @@ def _wrong_states(output: Demands) -> Iterator[str]:
     channel = output.channel
     if channel.role in ("action", "door", "pulse"):
         return
-    periods = [(cause.time, cause.until + _wait_s(channel)) for cause in causes_of(output)]
+    periods = [(cause.time, cause.until + _wait_s(channel, cause)) for cause in causes_of(output)]
     periods += [(move.time, output.deadline(move.time)) for move in _edges(channel) if move.cause == "hand"]
     for time in sorted({output.journal.end, *(until for _, until in periods)}):
         if time > output.journal.end or any(begin <= time < until for begin, until in periods):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import tempfile
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
 from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
 from functools import cache
@@ -275,7 +275,7 @@ class House:
         with installed(self._kinds):
             self._authority.grant(derived_rights(self._agents, self._entries))
 
-    def start_soon(self, errand: Callable[[], Awaitable[None]]) -> None:
+    def start_soon(self, errand: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Do something beside the story. It must end by itself."""
         self._tasks.start_soon(errand)
 

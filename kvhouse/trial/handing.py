@@ -57,7 +57,7 @@ class RunningTrial:
         await require_configuration(link)
         entries = (await read_tree(link)).values
         if not HouseTrial.of(entries).is_on:
-            raise usage("there is no trial; to start hand_over, add trial: true to house.yaml and apply it")
+            raise usage("there is no trial; to start one, add trial: true to house.yaml and apply it")
         surveyed = survey(entries)
         tree = {SOURCES / path: source.value() for path, source in surveyed.points.items()}
         with link.limit():
