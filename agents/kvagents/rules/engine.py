@@ -133,10 +133,12 @@ class Engine:
         running = self._rules[path]
         self._dirty[path] = None
         if meetings.goes_on_from(running.rule, running.state, void, self._started_at[path]):
+            corrections = meetings.corrections(running, void, self._started_at[path])
             self.add(running.rule, void, now)
+            self._steps.take_back(self._rules[path], corrections, now)
             self._outputs.reconsider(self._rules[path])
             return
-        meetings.take_facts(running, void)
+        meetings.take_facts(running, void, self._started_at[path])
         if not running.steps and not running.rule.is_state and void.runs[:1] != running.state.runs[:1]:
             running.state.finish = void.finish
             self._steps.abandon(running, now)
@@ -287,6 +289,10 @@ class Engine:
     def hear_record(self, path: Path, value: Any, *, is_void: bool = False) -> bool:
         """Note an entry below ``@.commands``. Returns True if a rule sets its output."""
         return self._review(self._outputs.listeners.take(path, value, is_void=is_void))
+
+    def hear_hidden_records(self, path: Path, values: Iterable[Any]) -> None:
+        """Note the versions of an entry below ``@.commands`` that a conflict hides."""
+        self._outputs.listeners.take_hidden(path, values)
 
     def _review(self, command: Path) -> bool:
         device = self._outputs.device_at.get(command)
