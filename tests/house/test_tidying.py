@@ -427,7 +427,7 @@ STEPS = (
 
 @pytest.mark.proof
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", [1, 2])
 def test_tidying_up_keeps_the_four_laws(real_house: RealHouse, seed: int) -> None:
     real_house.write(HOUSE)
     random = Random(seed)

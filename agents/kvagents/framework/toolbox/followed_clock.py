@@ -1,4 +1,4 @@
-"""Applies the rule of :mod:`~kvagents.framework.planning.stored_times` to the clock of a running binding."""
+"""Applies the rule of :mod:`kvagents.framework.planning.stored_times` to the clock of a running binding."""
 
 from __future__ import annotations
 
