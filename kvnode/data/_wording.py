@@ -21,8 +21,8 @@ from typing import Any, Final, NamedTuple
 from kvnode.core.path import Path, PathError
 
 from ._channels import CHANNELS
-from ._devices import Device, Devices, find_devices
-from ._devices.naming import readable
+from .device_model import Device, Devices, find_devices
+from .device_model.naming import readable
 from .errors import ErrorRecord
 from .hosts import HOST_DOWN
 from .points import Points
