@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import anyio
 import pytest
 
-from kvhouse.testing import play
+from kvhouse.testing import House, play, run_house
+from kvnode.core.path import Path
+from kvnode.data._trial import HELD_BACK, TRIAL, HandOver
 
 pytestmark = pytest.mark.slow
 
@@ -101,3 +104,23 @@ def test_a_oneshot_does_not_take_a_position_for_seconds() -> None:
         expect outcome of home.west is failed
     """
     assert pulses(house("gpio", steps, "mode: oneshot, t_on: 0.5")) == 0
+
+
+def test_a_trial_shows_the_door_and_hands_it_over_with_its_relay() -> None:
+    async def story(home: House) -> None:
+        position = Path.parse("home.west.position")
+        await home.add_host("pi")
+        await home.load({"@.trial": True})
+        await home.add_device("bus", "mqtt", "pi")
+        door = await home.wire("door", str(position), "bus", {"contacts": 1})
+        await anyio.sleep(12)
+        async with home.client() as kv:
+            assert (await kv.get(position)).value == 100
+            assert await kv.command("home.west", 0) == HELD_BACK
+            await kv.set(TRIAL / position, HandOver(position, (position,)).value())
+            await anyio.sleep(5)
+            assert door.writes == []
+            await kv.command("home.west", 0)
+        assert len(door.writes) == 1
+
+    run_house(story)

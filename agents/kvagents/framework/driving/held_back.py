@@ -26,8 +26,13 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-async def hold_back(link: Link, output: Output, read: Callable[[], Awaitable[Any]] | None = None) -> None:
-    """Refuse commands until cancelled. The outcome also keeps a later hand-over from carrying them out."""
+async def hold_back(
+    link: Link,
+    output: Output,
+    read: Callable[[], Awaitable[Any]] | None = None,
+    meanwhile: Callable[[], Awaitable[None]] = anyio.sleep_forever,
+) -> None:
+    """Refuse commands until `meanwhile` returns. The outcome also keeps a later hand-over from carrying them out."""
     record = replace(await link.outputs.recall(output), decision=None)
     link.outputs.let_go(output)
     link.outputs.save(output.src, record)
@@ -45,7 +50,7 @@ async def hold_back(link: Link, output: Output, read: Callable[[], Awaitable[Any
     try:
         if read is not None and output.state is not None:
             await _read_state(link, output, read)
-        await anyio.sleep_forever()
+        await meanwhile()
     finally:
         unsubscribe()
 

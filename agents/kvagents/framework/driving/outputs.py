@@ -29,6 +29,8 @@ from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import Writer, write_all
 from kvnode.client import ABSENT, Client, KvError, NotFound, Refused, Sibling
 from kvnode.core.path import Path
+from kvnode.data.device_model.doors import POSITION
+from kvnode.data.device_model.model import DoorWiring
 from kvnode.data.holds import MANUAL, Decision
 from kvnode.data.outcomes import COMMANDS, Last
 
@@ -103,6 +105,8 @@ class Outputs:
         """The outputs whose present write moves a door. No queue on its way may keep it."""
         self.derived: Final[dict[Path, Any]] = {}
         """The readings of groups that follow from their members. They are shown in place of those from the bus."""
+        self.doors: Final[dict[Path, DoorWiring | None]] = {}
+        """The doors of the relays that a trial has held back."""
         self.trial: Final = FollowedTrial()
         self.holds: Final = FollowedHolds()
         self.devices: Final = FollowedDevices()
@@ -232,7 +236,9 @@ class Outputs:
     def names(self, output: Output) -> tuple[Path | None, ...]:
         """Return the paths by which an output can be handed over in a trial."""
         input = self.inputs.get(output.path)
-        return output.path, output.src, output.state if input is None else input.dest
+        door = self.doors.get(output.path)
+        partner = (input or output).details.relay if door is None else door.door / (POSITION,)
+        return output.path, output.src, output.state if input is None else input.dest, partner
 
     def let_go(self, output: Output) -> None:
         """Forget who decides about an output, and its record."""
