@@ -11,6 +11,7 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kvagents.framework.planning.deadband import is_number
+from kvagents.framework.readings.feed import Feed
 from kvnode.core.path import Path
 from kvnode.data.sources import Quality
 
@@ -34,7 +35,23 @@ def position_of(positions: Sequence[float]) -> int:
     return min(max(round(fmean(positions)), 1), 99)
 
 
-async def follow_blinds(link: Link, entry: Path, members: Sequence[Path], show: Callable[[Any], None]) -> None:
+async def follow_members(link: Link, entry: Path, wiring: GroupWiring, on_value: Callable[[Any], None]) -> None:
+    """Pass each derived reading to the group's feed, if it has one, and to `on_value`, until cancelled."""
+
+    def show(value: Any) -> None:
+        input = link.outputs.inputs.get(entry)
+        feed = None if input is None else link.open_feeds.get(input.dest)
+        if isinstance(feed, Feed):
+            feed.show(value)
+        on_value(value)
+
+    if wiring.is_cover:
+        await _follow_blinds(link, entry, wiring.members, show)
+    else:
+        await _follow_switches(link, wiring.members, show)
+
+
+async def _follow_blinds(link: Link, entry: Path, members: Sequence[Path], show: Callable[[Any], None]) -> None:
     """Show the members' position in place of the one that the bus reports for the group, until cancelled."""
     try:
         async with link.inputs({str(path): path for path in members}) as inputs:
@@ -55,7 +72,7 @@ async def follow_blinds(link: Link, entry: Path, members: Sequence[Path], show: 
         link.reporter.trust(entry, topic=_MEMBERS)
 
 
-async def follow_switches(link: Link, members: Sequence[Path], show: Callable[[Any], None]) -> None:
+async def _follow_switches(link: Link, members: Sequence[Path], show: Callable[[Any], None]) -> None:
     """Show a group as on when a member comes on, and as off when the last one goes off, until cancelled.
 
     In between, a write to the group counts, because a member without a state address does not report its effect.
