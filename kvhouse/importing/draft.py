@@ -18,7 +18,7 @@ STATE: Final = "state"
 _ENTRANCES: Final = ("garage", "gate", "door")
 
 
-class Part(NamedTuple):
+class DraftPart(NamedTuple):
     """A value of an entity. `own` has its kind, its unit and ``set``. Home Assistant shows it in `shown_unit`."""
 
     name: str
@@ -36,7 +36,7 @@ class Entity:
     section: str
     id: str
     about: dict[str, Any]
-    parts: list[Part]
+    parts: list[DraftPart]
     notes: list[str]
 
     @property
@@ -44,12 +44,12 @@ class Entity:
         """The place of the entity in the tree."""
         return HOME / tuple(self.id.split("."))
 
-    def path_of(self, part: Part) -> Path:
+    def path_of(self, part: DraftPart) -> Path:
         """Return the path of one of its parts."""
         return self.path if part.name == STATE else self.path / (part.name,)
 
 
-Convert = Callable[[str, Mapping[str, Any]], tuple[Iterable[Part], Iterable[str]]]
+Convert = Callable[[str, Mapping[str, Any]], tuple[Iterable[DraftPart], Iterable[str]]]
 """Returns the parts of an entity of a domain, and the features that they lack. Raises ValueError."""
 
 

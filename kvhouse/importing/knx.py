@@ -12,7 +12,7 @@ from kvagents.knx.datapoints import address_pattern, kind_of, type_number
 from kvagents.modbus.importing.draft import flag, number, require_known
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, mapping, require_readable, seconds
 from kvagents.rules.home_assistant.triggers import TELEGRAM
-from kvhouse.importing.draft import STATE, Draft, Part
+from kvhouse.importing.draft import STATE, Draft, DraftPart
 from kvnode.data.device_classes import BINARY_KINDS, meaning_of
 from kvnode.data.kinds import kinds
 from kvnode.data.text.host_port import join_host
@@ -118,7 +118,7 @@ class _Settings:
         self.used |= {low, high}
         return {ours: number(self.given, key) for ours, key in (("min", low), ("max", high)) if key in self.given}
 
-    def part(self, name: str, command: str, state: str, kind: str | None, dpt: str, **more: Any) -> Iterator[Part]:
+    def part(self, name: str, command: str, state: str, kind: str | None, dpt: str, **more: Any) -> Iterator[DraftPart]:
         """Yield the part whose addresses are at the keys `command` and `state`, if it has any.
 
         Like Home Assistant, it asks only a state address for its value, since actuators may obey other answers.
@@ -140,7 +140,7 @@ class _Settings:
             "respond": True if address and flag(self.given, "respond_to_read") else None,
             "read": self._read_s() if state_address else None if kind in ("move", "button") else False,
         }
-        yield Part(name, _present(own), "knx", _present(binding) | more, shown_unit)
+        yield DraftPart(name, _present(own), "knx", _present(binding) | more, shown_unit)
 
     def address(self, key: str) -> str | None:
         first, *passive = listed(self.get(key)) or [None]
@@ -164,7 +164,7 @@ def _unit_of(dpt: str) -> str | None:
     return None if transcoder is None else transcoder.unit or None
 
 
-def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[Part], list[str]]:
+def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[DraftPart], list[str]]:
     settings = _Settings(given)
     parts = list(_DOMAINS[domain](settings)) if domain in _DOMAINS else []
     rest = sorted(given.keys() - settings.used - _COSMETIC)
@@ -174,7 +174,7 @@ def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[Part], list[st
     return parts, [*settings.notes, *([f"lacks {', '.join(rest)}"] if rest else [])]
 
 
-def _binary_sensor(settings: _Settings) -> Iterator[Part]:
+def _binary_sensor(settings: _Settings) -> Iterator[DraftPart]:
     kind = BINARY_KINDS.get(str(settings.get("device_class")))
     known = kinds()[kind].knx if kind else None
     more = settings.inverted("invert")
@@ -186,7 +186,7 @@ def _binary_sensor(settings: _Settings) -> Iterator[Part]:
     return _with_telegrams(parts) if counts_presses or flag(settings.given, "ignore_internal_state") else parts
 
 
-def _with_telegrams(parts: Iterator[Part]) -> Iterator[Part]:
+def _with_telegrams(parts: Iterator[DraftPart]) -> Iterator[DraftPart]:
     """Add the part that has each telegram. The state stays a value of its own, which is read at the start."""
     for part in parts:
         yield part
@@ -195,7 +195,7 @@ def _with_telegrams(parts: Iterator[Part]) -> Iterator[Part]:
         yield part._replace(name=TELEGRAM, own=own, binding=binding | {"each_telegram": True, "category": "diagnostic"})
 
 
-def _typed(settings: _Settings, name: str, command: str, state: str, dpt: str) -> Iterator[Part]:
+def _typed(settings: _Settings, name: str, command: str, state: str, dpt: str) -> Iterator[DraftPart]:
     """A type with a kind of its own is converted to that kind's unit. Any other keeps the unit of Home Assistant."""
     kind, unit = kind_of(dpt), settings.get("unit_of_measurement", _unit_of(dpt))
     meant = meaning_of(str(settings.get("device_class", "")), str(unit or ""), is_setting=bool(command)).kind
@@ -209,32 +209,32 @@ def _typed(settings: _Settings, name: str, command: str, state: str, dpt: str) -
     return settings.part(name, command, state, kind, dpt, unit=None if is_usual else unit)
 
 
-def _sensor(settings: _Settings) -> Iterator[Part]:
+def _sensor(settings: _Settings) -> Iterator[DraftPart]:
     parts = _typed(settings, STATE, "", "state_address", type_number(settings.get("type")))
     settings.used.add("always_callback")
     return _with_telegrams(parts) if flag(settings.given, "always_callback") else parts
 
 
-def _number(settings: _Settings) -> Iterator[Part]:
+def _number(settings: _Settings) -> Iterator[DraftPart]:
     for part in _settable(None)(settings):
         is_converted = part.shown_unit is not None
         yield part if is_converted else part._replace(own=part.own | settings.limits("min", "max"))
 
 
-def _settable(dpt: str | None) -> Callable[[_Settings], Iterator[Part]]:
+def _settable(dpt: str | None) -> Callable[[_Settings], Iterator[DraftPart]]:
     return lambda settings: _typed(settings, STATE, "address", "state_address", type_number(settings.get("type", dpt)))
 
 
-def _weather(settings: _Settings) -> Iterator[Part]:
+def _weather(settings: _Settings) -> Iterator[DraftPart]:
     for name, dpt in _WEATHER.items():
         yield from _typed(settings, name, "", f"address_{name}", dpt)
 
 
-def _switch(settings: _Settings) -> Iterator[Part]:
+def _switch(settings: _Settings) -> Iterator[DraftPart]:
     return settings.part(STATE, "address", "state_address", "switch", "1.001", **settings.inverted("invert"))
 
 
-def _light(settings: _Settings) -> Iterator[Part]:
+def _light(settings: _Settings) -> Iterator[DraftPart]:
     yield from settings.part(STATE, "address", "state_address", "light", "1.001")
     yield from settings.part("brightness", *_pair("brightness"), "brightness", "5.001")
     mode = str(settings.get("color_temperature_mode", "absolute")).lower()
@@ -248,7 +248,7 @@ def _pair(name: str) -> tuple[str, str]:
     return f"{name}_address", f"{name}_state_address"
 
 
-def _cover(settings: _Settings) -> Iterator[Part]:
+def _cover(settings: _Settings) -> Iterator[DraftPart]:
     """Home Assistant counts both position and tilt from closed, and KNX from open. The kind cover turns it round."""
     settings.used.add("move_short_address")
     stop = "stop_address" if "stop_address" in settings.given else "move_short_address"
@@ -266,7 +266,7 @@ def _cover(settings: _Settings) -> Iterator[Part]:
     yield from settings.part("tilt", *_pair("angle"), "percent", "5.001", confirm=False, **tilt)
 
 
-def _climate(settings: _Settings) -> Iterator[Part]:
+def _climate(settings: _Settings) -> Iterator[DraftPart]:
     """A thermostat with a setpoint shift is set through that."""
     yield from settings.part("temperature", "", "temperature_address", "temperature", "9.001")
     command, state = _pair("target_temperature")
@@ -290,7 +290,7 @@ def _climate(settings: _Settings) -> Iterator[Part]:
     yield from settings.part("humidity", "", "humidity_state_address", "humidity", "9.007")
 
 
-def _fan(settings: _Settings) -> Iterator[Part]:
+def _fan(settings: _Settings) -> Iterator[DraftPart]:
     yield from settings.part(STATE, *_pair("switch"), "fan", "1.001")
     if settings.get("max_step"):
         most = number(settings.given, "max_step")
@@ -301,7 +301,7 @@ def _fan(settings: _Settings) -> Iterator[Part]:
     yield from settings.part("oscillation", *_pair("oscillation"), "switch", "1.001")
 
 
-def _select(settings: _Settings) -> Iterator[Part]:
+def _select(settings: _Settings) -> Iterator[DraftPart]:
     if settings.get("payload_length") != 1:
         raise ValueError("only a payload_length of 1 is supported")
     options = [mapping(one) for one in listed(settings.get("options"))]
@@ -309,18 +309,18 @@ def _select(settings: _Settings) -> Iterator[Part]:
     return settings.part(STATE, "address", "state_address", "choice", "5.010", table=table)
 
 
-def _sender(settings: _Settings, dpt: str, payload: Any) -> Iterator[Part]:
+def _sender(settings: _Settings, dpt: str, payload: Any) -> Iterator[DraftPart]:
     """A button that always sends the same payload. Other payloads at its address are not presses."""
     for part in settings.part(STATE, "address", "", "button", dpt, action=True, expr="True", inverse=str(payload)):
         yield part._replace(is_write_only=True)
 
 
-def _scene(settings: _Settings) -> Iterator[Part]:
+def _scene(settings: _Settings) -> Iterator[DraftPart]:
     settings.used.add("scene_number")
     return _sender(settings, "17.001", number(settings.given, "scene_number"))
 
 
-def _button(settings: _Settings) -> Iterator[Part]:
+def _button(settings: _Settings) -> Iterator[DraftPart]:
     if "value" in settings.given:
         settings.used.add("value")
         return _sender(settings, type_number(settings.get("type")), number(settings.given, "value"))
@@ -330,7 +330,7 @@ def _button(settings: _Settings) -> Iterator[Part]:
     return _sender(settings, "5.010" if length else "1.017", payload)
 
 
-_DOMAINS: Final[Mapping[str, Callable[[_Settings], Iterator[Part]]]] = {
+_DOMAINS: Final[Mapping[str, Callable[[_Settings], Iterator[DraftPart]]]] = {
     "binary_sensor": _binary_sensor,
     "button": _button,
     "climate": _climate,

@@ -18,7 +18,7 @@ from kvagents.rules.home_assistant.definitions import object_id, sections
 from kvagents.rules.home_assistant.modbus_writes import DEFAULT_HUB, ModbusWrite, calls_among
 from kvagents.rules.home_assistant.ownership import nodes_in
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
-from kvhouse.importing.draft import STATE, Draft, Entity, Part
+from kvhouse.importing.draft import STATE, Draft, DraftPart, Entity
 from kvnode.data.device_classes import BINARY_KINDS
 from kvnode.data.text.host_port import join_host
 
@@ -66,7 +66,7 @@ def _written(draft: Draft, hub: str, agent: str) -> Iterator[Entity]:
             binding["register_type"] = "coil"
         if write.is_list:
             binding["write_function"] = 16
-        part = Part(STATE, {"kind": "switch"} if write.is_coil else {}, agent, binding, is_write_only=True)
+        part = DraftPart(STATE, {"kind": "switch"} if write.is_coil else {}, agent, binding, is_write_only=True)
         yield Entity("modbus", entity, {"name": f"{hub} {table} {write.address}"}, [part], [])
 
 
@@ -92,7 +92,7 @@ def _address(hub: Mapping[str, Any], name: str, pending: dict[str, str]) -> dict
 
 def _convert(
     hub: Mapping[str, Any], platform: str, agent: str, domain: str, given: Mapping[str, Any]
-) -> tuple[list[Part], list[str]]:
+) -> tuple[list[DraftPart], list[str]]:
     if problem := connection_problem(hub):
         raise ValueError(problem)
     points, lacking = points_of(platform, given)
@@ -104,5 +104,5 @@ def _convert(
             own["kind"] = BINARY_KINDS[given["device_class"]]
         usual = {"interval": DEFAULT_INTERVAL_S, "unit_id": 1, "register_type": "holding"}
         binding = {key: value for key, value in point.items() if usual.get(key) != value}
-        parts.append(Part(suffix.lstrip(".") or STATE, own, agent, binding, is_write_only=write == "only"))
+        parts.append(DraftPart(suffix.lstrip(".") or STATE, own, agent, binding, is_write_only=write == "only"))
     return parts, [f"lacks {', '.join(lacking)}"] if lacking else []

@@ -8,7 +8,7 @@ from typing import Any
 from kvagents.mqtt.discovery import NotUnderstood, entity_of, part_binding, parts_in
 from kvagents.mqtt.platforms import left_out
 from kvagents.rules.home_assistant.syntax import Secret, is_on
-from kvhouse.importing.draft import STATE, Draft, Part
+from kvhouse.importing.draft import STATE, Draft, DraftPart
 from kvnode.core.path import ROOT
 
 
@@ -26,13 +26,13 @@ def add_mqtt(draft: Draft) -> None:
         )
 
 
-def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[Part], list[str]]:
+def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[DraftPart], list[str]]:
     entity = entity_of("", domain, "", domain, given)
     try:
         announced = parts_in(entity)
     except (NotUnderstood, TypeError) as error:
         raise ValueError(str(error)) from None
-    parts: list[Part] = []
+    parts: list[DraftPart] = []
     for name, part in announced.items():
         whole = part_binding(entity, part, ROOT, ROOT)
         own = {key: whole[key] for key in ("kind", "unit") if key in whole} | ({"set": True} if part.write else {})
@@ -40,7 +40,7 @@ def _convert(domain: str, given: Mapping[str, Any]) -> tuple[list[Part], list[st
         binding |= {key: whole[key] for key in ("category", "stale_after") if key in whole}
         binding["entity"] = {"platform": domain} | whole["entity"]
         shown_unit = given.get("unit_of_measurement") if name == STATE else None
-        parts.append(Part(name, own, "mqtt", binding, shown_unit))
+        parts.append(DraftPart(name, own, "mqtt", binding, shown_unit))
     notes = [f"lacks {what}" for what in left_out(given)]
     if is_on(given.get("force_update", False)):
         notes.append("a message that repeats its value triggers nothing, despite force_update")

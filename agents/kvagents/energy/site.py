@@ -33,7 +33,7 @@ CHARGER_PARTS: Final = {"set.current": "limit", "set.phases": "phases"}
 
 
 @dataclass(frozen=True, kw_only=True)
-class Part:
+class SiteDevice:
     """A device. `reads` has its inputs with their maximum ages in seconds, `writes` its setpoints."""
 
     reads: ClassVar[Mapping[str, float]] = {}
@@ -48,7 +48,7 @@ class Part:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Meter(Part):
+class Meter(SiteDevice):
     """A fuse, and the meter behind it."""
 
     reads: ClassVar[Mapping[str, float]] = dict.fromkeys(
@@ -86,7 +86,7 @@ class Grid(Meter):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Pv(Part):
+class Pv(SiteDevice):
     """A PV array."""
 
     reads: ClassVar = {"power": 60, "turn": ANY_AGE}
@@ -97,7 +97,7 @@ class Pv(Part):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Storage(Part):
+class Storage(SiteDevice):
     """A battery with its inverter."""
 
     reads: ClassVar = {"power": 15, "soc": 300, "limit.charge": 60, "limit.discharge": 60} | dict.fromkeys(
@@ -153,7 +153,7 @@ class Departure(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Car(Part):
+class Car(SiteDevice):
     """A charging point."""
 
     reads: ClassVar = dict.fromkeys(("power", *(f"current.{phase}" for phase in PHASES)), 60.0) | dict.fromkeys(
@@ -188,7 +188,7 @@ class Car(Part):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Load(Part):
+class Load(SiteDevice):
     """An appliance whose start can wait."""
 
     reads: ClassVar = {"power": 60, "request": ANY_AGE, "turn": ANY_AGE}
@@ -199,7 +199,7 @@ class Load(Part):
 
 
 @dataclass(frozen=True, kw_only=True)
-class HeatPump(Part):
+class HeatPump(SiteDevice):
     """A heat pump with a tank. It is planned and metered here, and driven by the ``heat`` agent."""
 
     reads: ClassVar = {"power": 60, "level": ANY_AGE}
@@ -214,7 +214,7 @@ class HeatPump(Part):
             raise AttributeProblem("min_power", f"must not exceed max_power ({self.max_power:g})")
 
 
-TYPES: Final[Mapping[str, type[Part]]] = {
+TYPES: Final[Mapping[str, type[SiteDevice]]] = {
     "grid": Grid,
     "circuit": Circuit,
     "pv": Pv,
@@ -223,7 +223,7 @@ TYPES: Final[Mapping[str, type[Part]]] = {
     "load": Load,
     "heat_pump": HeatPump,
 }
-P = TypeVar("P", bound=Part)
+P = TypeVar("P", bound=SiteDevice)
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,7 +234,7 @@ class Site:
     zone: ZoneInfo | None
     cycle_s: float
     grid: Grid
-    parts: tuple[Part, ...]
+    parts: tuple[SiteDevice, ...]
     currency: str = "EUR"
     prices: Mapping[str, float | Path] = field(default_factory=dict)
     """``buy`` and ``sell``, each fixed or the path of the present price. The plan provides those that are missing."""
@@ -310,7 +310,7 @@ def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
         return None, [Problem(config.root, str(error), error.key)]
 
 
-def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) -> Part:
+def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) -> SiteDevice:
     kind = TYPES[required(given, "type")]
     at = path_of(given, "at", Path(("circuit", name)) if kind is Circuit else None)
     values = {key: value for key, value in given.items() if key not in ("type", "at", "enabled")}
@@ -366,7 +366,7 @@ def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
     return source.set if source.device.type == "charger" else usual
 
 
-def _assemble(given: Mapping[str, Any], parts: list[Part]) -> Site:
+def _assemble(given: Mapping[str, Any], parts: list[SiteDevice]) -> Site:
     if misplaced := given.keys() - {"dest", "zone", "cycle", "currency", "buy", "sell", "home", "enabled"}:
         raise AttributeProblem(min(misplaced), "belongs in the entry of a device, below this one")
     dest = path_of(given, "dest")

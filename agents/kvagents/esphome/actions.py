@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import aioesphomeapi as api
 
-from kvagents.esphome.parts import Command, Part
+from kvagents.esphome.parts import Command, EntityPart
 from kvagents.framework import Failed, shown
 from kvagents.framework.planning.habits import MAIN
 from kvagents.framework.toolbox.adoption import element_of
@@ -46,7 +46,7 @@ _CONVERTERS: Final[dict[_Type | None, Callable[[Any], Any]]] = {
 }
 
 
-def part_of(service: api.UserService) -> Part | None:
+def part_of(service: api.UserService) -> EntityPart | None:
     """Return a button for an action without variables. Others take a map, or the value of their only variable.
 
     Return None if a variable has an unknown type.
@@ -61,7 +61,7 @@ def part_of(service: api.UserService) -> Part | None:
             raise Failed("bad_value", f"{service.name} takes a map with {', '.join(names)}, not {shown(value)}")
         return {"service": service, "data": {one.name: _CONVERTERS[one.type](given[one.name]) for one in service.args}}
 
-    return Part(MAIN, None if names else "button", None, write)
+    return EntityPart(MAIN, None if names else "button", None, write)
 
 
 def event_of(call: api.HomeassistantServiceCall) -> tuple[str, dict[str, str]]:

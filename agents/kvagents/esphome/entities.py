@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 import aioesphomeapi as api
 
 from kvagents.esphome.actions import ACTION, part_of
-from kvagents.esphome.parts import PLATFORMS, Part
+from kvagents.esphome.parts import PLATFORMS, EntityPart
 from kvagents.framework import read_meaning
 from kvagents.framework.toolbox.adoption import element_of, expiry_of_sleeper, free_path, without_device
 from kvagents.framework.toolbox.moved_in import STATE, Awaited
@@ -29,7 +29,7 @@ class Listed(NamedTuple):
 
     platform: str
     info: api.EntityInfo
-    part: Part
+    part: EntityPart
 
     @property
     def key(self) -> tuple[type | None, int, int]:

@@ -30,7 +30,7 @@ _MIREDS: Final = 1_000_000
 _TUNABLE: Final = LightColorCapability.COLOR_TEMPERATURE | LightColorCapability.COLD_WARM_WHITE
 
 
-class Part(NamedTuple):
+class EntityPart(NamedTuple):
     """One point of an entity. `read` returns None if the board has no value, and `write` raises Failed."""
 
     name: str
@@ -50,26 +50,30 @@ def _number(value: float) -> float | None:
     return int(value) if value == int(value) and abs(value) < 2**53 else float(f"{value:.7g}")
 
 
-def _measured(name: str, field: str, meaning: Meaning) -> Part:
-    return Part(name, meaning.kind, lambda state: meaning.to_tree(_number(getattr(state, field))), unit=meaning.unit)
+def _measured(name: str, field: str, meaning: Meaning) -> EntityPart:
+    return EntityPart(
+        name, meaning.kind, lambda state: meaning.to_tree(_number(getattr(state, field))), unit=meaning.unit
+    )
 
 
-def _setting(name: str, field: str, meaning: Meaning, low: float, high: float) -> Part:
+def _setting(name: str, field: str, meaning: Meaning, low: float, high: float) -> EntityPart:
     least, most = meaning.to_tree(_number(low)), meaning.to_tree(_number(high))
     limits = (-math.inf if least is None else least, math.inf if most is None else most)
     part = _measured(name, field, meaning)
     return part._replace(write=lambda value: {field: meaning.to_device(within(value, *limits))}, min=least, max=most)
 
 
-def _switch(name: str, kind: str, field: str = "state") -> Part:
-    return Part(name, kind, attrgetter(field), lambda value: {field: truth(value)})
+def _switch(name: str, kind: str, field: str = "state") -> EntityPart:
+    return EntityPart(name, kind, attrgetter(field), lambda value: {field: truth(value)})
 
 
 def _word(option: Enum | str | None) -> str:
     return option.name.lower() if isinstance(option, Enum) else option or ""
 
 
-def _choice(name: str, field: str, offered: Iterable[Any], custom: Iterable[str] = (), kind: str = "choice") -> Part:
+def _choice(
+    name: str, field: str, offered: Iterable[Any], custom: Iterable[str] = (), kind: str = "choice"
+) -> EntityPart:
     """A choice among texts or members of an enum. Thermostats have a second field for the `custom` ones."""
     commands = {_word(option): {field: option} for option in offered}
     commands |= {option: {f"custom_{field}": option} for option in custom}
@@ -79,29 +83,29 @@ def _choice(name: str, field: str, offered: Iterable[Any], custom: Iterable[str]
         word = getattr(state, f"custom_{field}", "") or _word(getattr(state, field))
         return word if word in commands else UNCHANGED
 
-    return Part(name, kind, read, lambda value: commands[check(value)], options=tuple(commands))
+    return EntityPart(name, kind, read, lambda value: commands[check(value)], options=tuple(commands))
 
 
-def _sensor(info: api.SensorInfo) -> Iterator[Part]:
+def _sensor(info: api.SensorInfo) -> Iterator[EntityPart]:
     meaning = meaning_of(info.device_class, info.unit_of_measurement, state_class=_word(info.state_class))
     yield _measured(MAIN, "state", meaning)
 
 
-def _numeric(info: api.NumberInfo) -> Iterator[Part]:
+def _numeric(info: api.NumberInfo) -> Iterator[EntityPart]:
     meaning = meaning_of(info.device_class, info.unit_of_measurement, is_setting=True)
     yield _setting(MAIN, "state", meaning, info.min_value, info.max_value)
 
 
-def _lock(info: api.LockInfo) -> Iterator[Part]:
+def _lock(info: api.LockInfo) -> Iterator[EntityPart]:
     def write(value: Any) -> Command:
         return {"command": api.LockCommand.LOCK if truth(value) else api.LockCommand.UNLOCK}
 
-    yield Part(MAIN, "lock", lambda state: _LOCKED.get(_word(state.state), UNCHANGED), write)
+    yield EntityPart(MAIN, "lock", lambda state: _LOCKED.get(_word(state.state), UNCHANGED), write)
     if info.supports_open:
-        yield Part("open", "button", None, lambda value: {"command": api.LockCommand.OPEN})
+        yield EntityPart("open", "button", None, lambda value: {"command": api.LockCommand.OPEN})
 
 
-def _cover(info: api.CoverInfo) -> Iterator[Part]:
+def _cover(info: api.CoverInfo) -> Iterator[EntityPart]:
     def percent(field: str) -> Callable[[Any], Any]:
         return lambda state: None if _number(getattr(state, field)) is None else round(getattr(state, field) * 100)
 
@@ -116,16 +120,16 @@ def _cover(info: api.CoverInfo) -> Iterator[Part]:
         is_between = not info.supports_position and state.current_operation in _MOVING
         return HALF_OPEN if is_between else percent("position")(state)
 
-    yield Part(MAIN, "cover", position, move)
-    yield Part("move", "move", None, lambda value: {"position": 0.0 if truth(value) else 1.0})
-    yield Part("status", "text", status)
+    yield EntityPart(MAIN, "cover", position, move)
+    yield EntityPart("move", "move", None, lambda value: {"position": 0.0 if truth(value) else 1.0})
+    yield EntityPart("status", "text", status)
     if info.supports_stop:
-        yield Part("stop", "button", None, lambda value: {"stop": True})
+        yield EntityPart("stop", "button", None, lambda value: {"stop": True})
     if info.supports_tilt:
-        yield Part("tilt", "percent", percent("tilt"), lambda value: {"tilt": within(value, 0, 100) / 100})
+        yield EntityPart("tilt", "percent", percent("tilt"), lambda value: {"tilt": within(value, 0, 100) / 100})
 
 
-def _fan(info: api.FanInfo) -> Iterator[Part]:
+def _fan(info: api.FanInfo) -> Iterator[EntityPart]:
     steps = info.supported_speed_count
 
     def set_speed(value: Any) -> Command:
@@ -134,7 +138,9 @@ def _fan(info: api.FanInfo) -> Iterator[Part]:
 
     yield _switch(MAIN, "fan")
     if info.supports_speed and steps:
-        yield Part("speed", "percent", lambda state: state.speed_level * 100 // steps if state.state else 0, set_speed)
+        yield EntityPart(
+            "speed", "percent", lambda state: state.speed_level * 100 // steps if state.state else 0, set_speed
+        )
     if info.supports_oscillation:
         yield _switch("oscillation", "switch", "oscillating")
     if info.supports_direction:
@@ -143,7 +149,7 @@ def _fan(info: api.FanInfo) -> Iterator[Part]:
         yield _choice("preset", "preset_mode", info.supported_preset_modes)
 
 
-def _climate(info: api.ClimateInfo) -> Iterator[Part]:
+def _climate(info: api.ClimateInfo) -> Iterator[EntityPart]:
     # Firmware with an API before 1.13 has separate flags.
     features = info.feature_flags or info.supported_feature_flags_compat(api.APIVersion(1, 12))
     unit = _DEGREES.get(info.temperature_unit or api.TemperatureUnit.CELSIUS, "°C")
@@ -162,7 +168,7 @@ def _climate(info: api.ClimateInfo) -> Iterator[Part]:
     if features & ClimateFeature.SUPPORTS_TARGET_HUMIDITY:
         yield _setting("target_humidity", "target_humidity", Meaning("percent"), 0, 100)
     if features & ClimateFeature.SUPPORTS_ACTION:
-        yield Part("action", "text", lambda state: _word(state.action))
+        yield EntityPart("action", "text", lambda state: _word(state.action))
     choices = (
         _choice("preset", "preset", info.supported_presets, info.supported_custom_presets),
         _choice("fan_mode", "fan_mode", info.supported_fan_modes, info.supported_custom_fan_modes),
@@ -171,7 +177,7 @@ def _climate(info: api.ClimateInfo) -> Iterator[Part]:
     yield from (choice for choice in choices if choice.options)
 
 
-def _light(info: api.LightInfo) -> Iterator[Part]:
+def _light(info: api.LightInfo) -> Iterator[EntityPart]:
     def mode_with(capability: int) -> int:
         """Return the simplest colour mode that has it, or 0."""
         return min((mode for mode in info.supported_color_modes if mode & capability), key=int.bit_count, default=0)
@@ -181,7 +187,9 @@ def _light(info: api.LightInfo) -> Iterator[Part]:
 
     yield _switch(MAIN, "light")
     if mode_with(LightColorCapability.BRIGHTNESS):
-        yield Part("brightness", "brightness", lambda state: round(state.brightness * 100) if state.state else 0, dim)
+        yield EntityPart(
+            "brightness", "brightness", lambda state: round(state.brightness * 100) if state.state else 0, dim
+        )
     if (mode := mode_with(_TUNABLE)) and 0 < info.min_mireds < info.max_mireds:
         yield _colour_temp(mode, info.min_mireds, info.max_mireds)
     if mode := mode_with(LightColorCapability.RGB):
@@ -197,7 +205,7 @@ def _whites(mode: int, cold: float, warm: float) -> Command:
     return {"white": max(cold, warm)} if mode & LightColorCapability.WHITE else {}
 
 
-def _colour_temp(mode: int, coldest: float, warmest: float) -> Part:
+def _colour_temp(mode: int, coldest: float, warmest: float) -> EntityPart:
     def read(state: api.LightState) -> Any:
         return round(_MIREDS / state.color_temperature) if state.color_temperature > 0 else UNCHANGED
 
@@ -209,10 +217,12 @@ def _colour_temp(mode: int, coldest: float, warmest: float) -> Part:
             command["color_brightness"] = 0.0
         return command | _whites(mode, cold / max(cold, warm), warm / max(cold, warm))
 
-    return Part("colour_temp", "colour_temp", read, write, min=round(_MIREDS / warmest), max=round(_MIREDS / coldest))
+    return EntityPart(
+        "colour_temp", "colour_temp", read, write, min=round(_MIREDS / warmest), max=round(_MIREDS / coldest)
+    )
 
 
-def _colour(mode: int) -> Part:
+def _colour(mode: int) -> EntityPart:
     """The board scales its strongest channel to 1, and keeps the factor apart."""
 
     def read(state: api.LightState) -> dict[str, int]:
@@ -224,15 +234,18 @@ def _colour(mode: int) -> Part:
         command = {"state": True, "color_mode": mode, "rgb": scaled, "color_brightness": max(rgb) / 255}
         return command | _whites(mode, 0.0, 0.0)
 
-    return Part("colour", None, read, write)
+    return EntityPart("colour", None, read, write)
 
 
-PLATFORMS: Final[dict[str, tuple[type | None, Callable[[Any], Iterable[Part]]]]] = {
-    "binary_sensor": (api.BinarySensorState, lambda info: [Part(MAIN, BINARY_KINDS.get(info.device_class), _ON)]),
-    "button": (None, lambda info: [Part(MAIN, "button", None, lambda value: {})]),
+PLATFORMS: Final[dict[str, tuple[type | None, Callable[[Any], Iterable[EntityPart]]]]] = {
+    "binary_sensor": (api.BinarySensorState, lambda info: [EntityPart(MAIN, BINARY_KINDS.get(info.device_class), _ON)]),
+    "button": (None, lambda info: [EntityPart(MAIN, "button", None, lambda value: {})]),
     "climate": (api.ClimateState, _climate),
     "cover": (api.CoverState, _cover),
-    "event": (api.Event, lambda info: [Part(MAIN, "text", attrgetter("event_type"), options=tuple(info.event_types))]),
+    "event": (
+        api.Event,
+        lambda info: [EntityPart(MAIN, "text", attrgetter("event_type"), options=tuple(info.event_types))],
+    ),
     "fan": (api.FanState, _fan),
     "light": (api.LightState, _light),
     "lock": (api.LockEntityState, _lock),
@@ -240,6 +253,6 @@ PLATFORMS: Final[dict[str, tuple[type | None, Callable[[Any], Iterable[Part]]]]]
     "select": (api.SelectState, lambda info: [_choice(MAIN, "state", info.options)]),
     "sensor": (api.SensorState, _sensor),
     "switch": (api.SwitchState, lambda info: [_switch(MAIN, "switch")]),
-    "text_sensor": (api.TextSensorState, lambda info: [Part(MAIN, "text", _ON)]),
+    "text_sensor": (api.TextSensorState, lambda info: [EntityPart(MAIN, "text", _ON)]),
 }
 """For each platform, the class of its states and the function that returns an entity's parts."""

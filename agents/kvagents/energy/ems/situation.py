@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from kvagents.energy.plan import Advice, Slot
-from kvagents.energy.site import Part
+from kvagents.energy.site import SiteDevice
 from kvagents.framework.control import Image
 from kvnode.core.path import Path
 
@@ -62,7 +62,7 @@ class Situation:
 class Order:
     """The setpoints of one device; those left out are released. `problem` becomes an error record."""
 
-    part: Part
+    part: SiteDevice
     state: str
     reason: str
     setpoints: Mapping[Path, Any] = field(default_factory=dict)
@@ -82,6 +82,6 @@ class Timer:
         return now - self._since
 
 
-def fault_of(part: Part, signal: str, image: Image) -> str:
+def fault_of(part: SiteDevice, signal: str, image: Image) -> str:
     """Describe why an input is unknown."""
     return f"{part.paths[signal]} is {image.fault(part.key(signal))}"

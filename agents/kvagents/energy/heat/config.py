@@ -56,7 +56,7 @@ _TIMINGS: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class PlantComponent:
     """A part of the plant. The readings in `expected` count as fitted even before they first appear in the tree."""
 
     name: str
@@ -68,7 +68,7 @@ class Part:
 
 
 @dataclass(frozen=True, slots=True)
-class Source(Part):
+class Source(PlantComponent):
     """A boiler, or without `fuel` a heat pump. `cutout` is the outlet temperature that ends a run without an error."""
 
     fuel: str | None
@@ -81,7 +81,7 @@ class Source(Part):
 
 
 @dataclass(frozen=True, slots=True)
-class Water(Part):
+class Water(PlantComponent):
     """Hot water, in a cylinder or at the top of the buffer."""
 
     target: float
@@ -89,7 +89,7 @@ class Water(Part):
 
 
 @dataclass(frozen=True, slots=True)
-class Circuit(Part):
+class Circuit(PlantComponent):
     """Radiators or floor heating. `targets` are room temperatures by mode."""
 
     targets: Mapping[str, float]
@@ -98,7 +98,7 @@ class Circuit(Part):
     times: Weekly
 
 
-P = TypeVar("P", bound=Part)
+P = TypeVar("P", bound=PlantComponent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +109,7 @@ class Plant:
     zone: ZoneInfo | None
     cycle_s: float
     reads: Mapping[str, Path]
-    parts: tuple[Part, ...]
+    parts: tuple[PlantComponent, ...]
     entries: Mapping[str, Any] = field(default_factory=dict, compare=False)
     """The configuration that describes it, by path."""
 
@@ -143,7 +143,7 @@ def is_still_wanted(plant: Plant, config: Config) -> bool:
     return all(path in config and config.inherited(path).get("enabled", True) is True for path in paths)
 
 
-def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> Part:
+def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> PlantComponent:
     kind = required(given, "type")
     known = {"type", "at", "paths", "max_age", "enabled", *_ATTRIBUTES.get(kind, "").split()}
     if unknown := given.keys() - known:
@@ -164,7 +164,7 @@ def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> Part:
     if kind == "circuit":
         return Circuit(*common, _targets(given), given.get("max", 55), given.get("min", -15), _times(given))
     if kind in ("buffer", "sg_ready"):
-        return Part(*common)
+        return PlantComponent(*common)
     fuel = None if kind == "heat_pump" else given.get("fuel", "pellets" if has_buffer else "gas")
     usual = _TIMINGS[fuel]
     timing = Timing(
@@ -214,7 +214,7 @@ def _times(given: Mapping[str, Any]) -> Weekly:
         return Weekly.parse(given["times"]) if "times" in given else Weekly()
 
 
-def _check_layout(parts: list[Part]) -> None:
+def _check_layout(parts: list[PlantComponent]) -> None:
     types = [part.type for part in parts]
     if len(parts) > MAX_PARTS:
         raise AttributeProblem("type", f"a plant has at most {MAX_PARTS} parts, not {len(parts)}")
@@ -234,7 +234,7 @@ def _check_layout(parts: list[Part]) -> None:
             writers[path] = part.name
 
 
-def _plant(given: Mapping[str, Any], parts: list[Part]) -> Plant:
+def _plant(given: Mapping[str, Any], parts: list[PlantComponent]) -> Plant:
     if misplaced := given.keys() - {"dest", "outside", "forecast", "plan", "zone", "cycle", "home", "enabled"}:
         raise AttributeProblem(min(misplaced), "belongs in the entry of a part, below this one")
     dest = path_of(given, "dest")
