@@ -11,7 +11,7 @@ from kvhouse.testing import merge_laws, run_house
 from kvhouse.testing.generate_meetings import generate
 from kvhouse.testing.search import breaches
 from kvnode.client import Put, Refused
-from tests.houses.test_planted_bugs import MACHINE, Bug, plant, returns
+from tests.houses.test_planted_bugs import DRIVING, MACHINE, Bug, plant, returns
 
 pytestmark = pytest.mark.slow
 SCENARIOS = Path(__file__).with_name("scenarios")
@@ -56,7 +56,7 @@ BUGS = {
     ),
     "a hold belongs to one instance": (
         story("hold-and-a-standby-that-starts-first", "power on attic", "recover\npress home.motion"),
-        Bug(0, "holds_last", {f"{MACHINE}.merge": returns(None), f"{MACHINE}._is_waiting_hold": returns(False)}),
+        Bug(0, "holds_last", {f"{MACHINE}.merge": returns(None), f"{DRIVING}.manual.is_waiting_hold": returns(False)}),
     ),
     "data is not a sign of life": (
         story("standby-on-a-narrow-link", "run 120 s"),

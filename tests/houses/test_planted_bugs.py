@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from kvagents.framework.driving.machine import DeviceMachine
-from kvagents.framework.driving.parts import Part
+from kvagents.framework.driving.parts import PartState
 from kvhouse.testing import cause_laws
 from kvhouse.testing.generate import generate
 from kvhouse.testing.laws import LAWS
@@ -47,7 +47,7 @@ def yields(value: Any) -> Replace:
 
 
 def repeats(original: Callable[..., Any]) -> Callable[..., Any]:
-    def accepted(self: DeviceMachine, part: Part, answer: Any) -> None:
+    def accepted(self: DeviceMachine, part: PartState, answer: Any) -> None:
         original(self, part, answer)
         part.repeat_at = part.tried_at + 5
 
@@ -62,10 +62,12 @@ BUGS = {
     "a wish expires like a command": Bug(
         1469,
         "causes_have_writes",
-        {f"{DRIVING}.drive._command": lambda original: lambda item: replace(original(item), mark=Mark())},
+        {f"{DRIVING}.followed_commands._command": lambda original: lambda item: replace(original(item), mark=Mark())},
     ),
     "retries go on after a wall switch": Bug(
-        183, "writes_have_causes", {f"{SENDER}.give_up": returns(None), f"{MACHINE}._confirm": returns(None)}
+        183,
+        "writes_have_causes",
+        {f"{SENDER}.give_up": returns(None), f"{DRIVING}.device_reports._confirm": returns(None)},
     ),
     "a hand hold stops no rule": Bug(215, "holds_hold", {"kvnode.data.holds.Decision.admits": returns(True)}),
     "the device's agent ignores safety holds": Bug(
@@ -80,13 +82,13 @@ BUGS = {
         2000,
         "writes_have_causes",
         {
-            f"{MACHINE}._take_command": lambda original: (
-                lambda self, part, command: original(self, part, replace(command, written=self._wall))
+            f"{DRIVING}.admission._take_command": lambda original: (
+                lambda device, part, command: original(device, part, replace(command, written=device.wall))
             ),
             "kvnode.client.points._Waiting.given_up": returns({}),
         },
     ),
-    "outcomes are not recorded": Bug(1916, "causes_have_writes", {f"{DRIVING}.parts.Part.answer": returns(None)}),
+    "outcomes are not recorded": Bug(1916, "causes_have_writes", {f"{DRIVING}.parts.PartState.answer": returns(None)}),
     "every value counts as fresh": Bug(1983, "fresh_is_true", {"kvnode.data.quality._of_source": returns(FRESH)}),
     "a reading has the wrong sign": Bug(
         1282, "fresh_is_true", {"kvagents.framework.planning.convert.Converter.to_tree": inverts}
@@ -100,7 +102,7 @@ BUGS = {
         "counters_grow",
         {f"{COUNTER}.stored_count": yields(0), f"{COUNTER}.Counter._catch_up": returns(None)},
     ),
-    "there is no fail-safe value": Bug(559, "causes_have_writes", {f"{MACHINE}._fall_back": returns(None)}),
+    "there is no fail-safe value": Bug(559, "causes_have_writes", {f"{DRIVING}.fail_safe.fall_back": returns(None)}),
     "steps of the clock go unnoticed": Bug(
         372, "delays_last", {"kvnode.data.clock.StepDetector.observe": returns(0.0)}
     ),

@@ -13,7 +13,7 @@ from typing import Any
 from kvagents.framework.driving.commands import Command, Record
 from kvagents.framework.driving.door_state import DoorState
 from kvagents.framework.driving.machine import DeviceMachine
-from kvagents.framework.driving.parts import Delivery, Part, Save, SharedWrite, Traits, Write
+from kvagents.framework.driving.parts import Delivery, PartState, Save, SharedWrite, Traits, Write
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.habits import PATIENCE_S, Habits
@@ -47,7 +47,7 @@ class Point:
     record: Record = field(default_factory=Record)
     command: Command | None = None
     safety_hold: SafetyHold | None = None
-    part: Part | None = None
+    part: PartState | None = None
 
 
 class Rig:

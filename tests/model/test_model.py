@@ -138,7 +138,7 @@ def played(text, order):
         ("lamp:bare", OUTAGES, "kvagents.rules.upkeep.Upkeep._withdraw", None),
         ("lamp:else", PEOPLE, "kvagents.rules.upkeep.Upkeep._resend", None),
         ("door:bare", PEOPLE, "kvagents.framework.planning.habits.Habits.needs_cause", False),
-        ("lamp:else", OUTAGES, "kvagents.framework.driving.machine.DeviceMachine._restore", False),
+        ("lamp:else", OUTAGES, "kvagents.framework.driving.reconcile.restore", False),
     ],
 )
 def test_the_search_finds_a_planted_bug(setup, verbs, target, result, monkeypatch):

@@ -12,7 +12,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from kvagents.framework.driving.parts import Part
+from kvagents.framework.driving.parts import PartState
 from kvagents.framework.planning.stored_times import FIRST_DATE, StoredTimes
 from kvnode.core.path import Path
 from kvnode.data.clock import STEP_S
@@ -50,7 +50,8 @@ class Choices:
         """Take the choice from the record of a part. Among several records, one with a hand hold wins."""
         if not self.current.choice and saved.since is not None:
             self.end(saved.since)
-        if saved.choice and not self.is_held and (saved.hold or not self.current.choice):
+        outranks_current = not self.is_held and (saved.hold or not self.current.choice)
+        if saved.choice and outranks_current:
             via = src if saved.via is None or saved.safety else saved.via
             self._set(Decision(saved.choice, saved.by, saved.since, saved.hold, saved.until, via=via), now)
             if saved.hold is not None:
@@ -95,7 +96,8 @@ class Choices:
 
     def _drift(self, now: float, wall: datetime) -> timedelta:
         """Return how far the wall clock has been set since the hand hold was last counted."""
-        hold_s, until = self.current.hold, self.current.until
+        hold_s = self.current.hold
+        until = self.current.until
         if not hold_s or until is None:
             return timedelta()
         return wall + timedelta(seconds=self.counted_at + hold_s - now) - until
@@ -104,12 +106,13 @@ class Choices:
         left_s = max((until - wall).total_seconds(), 0.0)
         self._set(replace(self.current, hold=left_s, until=until), now)
 
-    def gives_way(self, other: Decision, part: Part, wall: datetime) -> bool:
+    def gives_way(self, other: Decision, part: PartState, wall: datetime) -> bool:
         """Return True if the record of another host has a later decision of a person.
 
         A host that does not know of a hold takes its effect on the device for a wall switch.
         """
-        own, is_close = self.current, part.traits.habits.is_close
+        own = self.current
+        is_close = part.traits.habits.is_close
         if other.since is None or other.choice in self._known:
             return False
         if self.is_held and other.by == DEVICE and is_close(part.slots.last_value.value, other.found):

@@ -1,6 +1,10 @@
 """Tells where a device's report comes from: our own write, another part, a group, a loss of power, or a person. Pure.
 
-:func:`expect` notes what a write should cause, and :func:`classify` compares a report with that.
+:func:`expect` notes what a write should cause, and :func:`classify` compares a report with that. A bus does not say
+who has caused a change, so a person is the explanation that is left when no other fits.
+
+For example, a blind at 100 is sent to 20. Its reports of 80 and 50 come closer, and are progress. If it then reports
+70, ten seconds after the write, a person has sent it up. For a door, the same report would be a reversal.
 """
 
 from __future__ import annotations
@@ -9,7 +13,7 @@ import math
 from enum import Enum, auto
 from typing import Any, Final
 
-from kvagents.framework.driving.parts import SETTLE_S, Effect, Part, SharedWrite, Travel
+from kvagents.framework.driving.parts import SETTLE_S, ExpectedChange, PartState, SharedWrite, Travel
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import TRAVEL_S, USUAL_TRAVEL_S
 
@@ -37,7 +41,7 @@ class Origin(Enum):
     PERSON = auto()
 
 
-def classify(part: Part, before: Any, now: float, *, is_first: bool, is_held: bool) -> Origin:
+def classify(part: PartState, before: Any, now: float, *, is_first: bool, is_held: bool) -> Origin:
     """Explain why a part, which had the value `before`, now reports one that it was not given."""
     reports = part.reports
     origin = _on_its_travel(part, now) or _after_a_write(part, before, now)
@@ -58,9 +62,11 @@ def classify(part: Part, before: Any, now: float, *, is_first: bool, is_held: bo
     return Origin.PERSON
 
 
-def _on_its_travel(part: Part, now: float) -> Origin | None:
+def _on_its_travel(part: PartState, now: float) -> Origin | None:
     """Explain the position of a motor that we have started. It may take a moment to turn round."""
-    travel, value, habits = part.reports.travel, part.reports.value, part.traits.habits
+    travel = part.reports.travel
+    value = part.reports.value
+    habits = part.traits.habits
     if travel is None or now >= travel.until or not is_number(value):
         return None
     if travel.nearest is None:
@@ -75,9 +81,10 @@ def _on_its_travel(part: Part, now: float) -> Origin | None:
     return Origin.REVERSAL if habits.is_door and not has_opened else None  # a contact says "open" at once
 
 
-def _after_a_write(part: Part, before: Any, now: float) -> Origin | None:
+def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
     """Explain a report by the last write. Anything may come soon after it, and a closer number for much longer."""
-    reports, habits = part.reports, part.traits.habits
+    reports = part.reports
+    habits = part.traits.habits
     elapsed_s = now - reports.expected_since
     if part.delivery is not None and habits.is_close(part.delivery.overtakes, reports.value):
         return Origin.ANSWER
@@ -88,7 +95,7 @@ def _after_a_write(part: Part, before: Any, now: float) -> Origin | None:
     return Origin.ANSWER if elapsed_s < SETTLE_S else None
 
 
-def _follows_another_part(part: Part, now: float) -> bool:
+def _follows_another_part(part: PartState, now: float) -> bool:
     effect = part.reports.part_effect
     if effect.value is None:
         return now < effect.until
@@ -96,8 +103,9 @@ def _follows_another_part(part: Part, now: float) -> bool:
     return part.reports.value == effect.value and (now < effect.until or is_awaited)
 
 
-def _fits(part: Part, effect: Effect, before: Any) -> bool:
-    value, habits = part.reports.value, part.traits.habits
+def _fits(part: PartState, effect: ExpectedChange, before: Any) -> bool:
+    value = part.reports.value
+    habits = part.traits.habits
     if effect.value is None or habits.is_close(effect.value, value):
         return True
     if not (is_number(value) and is_number(before) and is_number(effect.value)):
@@ -112,21 +120,23 @@ def _is_closer(value: float, before: float, end: float) -> bool:
 # -- expectations --------------------------------------------------------------------------------------------------
 
 
-def expect(part: Part, value: Any, now: float) -> None:
+def expect(part: PartState, value: Any, now: float) -> None:
     """Note the reports that a write will cause, at its own part and at the others."""
-    reports, habits = part.reports, part.traits.habits
+    reports = part.reports
+    habits = part.traits.habits
     if habits.has_motor or habits.kind == "move":
         reports.travel = _travel_to(part, value, now)
     reports.expected = value
     reports.expected_since = now
     for other in part.others:
         implied = habits.power(value) if other is part.main else None
-        other.reports.part_effect = Effect(now + habits.duration_s(value) + SETTLE_S, implied)
+        other.reports.part_effect = ExpectedChange(now + habits.duration_s(value) + SETTLE_S, implied)
         other.reports.travel = None  # a motor does one thing at a time
 
 
-def _travel_to(part: Part, value: Any, now: float) -> Travel | None:
-    habits, is_move = part.traits.habits, part.traits.habits.kind == "move"
+def _travel_to(part: PartState, value: Any, now: float) -> Travel | None:
+    habits = part.traits.habits
+    is_move = part.traits.habits.kind == "move"
     end = (_CLOSED if value else _OPEN) if is_move else value
     if not is_number(end):
         return None
@@ -137,7 +147,7 @@ def _travel_to(part: Part, value: Any, now: float) -> Travel | None:
     return Travel(start, end, now, now + (habits.patience_s if is_followed else _usual_s(start, end)), nearest=start)
 
 
-def _position_of(part: Part | None, now: float) -> Any:
+def _position_of(part: PartState | None, now: float) -> Any:
     """Return where a motor is, as far as is known."""
     if part is None:
         return None
@@ -153,9 +163,10 @@ def _usual_s(start: Any, end: float) -> float:
     return max(SETTLE_S, USUAL_TRAVEL_S * share)
 
 
-def note_arrival(part: Part, now: float) -> None:
+def note_arrival(part: PartState, now: float) -> None:
     """Note that a part reports the value that it was given. Zigbee2MQTT does so before a motor has even started."""
-    reports, travel = part.reports, part.reports.travel
+    reports = part.reports
+    travel = part.reports.travel
     reports.sent = reports.expected
     reports.expected_since = -math.inf
     if travel is None:
@@ -167,9 +178,10 @@ def note_arrival(part: Part, now: float) -> None:
         travel.until = travel.begun + min(_usual_s(travel.start, travel.end), part.traits.habits.patience_s or math.inf)
 
 
-def note_progress(part: Part, now: float) -> None:
+def note_progress(part: PartState, now: float) -> None:
     """Note a position that a motor reports on its way."""
-    travel, value = part.reports.travel, part.reports.value
+    travel = part.reports.travel
+    value = part.reports.value
     if travel is None or now >= travel.until:
         return
     if travel.nearest is not None and _is_closer(value, travel.nearest, travel.end):
@@ -180,7 +192,7 @@ def note_progress(part: Part, now: float) -> None:
     travel.until = now + TRAVEL_S
 
 
-def note_position(part: Part) -> None:
+def note_position(part: PartState) -> None:
     """End the travel that an up or down button has started, once the main part reports its end."""
     for other in part.others:
         travel = other.reports.travel
@@ -188,23 +200,25 @@ def note_position(part: Part) -> None:
             other.reports.travel = None
 
 
-def note_group_effect(part: Part) -> None:
+def note_group_effect(part: PartState) -> None:
     """Stop expecting the effect of a group once it has come. The next change has another cause."""
-    reports, habits = part.reports, part.traits.habits
+    reports = part.reports
+    habits = part.traits.habits
     if not habits.has_motor and habits.is_close(reports.group_effect.value, reports.value):
-        reports.group_effect = Effect()
+        reports.group_effect = ExpectedChange()
 
 
-def implied_by(write: SharedWrite, part: Part) -> Any:
+def implied_by(write: SharedWrite, part: PartState) -> Any:
     """Return the value that a write to a group gives to a part of a member, or None if that is unknown."""
-    habits, value = write.traits.habits, write.delivery.value
+    habits = write.traits.habits
+    value = write.delivery.value
     if habits.name == part.traits.habits.name and not write.traits.rules.is_action:
         known = part.slots.own_value if part.reports.value is None else part.reports.value
         return value if known is None or is_number(known) == is_number(value) else None
     return habits.power(value) if part is part.main and not write.traits.rules.is_action else None
 
 
-def effect_of(write: SharedWrite, implied: Any, now: float) -> Effect:
+def effect_of(write: SharedWrite, implied: Any, now: float) -> ExpectedChange:
     """Return the effect that a write to a group has on a member's part, or the other way round."""
     duration_s = write.traits.habits.duration_s(write.delivery.value)
-    return Effect(now + duration_s + (SETTLE_S if implied is None else GROUP_S), implied)
+    return ExpectedChange(now + duration_s + (SETTLE_S if implied is None else GROUP_S), implied)

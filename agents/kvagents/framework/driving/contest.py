@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
-from kvagents.framework.driving.parts import Part
+from kvagents.framework.driving.parts import PartState
 from kvagents.framework.planning.habits import TILT
 from kvnode.data.outcomes import unmarked
 
 
-def contest(part: Part, command: Command, sender: Sender) -> bool:
+def contest(part: PartState, command: Command, sender: Sender) -> bool:
     """Let the newer of two commands for different parts win if they contradict. Returns False if this one loses."""
     for other in part.others:
         if other.newest is not None and _loses(part, command, other, other.newest):
@@ -30,17 +30,18 @@ def contest(part: Part, command: Command, sender: Sender) -> bool:
     return True
 
 
-def _loses(part: Part, command: Command, other: Part, rival: Command) -> bool:
+def _loses(part: PartState, command: Command, other: PartState, rival: Command) -> bool:
     """Return True if a command loses against the one at another part. Within one step, off wins."""
     if rival.dot == other.outdated or not part.contradicts(command.value, other, rival.value):
         return False
     if command.is_in_step_with(rival):
         return bool(part.traits.habits.power(command.value))
     is_catching_up = not (part.is_caught_up and other.is_caught_up)
-    return is_catching_up and command.written < rival.written and (rival.is_automatic or not part.wish)
+    is_decided_by_time = rival.is_automatic or not part.wish  # between a wish and a person, the choice decides
+    return is_catching_up and is_decided_by_time and command.written < rival.written
 
 
-def _outdate(other: Part, part: Part, command: Command) -> None:
+def _outdate(other: PartState, part: PartState, command: Command) -> None:
     """Outdate the wish at another part if a program's command contradicts it.
 
     After a restart, the wish that a person's command has replaced is unknown, so it may be any.

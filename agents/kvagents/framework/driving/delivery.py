@@ -9,6 +9,10 @@ Each part has at most one delivery::
          '---- no answer: ask, and pause ----'
 
 A delivery also ends when the target changes, when a person operates the device, and when its command is too old.
+
+For example, "on" is published to a plug, and the radio loses it. The delivery is AWAITED until the plug's patience is
+up. The outcome is then ``sent``, the plug is asked for its state, and the delivery is DUE again in about 4 s. The plug
+confirms the second attempt, and the outcome becomes ``done``. A second miss would have opened ``no_answer``.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ from typing import Any, Final
 
 from kvagents.framework.driving.classification import expect
 from kvagents.framework.driving.commands import Command
-from kvagents.framework.driving.parts import SETTLE_S, Ask, Delivery, Part, Phase, Trouble, Write
+from kvagents.framework.driving.parts import SETTLE_S, Ask, Delivery, ErrorUpdate, PartState, Phase, Write
 from kvagents.framework.driving.target import PROTECTIVE, Cause, Target
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.deadband import is_number
@@ -60,11 +64,11 @@ class Sender:
         self._random: Final = random
         self._policy: Final = policy
         self.now = 0.0
-        self.troubles: list[Trouble] = []
+        self.error_updates: list[ErrorUpdate] = []
 
     # -- beginning and ending --------------------------------------------------------------------------------------
 
-    def begin(self, part: Part, delivery: Delivery) -> None:
+    def begin(self, part: PartState, delivery: Delivery) -> None:
         """Start a delivery in place of the present one."""
         old = part.delivery
         if old is not None and delivery.cause is Cause.FAIL_SAFE and part.result(old.command) is None:
@@ -74,7 +78,7 @@ class Sender:
         part.delivery = delivery
         part.repeat_at = math.inf
 
-    def give_up(self, part: Part, why: str | None = None) -> None:
+    def give_up(self, part: PartState, why: str | None = None) -> None:
         """End the delivery, unless it protects the device. `why` is the outcome of a command without a final one."""
         delivery = part.delivery
         if delivery is None or delivery.cause in PROTECTIVE:
@@ -82,31 +86,32 @@ class Sender:
         part.delivery = None
         known = part.result(delivery.command)
         is_open = known is None or (known is ON_ITS_WAY and not delivery.attempts)
-        if is_open or (why is not None and known is not None and known.outcome is Outcome.SENT):
+        is_unconfirmed = known is not None and known.outcome is Outcome.SENT
+        if is_open or (is_unconfirmed and why is not None):
             part.overrule(delivery.command, why or "it was withdrawn before the device had answered")
         if delivery.cause is Cause.COMMAND or part.traits.habits.needs_cause(delivery.value):
             part.note_executed(delivery.command)  # or a restart would try it again
             if part.slots.request is delivery.target:
                 part.slots.request = None
 
-    def finish(self, part: Part, delivery: Delivery, result: Result) -> None:
+    def finish(self, part: PartState, delivery: Delivery, result: Result) -> None:
         """End a delivery with its final outcome."""
         if delivery is part.delivery:
             part.delivery = None
         part.answer(delivery.command, result)
         if result.outcome is Outcome.FAILED:
-            self._complain(part, delivery, result)
+            self._report_failure(part, delivery, result)
         elif delivery.cause is not Cause.FAIL_SAFE or delivery.has_missed:
             self.close_error(part)
 
-    def expire(self, part: Part, command: Command | None, why: str) -> None:
+    def expire(self, part: PartState, command: Command | None, why: str) -> None:
         """Report a command as too old. One that has failed keeps that outcome, which says more."""
         known = part.result(command)
         if known is None or known.outcome is not Outcome.FAILED:
             part.answer(command, Result(Outcome.EXPIRED, why))
         self.open_error(part, "stale_command", why, Severity.WARNING)
 
-    def interrupt(self, part: Part) -> None:
+    def interrupt(self, part: PartState) -> None:
         """Handle the end of a binding during a write. A level is written again later, unless it moves a door."""
         delivery = part.writing
         if delivery is None:
@@ -119,18 +124,20 @@ class Sender:
                 joined.writing.phase = Phase.DUE
                 joined.writing = None
 
-    def correct(self, part: Part, target: Target) -> None:
+    def correct(self, part: PartState, target: Target) -> None:
         """Undo a change against a safety hold, more slowly if it keeps coming."""
         delivery = part.delivery
         if delivery is None:
-            delivery = part.delivery = Delivery(target, target.value, Cause.SAFETY, due=math.inf, begun=self.now)
+            delivery = Delivery(target, target.value, Cause.SAFETY, due=math.inf, begun=self.now)
+            part.delivery = delivery
             if part.applied is not None and self.now < part.tried_at + 2 * LONGEST_REACTION_S:
                 delivery.attempts = part.applied.attempts
         delivery.due = min(delivery.due, part.tried_at + backoff_s(delivery.attempts, 0.5, LONGEST_REACTION_S))
 
-    def repeat(self, part: Part) -> None:
+    def repeat(self, part: PartState) -> None:
         """Write the last value again, for a device that needs that at intervals."""
-        last, target = part.applied, part.slots.desired()
+        last = part.applied
+        target = part.slots.desired()
         part.repeat_at = math.inf
         if last is None or target is None:
             return
@@ -142,7 +149,7 @@ class Sender:
 
     # -- writing ---------------------------------------------------------------------------------------------------
 
-    def deadline(self, part: Part, delivery: Delivery) -> float:
+    def deadline(self, part: PartState, delivery: Delivery) -> float:
         """Return when a delivery needs attention next."""
         if delivery.phase is Phase.DUE:
             return -math.inf if delivery.must_ask else min(delivery.expires, self._may_write_at(part, delivery))
@@ -152,14 +159,14 @@ class Sender:
             return min(delivery.due, part.tried_at + part.traits.habits.answer_s)
         return delivery.due
 
-    def mind_timers(self, part: Part) -> None:
+    def check_timers(self, part: PartState) -> None:
         """Judge a write whose answer is overdue, and end a command that has become too old."""
         if part.delivery is not None and part.delivery.phase is Phase.AWAITED:
             self._wait_for_answer(part, part.delivery)
         if part.delivery is not None and part.delivery.phase is Phase.DUE and self.now >= part.delivery.expires:
             self._time_out(part, part.delivery)
 
-    def next(self, part: Part) -> Write | Ask | None:
+    def next(self, part: PartState) -> Write | Ask | None:
         """Return the task that is due."""
         delivery = part.delivery
         if delivery is None or delivery.phase is not Phase.DUE:
@@ -174,7 +181,7 @@ class Sender:
             return None
         return self.write(part, delivery) if self.now >= self._may_write_at(part, delivery) else None
 
-    def postpone_tilt(self, part: Part, delivery: Delivery) -> None:
+    def postpone_tilt(self, part: PartState, delivery: Delivery) -> None:
         """Keep a tilt from expiring while it waits for the motor."""
         until = _travel_ends(part)
         if self.now < until and delivery.phase is Phase.DUE:
@@ -182,9 +189,10 @@ class Sender:
             if part.result(delivery.command) is None:
                 part.answer(delivery.command, ON_ITS_WAY)
 
-    def _may_write_at(self, part: Part, delivery: Delivery) -> float:
+    def _may_write_at(self, part: PartState, delivery: Delivery) -> float:
         """Parts are written one at a time, the main one first. A new binding first reads and listens."""
-        at, name = max(delivery.due, part.tried_at + part.traits.cooldown_s), part.traits.habits.name
+        at = max(delivery.due, part.tried_at + part.traits.cooldown_s)
+        name = part.traits.habits.name
         for other in part.others:
             if other.writing is not None:
                 return math.inf
@@ -199,7 +207,8 @@ class Sender:
         if _may_be_taken_back(part, delivery) and part.returns <= MAX_RETURNS:
             at = max(at, part.returned_at + INPUTS_S)
         for other in part.others:
-            if other is part.main and other.is_caught_up and other.delivery is not None and not other.delivery.attempts:
+            is_about_to_write = other.is_caught_up and other.delivery is not None and not other.delivery.attempts
+            if other is part.main and is_about_to_write:
                 return math.inf
             if other.started_at is not None and not other.is_caught_up:
                 at = max(at, other.started_at + SETTLE_S)
@@ -207,23 +216,23 @@ class Sender:
             return max(at, part.reports.reads_until)
         return at
 
-    def write(self, part: Part, delivery: Delivery) -> Write:
+    def write(self, part: PartState, delivery: Delivery) -> Write:
         """Begin an attempt. Parts that were set in the same step join it, if the device takes them in one message."""
         deliveries = {part: delivery}
         if part.traits.joins and not delivery.attempts:
             deliveries |= _in_the_same_step(part, delivery)
         values = {}
-        for written, its in deliveries.items():
-            if its.begun == math.inf:
-                its.begun = self.now
-                its.before = written.reports.value
-            its.phase = Phase.WRITING
-            its.attempts += 1
-            its.has_reported = False
-            written.writing = its
+        for written, pending in deliveries.items():
+            if pending.begun == math.inf:
+                pending.begun = self.now
+                pending.before = written.reports.value
+            pending.phase = Phase.WRITING
+            pending.attempts += 1
+            pending.has_reported = False
+            written.writing = pending
             written.awaits_hosts = False
-            expect(written, its.value, self.now)
-            values[written] = its.value
+            expect(written, pending.value, self.now)
+            values[written] = pending.value
         if part.reports.travel is not None:
             self._redo_interrupted_tilt(part)
         moves_door = delivery.command is not None and part.traits.habits.moves_once(delivery.value)
@@ -234,7 +243,7 @@ class Sender:
             part.delivery = None
         return Write(values, delivery.cause is Cause.FAIL_SAFE, is_recorded_first)
 
-    def _redo_interrupted_tilt(self, motor: Part) -> None:
+    def _redo_interrupted_tilt(self, motor: PartState) -> None:
         """Deliver a tilt again if a travel begins right after it, as when two wishes return after a hold."""
         for tilt in motor.others:
             last = tilt.applied
@@ -245,9 +254,10 @@ class Sender:
 
     # -- answers ---------------------------------------------------------------------------------------------------
 
-    def accepted(self, part: Part, delivery: Delivery, answer: Any) -> None:
+    def accepted(self, part: PartState, delivery: Delivery, answer: Any) -> None:
         """Judge a write that has gone out. `answer` is the read-back, or None."""
-        traits, habits = part.traits, part.traits.habits
+        traits = part.traits
+        habits = part.traits.habits
         is_reached = part.has(delivery.value) if answer is None else habits.is_close(delivery.value, answer)
         if is_reached:
             part.reports.expected_since = -math.inf
@@ -268,28 +278,31 @@ class Sender:
             delivery.due = self.now + (wait_s or TRAVEL_S)
             delivery.has_reported |= answer is not None
 
-    def refused(self, part: Part, delivery: Delivery, error: Failed, *, is_explained: bool) -> None:
+    def refused(self, part: PartState, delivery: Delivery, error: Failed, *, is_explained: bool) -> None:
         """Handle a write that has failed. If that `is_explained`, another error names the cause already."""
         part.reports.expected_since = -math.inf
         part.reports.travel = None
         part.tried_at = self.now
         part.answer(delivery.command, Result(Outcome.FAILED, error.message))
         if not is_explained and part.reports.away is None:
-            self._open(part, Trouble(part.key, error.code, error.message, error.severity))
+            self._open(part, ErrorUpdate(part.key, error.code, error.message, error.severity))
         if part.traits.habits.moves_once(delivery.value) and error.code not in NOT_SENT:
             self._never_again(part, delivery)
             return
         delivery.must_ask = error.code == "no_answer"
         self._pause(delivery, self._policy)
+        if delivery is not part.delivery:
+            return
         is_overtaken = delivery.cause is Cause.COMMAND and delivery.before not in (None, part.reports.value)
-        if delivery is part.delivery and (is_overtaken or error.code in BAD_VALUES or _fails_for_good(part, delivery)):
+        if is_overtaken or error.code in BAD_VALUES or _fails_for_good(part, delivery):
             self.give_up(part)
-        elif delivery is part.delivery and (is_explained or error.code in ("no_answer", *NOT_SENT)):
+        elif is_explained or error.code in ("no_answer", *NOT_SENT):
             part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_retried=True))
 
-    def progressed(self, part: Part) -> None:
+    def progressed(self, part: PartState) -> None:
         """Give more time to a value that comes closer. A motor whose arrival was announced early is awaited again."""
-        travel, last = part.reports.travel, part.applied
+        travel = part.reports.travel
+        last = part.applied
         is_unfinished = travel is not None and travel.is_announced and part.delivery is None
         if is_unfinished and last is not None and last.target is part.slots.desired():
             part.delivery = last
@@ -297,9 +310,11 @@ class Sender:
         if part.delivery is not None and part.delivery.phase is Phase.AWAITED:
             part.delivery.due = max(part.delivery.due, self.now + part.traits.habits.patience_s)
 
-    def reversed(self, part: Part) -> None:
+    def reversed(self, part: PartState) -> None:
         """Fail the delivery of a door that has turned back. Its way back is not a person's doing."""
-        reports, travel, last = part.reports, part.reports.travel, part.writing or part.applied
+        reports = part.reports
+        travel = part.reports.travel
+        last = part.writing or part.applied
         assert travel is not None
         if last is not None:
             message = f"was set to {shown(last.value)} but turned back at {shown(travel.nearest)}"
@@ -308,7 +323,7 @@ class Sender:
         reports.expected = 100 if reports.value > travel.end else 0
         reports.expected_since = self.now
 
-    def overdue(self, part: Part) -> None:
+    def overdue(self, part: PartState) -> None:
         """Fail the command of a door that an earlier run has started, and that has not arrived."""
         command = part.newest
         if command is None or part.delivery is not None or part.has(command.value):
@@ -319,7 +334,7 @@ class Sender:
             part.answer(command, result)
             self.report_stopped_door(part, result)
 
-    def confirm_late(self, part: Part) -> None:
+    def confirm_late(self, part: PartState) -> None:
         """Correct the outcome of a command that the device has fulfilled after its delivery had ended."""
         self.close_error(part, only="no_answer")
         known = part.result(part.newest)
@@ -328,9 +343,10 @@ class Sender:
             part.answer(part.newest, DONE)
             self.close_error(part)
 
-    def _wait_for_answer(self, part: Part, delivery: Delivery) -> None:
+    def _wait_for_answer(self, part: PartState, delivery: Delivery) -> None:
         """Judge a write by the reports since. Many devices report only changes, and some report at any time."""
-        habits, reported = part.traits.habits, part.reports.value
+        habits = part.traits.habits
+        reported = part.reports.value
         if self.now < delivery.due:
             if part.result(delivery.command) is None and self.now >= part.tried_at + habits.answer_s:
                 part.answer(delivery.command, ON_ITS_WAY if habits.answer_s else SENT)
@@ -347,7 +363,7 @@ class Sender:
             else:
                 self._miss(part, delivery, result, is_final=has_moved and delivery.before is not None)
 
-    def _miss(self, part: Part, delivery: Delivery, result: Result, *, is_final: bool) -> None:
+    def _miss(self, part: PartState, delivery: Delivery, result: Result, *, is_final: bool) -> None:
         """Handle a device that does not have the value: accept that, or ask for the value and send it again."""
         habits = part.traits.habits
         if habits.moves_once(delivery.value):
@@ -357,14 +373,14 @@ class Sender:
         else:
             self._retry(part, delivery, result)
 
-    def _retry(self, part: Part, delivery: Delivery, result: Result) -> None:
+    def _retry(self, part: PartState, delivery: Delivery, result: Result) -> None:
         is_safety = delivery.cause is Cause.SAFETY
         grace_s = TRAVEL_S if is_safety and is_number(delivery.value) else part.traits.habits.asleep_s
         if self.now >= delivery.begun + grace_s:
             part.answer(delivery.command, result)
             is_serious = delivery.attempts > 1 if result is UNANSWERED else delivery.cause in PROTECTIVE
             if result.outcome is Outcome.FAILED or is_serious:
-                self._complain(part, delivery, result)
+                self._report_failure(part, delivery, result)
         elif part.result(delivery.command) is None:
             part.answer(delivery.command, SENT)
         if delivery is part.delivery and delivery.cause is Cause.FAIL_SAFE:
@@ -379,7 +395,7 @@ class Sender:
         delivery.due = self.now + policy.delay_s(delivery.attempts, self._random)
         delivery.has_missed = True
 
-    def _time_out(self, part: Part, delivery: Delivery) -> None:
+    def _time_out(self, part: PartState, delivery: Delivery) -> None:
         known = part.result(delivery.command)
         if known is None or (known is ON_ITS_WAY and not delivery.attempts):
             age_s = part.traits.rules.command_age_s
@@ -388,10 +404,10 @@ class Sender:
             )
         elif known == UNANSWERED:
             part.answer(delivery.command, replace(known, outcome=Outcome.FAILED))
-            self._complain(part, delivery, known)
+            self._report_failure(part, delivery, known)
         self.give_up(part)
 
-    def _stop(self, part: Part, delivery: Delivery, result: Result) -> None:
+    def _stop(self, part: PartState, delivery: Delivery, result: Result) -> None:
         """End the delivery to a door or its relay. Silence is a failure, unless the output is known to be silent."""
         if result is UNANSWERED and not part.traits.habits.sends_once:
             result = replace(result, outcome=Outcome.FAILED)
@@ -399,7 +415,7 @@ class Sender:
         if result.outcome is Outcome.FAILED:
             self._never_again(part, delivery)
 
-    def _never_again(self, part: Part, delivery: Delivery) -> None:
+    def _never_again(self, part: PartState, delivery: Delivery) -> None:
         """Make sure that only a new command, or a new edge of a rule, leads to another attempt."""
         part.note_executed(delivery.command)
         if delivery is part.delivery:
@@ -415,7 +431,7 @@ class Sender:
 
     # -- errors ----------------------------------------------------------------------------------------------------
 
-    def _complain(self, part: Part, delivery: Delivery, result: Result) -> None:
+    def _report_failure(self, part: PartState, delivery: Delivery, result: Result) -> None:
         habits = part.traits.habits
         if part.reports.away is not None:
             return
@@ -430,47 +446,51 @@ class Sender:
         else:
             self.open_error(part, "read_back", result.message)
 
-    def report_defiance(self, part: Part, value: Any) -> None:
+    def report_defiance(self, part: PartState, value: Any) -> None:
         """Open the error for a device that does not have the value of its safety hold."""
         assert part.hold is not None
         self.open_error(part, "safety", f"the device does not take {shown(value)}, as {part.hold.holder} demands")
 
-    def report_stopped_door(self, part: Part, result: Result) -> None:
+    def report_stopped_door(self, part: PartState, result: Result) -> None:
         """Open the error for a door that has not arrived."""
         advice = "check that nothing is in its way, and send the command again"
         self.open_error(part, STOPPED, f"{result.message}: {advice}")
 
-    def open_error(self, part: Part, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
+    def open_error(self, part: PartState, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
         """Open the error for the commands of a part."""
-        self._open(part, Trouble(part.key, code, f"{part.traits.src}: {message}", severity))
+        self._open(part, ErrorUpdate(part.key, code, f"{part.traits.src}: {message}", severity))
 
-    def _open(self, part: Part, trouble: Trouble) -> None:
-        part.error = trouble.code
-        self.troubles.append(trouble)
+    def _open(self, part: PartState, update: ErrorUpdate) -> None:
+        part.error = update.code
+        self.error_updates.append(update)
 
-    def close_error(self, part: Part, only: str | None = None) -> None:
+    def close_error(self, part: PartState, only: str | None = None) -> None:
         """Close the error for the commands of a part: whichever is open, or `only` one with this code."""
         if only is None or part.error == only:
             part.error = None
-            self.troubles.append(Trouble(part.key))
+            self.error_updates.append(ErrorUpdate(part.key))
 
 
-def _may_be_taken_back(part: Part, delivery: Delivery) -> bool:
+def _may_be_taken_back(part: PartState, delivery: Delivery) -> bool:
     """Return True for a wish whose rule has yet to see its sensors: a lapse, or one from before a power cut."""
     if delivery.command is None:
         return False
     return LAPSE in delivery.command.mark.after or (part.was_down and predates_power_cut(part, delivery))
 
 
-def predates_power_cut(part: Part, delivery: Delivery) -> bool:
+def predates_power_cut(part: PartState, delivery: Delivery) -> bool:
     """Return True for a wish that an earlier run has carried out, at a device that reports its state."""
     wish = part.wish
-    return wish is not None and delivery.command is wish and part.earlier.has_executed(wish) and part.traits.is_read
+    if wish is None or delivery.command is not wish:
+        return False
+    return part.earlier.has_executed(wish) and part.traits.is_read
 
 
-def _as_final(part: Part, delivery: Delivery, result: Result) -> Result:
+def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
     """Turn ``adjusted`` into ``failed`` unless the number is near the one that was asked for, or may be a limit."""
-    wanted, reported, before = delivery.value, result.took, delivery.before
+    wanted = delivery.value
+    reported = result.took
+    before = delivery.before
     if result.outcome is not Outcome.ADJUSTED or not (is_number(wanted) and is_number(reported)):
         return result
     if part.traits.habits.has_motor:
@@ -483,33 +503,36 @@ def _as_final(part: Part, delivery: Delivery, result: Result) -> Result:
     return result if is_adjusted else replace(result, outcome=Outcome.FAILED)
 
 
-def _fails_for_good(part: Part, delivery: Delivery) -> bool:
+def _fails_for_good(part: PartState, delivery: Delivery) -> bool:
     """Return True if a failure is final. A lock or a door must not open later, after the person has left."""
     habits = part.traits.habits
     return delivery.cause is Cause.COMMAND and (habits.kind == "lock" or habits.moves_once(delivery.value))
 
 
-def _travel_ends(tilt: Part) -> float:
+def _travel_ends(tilt: PartState) -> float:
     """Return the time until which the motor is busy with a travel that we have asked for."""
     return max((other.reports.travel.until for other in tilt.others if other.reports.travel), default=-math.inf)
 
 
-def _is_about_to_travel(part: Part) -> bool:
+def _is_about_to_travel(part: PartState) -> bool:
     is_due = part.delivery is not None and not part.delivery.attempts
     return is_due and part.started_at is not None and part.traits.habits.kind in ("cover", "move")
 
 
-def _reason_for_absence(part: Part) -> str | None:
-    return next((one.reports.away for one in (part, *part.others) if one.reports.away), None)
+def _reason_for_absence(part: PartState) -> str | None:
+    return next((sibling.reports.away for sibling in (part, *part.others) if sibling.reports.away), None)
 
 
-def _in_the_same_step(part: Part, delivery: Delivery) -> dict[Part, Delivery]:
+def _in_the_same_step(part: PartState, delivery: Delivery) -> dict[PartState, Delivery]:
     """Return the deliveries of other parts that can go out in one message with this one."""
     joining = {}
     for other in part.others:
-        its = other.delivery
-        if its is None or its.attempts or not (other.traits.joins and other.is_caught_up):
+        pending = other.delivery
+        can_join = other.traits.joins and other.is_caught_up
+        if pending is None or pending.attempts or not can_join:
             continue
-        if delivery.command is not None and its.command is not None and delivery.command.is_in_step_with(its.command):
-            joining[other] = its
+        if delivery.command is None or pending.command is None:
+            continue
+        if delivery.command.is_in_step_with(pending.command):
+            joining[other] = pending
     return joining

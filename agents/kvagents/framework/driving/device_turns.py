@@ -31,10 +31,10 @@ class DeviceTurns:
     def obeys(self, author: str) -> bool:
         """Return True if the setpoint that has just arrived from this author is to be carried out."""
         writer = self._turns.writer
-        found = self._turns.obeys(author, SYSTEM.steady())
+        is_obeyed = self._turns.obeys(author, SYSTEM.steady())
         if self._turns.writer != writer:
             self._wake.set()
-        return found
+        return is_obeyed
 
     def on_end(self, make_safe: Callable[[], None]) -> Callable[[], None]:
         """Call `make_safe` now and whenever no writer is obeyed any more. Return a function to unsubscribe."""
@@ -54,7 +54,8 @@ class DeviceTurns:
                 self._turns.released()
             new = self._turns.give(now)
             if new is not None or obeyed != self._turns.writer:
-                turn, obeyed = new or turn, self._turns.writer
+                turn = new or turn
+                obeyed = self._turns.writer
                 assert turn is not None
                 self._writer.tell(self._path, turn.value(obeyed))
             self._wake = anyio.Event()
@@ -74,7 +75,7 @@ class FollowedTurns:
 
     def __enter__(self) -> Self:
         """Start following."""
-        self._end = self._follower.subscribe(self._path, self._hear, config=self._config)
+        self._end = self._follower.subscribe(self._path, self._on_change, config=self._config)
         return self
 
     def __exit__(
@@ -83,6 +84,6 @@ class FollowedTurns:
         """Stop following."""
         self._end()
 
-    def _hear(self, item: WatchItem) -> None:
+    def _on_change(self, item: WatchItem) -> None:
         if isinstance(item, Change) and item.path == self._path:
             self.newest = Turn.from_value(item.value)

@@ -87,7 +87,7 @@ class FollowedDevices:
         """Follow ``@.about`` for as long as the agent runs. Only the first call has an effect."""
         if self._subscribe is None:
             self._subscribe = subscribe
-            subscribe(ABOUT, partial(self._hear, ABOUT))
+            subscribe(ABOUT, partial(self._on_change, ABOUT))
 
     def add(self, output: Output, input: Input | None, device: Path, on_change: Callable[[], None]) -> None:
         """Add an output, which is a part of `device`. `on_change` is called when its description may have changed."""
@@ -96,7 +96,8 @@ class FollowedDevices:
             if source.device is not None:
                 places |= {source.device.path, source.device.whole or point}
             self._points.sources[point] = source
-            known = self._outputs[output.path] = _Known(point, source, frozenset(places), on_change)
+            known = _Known(point, source, frozenset(places), on_change)
+            self._outputs[output.path] = known
             for place in places:
                 self._at[place].add(output.path)
             for scope in known.scopes:
@@ -242,10 +243,10 @@ class FollowedDevices:
             if top not in self._followers:
                 self._followers[top] = set()
                 self._loading.add(SOURCES / top)
-                self._subscribe(SOURCES / top, partial(self._hear, SOURCES / top))
+                self._subscribe(SOURCES / top, partial(self._on_change, SOURCES / top))
             self._followers[top].add(entry)
 
-    def _hear(self, subscription: Path, item: WatchItem) -> None:
+    def _on_change(self, subscription: Path, item: WatchItem) -> None:
         if isinstance(item, Change):
             self._take(item)
         elif isinstance(item, Uptodate) and subscription in self._loading:

@@ -19,7 +19,8 @@ class FollowedHolds:
 
     def __init__(self) -> None:
         self._holds: Final = SafetyHolds()
-        self._is_followed = self._is_known = False
+        self._is_followed = False
+        self._is_known = False
         self._listeners: Final[dict[Path, dict[Tell, None]]] = {}
 
     def listen(self, src: Path, tell: Tell, subscribe: Callable[[Hear], object]) -> Callable[[], None]:
@@ -32,14 +33,14 @@ class FollowedHolds:
             tell(self._holds.in_force(src))
         if not self._is_followed:
             self._is_followed = True
-            subscribe(self._hear)
+            subscribe(self._on_change)
         return lambda: self._listeners[src].pop(tell, None)
 
     def in_force(self, src: Path) -> SafetyHold | None:
         """Return the hold on a command path."""
         return self._holds.in_force(src)
 
-    def _hear(self, item: WatchItem) -> None:
+    def _on_change(self, item: WatchItem) -> None:
         if isinstance(item, Change):
             src = self._holds.take(item.path, item.value)
             if self._is_known:

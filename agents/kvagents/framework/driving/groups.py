@@ -7,14 +7,15 @@ from typing import Any
 
 from kvagents.framework.driving import classification
 from kvagents.framework.driving.delivery import UNANSWERED, Sender
-from kvagents.framework.driving.parts import Part, SharedWrite
+from kvagents.framework.driving.parts import PartState, SharedWrite
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.planning.habits import MAIN, STOP
 
 
-def is_against(write: SharedWrite, part: Part) -> bool:
+def is_against(write: SharedWrite, part: PartState) -> bool:
     """Return True if a write to a group, or to one of its members, undoes the value that a part is to have."""
-    target, habits = part.slots.desired(), part.traits.habits
+    target = part.slots.desired()
+    habits = part.traits.habits
     if target is None or part.traits.rules.is_action:
         return False
     if write.traits.rules.is_action:
@@ -30,7 +31,7 @@ def overrides_holds(write: SharedWrite) -> bool:
     return write.delivery.cause is Cause.SAFETY or write.traits.habits.name == STOP
 
 
-def for_member(writes: Iterable[SharedWrite], parts: Collection[Part]) -> dict[Part, Any] | None:
+def for_member(writes: Iterable[SharedWrite], parts: Collection[PartState]) -> dict[PartState, Any] | None:
     """Translate the writes of one message to a group into values for the `parts` of one member.
 
     Return None if only the group's own address can do that, as for a scene.
@@ -38,7 +39,8 @@ def for_member(writes: Iterable[SharedWrite], parts: Collection[Part]) -> dict[P
     by_name = {part.traits.habits.name: part for part in parts}
     values = {}
     for write in writes:
-        habits, value = write.traits.habits, write.delivery.value
+        habits = write.traits.habits
+        value = write.delivery.value
         part = by_name.get(habits.name)
         if habits.name == MAIN and (part is None or _is_scene(write, part)):
             return None
@@ -51,14 +53,14 @@ def for_member(writes: Iterable[SharedWrite], parts: Collection[Part]) -> dict[P
     return values
 
 
-def _is_scene(write: SharedWrite, main: Part) -> bool:
+def _is_scene(write: SharedWrite, main: PartState) -> bool:
     """Return True if the value of a group means something else to a member, or nothing."""
     if isinstance(write.delivery.value, bool):
         return write.traits.rules.is_action or classification.implied_by(write, main) is None
     return write.traits.rules.is_action or write.traits.habits.kind != main.traits.habits.kind
 
 
-def give_way(part: Part, sender: Sender, *, is_choice: bool = False) -> None:
+def give_way(part: PartState, sender: Sender, *, is_choice: bool = False) -> None:
     """Stop pursuing a value that a write to a group or a member has undone, unless it has yet to go out.
 
     A wish ends for good, unless the write `is_choice` of a person: then it returns after a release.
@@ -69,13 +71,15 @@ def give_way(part: Part, sender: Sender, *, is_choice: bool = False) -> None:
     if delivery is not None:
         sender.finish(part, delivery, UNANSWERED)
     request = part.slots.request
-    if request is not None and request.cause is Cause.WISH and request.command is not None and not is_choice:
+    if request is None:
+        return
+    if request.cause is Cause.WISH and request.command is not None and not is_choice:
         part.outdated = request.command.dot
-    if request is not None and request.cause is not Cause.HAND_HOLD and not part.is_leased:
+    if request.cause is not Cause.HAND_HOLD and not part.is_leased:
         part.slots.request = None
 
 
-def put_back(part: Part) -> None:
+def put_back(part: PartState) -> None:
     """Send a held member its value again."""
     if part.slots.safety is not None:
         part.slots.safety.is_due = True

@@ -37,7 +37,7 @@ async def hold_back(
     link.outputs.let_go(output)
     link.outputs.save(output.src, record)
 
-    def hear(item: WatchItem) -> None:
+    def on_change(item: WatchItem) -> None:
         nonlocal record
         if not isinstance(item, Change) or item.deleted or str(item.dot) == record.dot:
             return
@@ -46,7 +46,7 @@ async def hold_back(
             record = replace(record, last=Last(str(item.dot), HELD_BACK, holder_of(item)))
             link.outputs.save(output.src, record)
 
-    unsubscribe = link.subscribe(output.src, hear, config=output.path)
+    unsubscribe = link.subscribe(output.src, on_change, config=output.path)
     try:
         if read is not None and output.state is not None:
             await _read_state(link, output, read)

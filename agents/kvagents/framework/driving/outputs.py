@@ -43,7 +43,7 @@ class DeviceListener(Protocol):
     def reported(self, value: Any, delta: float = 0.0, *, is_cached: bool = False) -> bool:
         """Handle a reading. Returns True if that has changed the record."""
 
-    def tell(self, event: Callable[..., Any], *args: Any, **more: Any) -> Any:
+    def dispatch(self, event: Callable[..., Any], *args: Any, **more: Any) -> Any:
         """Pass an event to the device's machine."""
 
 
@@ -128,27 +128,27 @@ class Outputs:
     async def merge(self) -> None:
         """Take the choices and holds from the records of other hosts, and write ours over those. Raises KvError."""
         async with self._kv.tree(self._place) as rows:
-            found = [row async for row in rows if any(one.node != self._kv.node for one in row.siblings)]
+            conflicts = [row async for row in rows if any(version.node != self._kv.node for version in row.siblings)]
         driven = {src for src, _, _ in self._driven.values()}
-        sources = [Path(row.path[len(self._place) :]) for row in found]
-        for src, row in zip(sources, found, strict=True):
-            self._note_unmerged(src, [one for one in row.siblings if one.node != self._kv.node])
+        sources = [Path(row.path[len(self._place) :]) for row in conflicts]
+        for src, row in zip(sources, conflicts, strict=True):
+            self._note_unmerged(src, [version for version in row.siblings if version.node != self._kv.node])
         for entry, (src, _, _) in self._driven.items():
             if entry in self.drivers:
                 self.pass_on_records(entry, src)
-                self.drivers[entry].tell(DeviceMachine.await_hosts, False)
-        for src, row in zip(sources, found, strict=True):
+                self.drivers[entry].dispatch(DeviceMachine.await_hosts, False)
+        for src, row in zip(sources, conflicts, strict=True):
             if src in driven and (row.conflict or row.value != self.entry(src)[1]):
                 self._writer.tell(*self.entry(src))
 
     def _note_unmerged(self, src: Path, versions: Iterable[Sibling]) -> None:
-        if records := [_record(one.value) for one in versions if isinstance(one.value, dict)]:
+        if records := [_record(version.value) for version in versions if isinstance(version.value, dict)]:
             self._unmerged[src] = records
 
     def pass_on_records(self, entry: Path, src: Path) -> None:
         """Show an output the records that other hosts have written for it."""
         for record in self._unmerged.pop(src, ()):
-            self.drivers[entry].tell(DeviceMachine.merge, record)
+            self.drivers[entry].dispatch(DeviceMachine.merge, record)
 
     async def recall(self, output: Output) -> Record:
         """Return the record of an output.
@@ -185,7 +185,9 @@ class Outputs:
         """Return the path and the value of the record for `src`."""
         record = self._records.get(src, Record())
         known = {"time": record.time, "dot": record.dot, "last": record.last and record.last.value()}
-        value = {key: one for key, one in known.items() if one} | (record.decision.value() if record.decision else {})
+        value = {key: field for key, field in known.items() if field}
+        if record.decision:
+            value |= record.decision.value()
         return self._place / src, value or ABSENT
 
     async def store(self, src: Path) -> bool:
@@ -223,11 +225,12 @@ class Outputs:
 
     def machine(self, output: Output) -> DeviceMachine:
         """Return the machine of an output. It is shared with the other parts of its device, and with its twins."""
-        (device, _), known = self.place(output), self._driven.get(output.path)
+        device, _ = self.place(output)
+        known = self._driven.get(output.path)
         if known is not None and known[:2] != (output.src, device):
             self._forget([output.path])
-        found = self._machines.get(("src", output.src)) or self._machines.get(("device", device))
-        machine = found or DeviceMachine(self._random, self._policy)
+        existing = self._machines.get(("src", output.src)) or self._machines.get(("device", device))
+        machine = existing or DeviceMachine(self._random, self._policy)
         self._machines["src", output.src] = machine
         self._machines.setdefault(("device", device), machine)
         self._driven[output.path] = output.src, device, machine
@@ -273,9 +276,10 @@ class Outputs:
     def turns(self, path: Path) -> DeviceTurns:
         """Return the device turns published at this path."""
         if path not in self._turns:
-            self._turns[path] = found = DeviceTurns(path, self._writer)
+            turns = DeviceTurns(path, self._writer)
+            self._turns[path] = turns
             self._volatile.add(str(path))
-            self._tasks.start_soon(found.run)
+            self._tasks.start_soon(turns.run)
         return self._turns[path]
 
     # -- news from the devices -------------------------------------------------------------------------------------
@@ -302,12 +306,12 @@ class Outputs:
         """Note a reading that another instance has taken during a split."""
         self.readings[entry] = value
         if entry in self.drivers:
-            self.drivers[entry].tell(DeviceMachine.reported_elsewhere, value)
+            self.drivers[entry].dispatch(DeviceMachine.reported_elsewhere, value)
 
     def operated(self, entry: Path) -> None:
         """Note that a wall switch has spoken to the device of an output."""
         if entry in self.drivers:
-            self.drivers[entry].tell(DeviceMachine.operated)
+            self.drivers[entry].dispatch(DeviceMachine.operated)
 
     def away(self, entry: Path, reason: str | None) -> None:
         """Note why the device of an output is known to be out of reach; or, with None, that it is back."""
@@ -315,7 +319,7 @@ class Outputs:
         if reason is not None:
             self.absent[entry] = reason
         if reason != before and entry in self.drivers:
-            self.drivers[entry].tell(DeviceMachine.away, reason)
+            self.drivers[entry].dispatch(DeviceMachine.away, reason)
         elif reason is not None and entry in self._driven:  # the device may be back before the binding has started
             _, _, machine = self._driven[entry]
             if entry in machine.parts:

@@ -104,7 +104,7 @@ class Travel:
     """True if a gateway has reported the end before the motor could be there."""
 
 
-class Effect(NamedTuple):
+class ExpectedChange(NamedTuple):
     """A write elsewhere is expected to change a part until a certain time: to `value`, if that is known."""
 
     until: float = -math.inf
@@ -122,9 +122,9 @@ class Reports:
     expected_since: float = -math.inf
     """The time of the write that it has yet to answer."""
     travel: Travel | None = None
-    part_effect: Effect = field(default_factory=Effect)
+    part_effect: ExpectedChange = field(default_factory=ExpectedChange)
     """The effect of a write to another part, or to a member of this group."""
-    group_effect: Effect = field(default_factory=Effect)
+    group_effect: ExpectedChange = field(default_factory=ExpectedChange)
     is_unread: bool = True
     """True if it has not reported since the binding started, or since it went away."""
     blackout_until: float = -math.inf
@@ -141,7 +141,7 @@ class Reports:
 
 
 @dataclass(eq=False, slots=True)
-class Part:
+class PartState:
     """The state of the output configured at `key`. It outlives a restart of its binding."""
 
     key: Path
@@ -154,8 +154,8 @@ class Part:
     """The facts from which the record's decision was last built."""
     slots: Slots = field(default_factory=Slots)
     reports: Reports = field(default_factory=Reports)
-    main: Part | None = field(default=None, repr=False)
-    others: list[Part] = field(default_factory=list, repr=False)
+    main: PartState | None = field(default=None, repr=False)
+    others: list[PartState] = field(default_factory=list, repr=False)
     """The device's other parts. Outputs that listen to the same command path are twins, not parts."""
 
     # The binding, and its node
@@ -164,13 +164,16 @@ class Part:
     """True if the house may have lost its power since the `earlier` record."""
     awaits_hosts: bool = False
     """True if a host that is still off since that cut may have a newer record. Any write ends that."""
-    is_restarted: bool = False
+    was_ever_caught_up: bool = False
+    """True if any binding has caught up since this state began."""
     knows_holds: bool = False
     has_command: bool = False
+    """True if the present binding has received a command."""
     is_caught_up: bool = False
     """True once the command that the tree had at the start has arrived, if there is one."""
-    alone_since: float | None = None
+    disconnected_since: float | None = None
     lags: bool = False
+    """True after a reconnect, while commands that were missed may still arrive."""
     returned_at: float = -math.inf
     returns: int = 0
     """The number of outages that have ended under the newest wish."""
@@ -219,11 +222,14 @@ class Part:
         """Record a result, unless a newer command has one. That would be pending for ever without it."""
         if command is None:
             return
-        record, holder = self.record, command.holder
+        record = self.record
+        holder = command.holder
         if holder is not None and (known := self.result(command)) is not None and known.outcome is result.outcome:
             return
         last = record.last
-        if last is None or self.newest is None or last.dot != self.newest.dot or last.dot == command.dot:
+        is_newest_answered = last is not None and self.newest is not None and last.dot == self.newest.dot
+        is_update = last is not None and last.dot == command.dot
+        if is_update or not is_newest_answered:
             self.record = Record(record.time, record.dot, Last(command.dot, result, holder), record.decision)
 
     def overrule(self, command: Command | None, why: str) -> None:
@@ -237,11 +243,13 @@ class Part:
 
     def note_executed(self, command: Command | None) -> None:
         """Keep a restart from executing a command again. Where that does no harm, renewals spare the disk."""
-        rules, last = self.traits.rules, self.record.last
+        rules = self.traits.rules
+        last = self.record.last
         if command is None or self.traits.turn is not None:
             return
         is_harmless = rules.restore or rules.repeat_s is not None
-        if not (is_harmless and last is not None and last.holder is not None and last.holder == command.holder):
+        is_renewal = last is not None and last.holder is not None and last.holder == command.holder
+        if not (is_harmless and is_renewal):
             self.record = Record(command.written, command.dot, last, self.record.decision)
 
     def note_last_value(self) -> None:
@@ -260,7 +268,7 @@ class Part:
             return habits.power(value) is False
         return habits.is_close(value, self.reports.value)
 
-    def contradicts(self, value: Any, other: Part, its_value: Any) -> bool:
+    def contradicts(self, value: Any, other: PartState, its_value: Any) -> bool:
         """Return True if `value` at this part undoes `its_value` at another part."""
         if other.traits.src == self.traits.src:
             return False
@@ -269,12 +277,12 @@ class Part:
         return {self.traits.habits.power(value), other.traits.habits.power(its_value)} == {True, False}
 
 
-class Trial(NamedTuple):
+class Rollback(NamedTuple):
     """A delivery that has gone out, with what it has replaced. `choice` is the ID of the choice that it has made."""
 
-    part: Part
+    part: PartState
     delivery: Delivery
-    last_values: dict[Part, Any]
+    last_values: dict[PartState, Any]
     decision: Decision
     counted_at: float
     choice: str | None
@@ -298,7 +306,7 @@ class SharedWrite(NamedTuple):
 class Write(NamedTuple):
     """Set these parts in one message, and say for each whether that was accepted or refused."""
 
-    values: dict[Part, Any]
+    values: dict[PartState, Any]
     is_fail_safe: bool
     is_recorded_first: bool = False
     """True if the record must be on disk before, so that no crash can repeat the write."""
@@ -315,7 +323,7 @@ class Save(NamedTuple):
     record: Record
 
 
-class Trouble(NamedTuple):
+class ErrorUpdate(NamedTuple):
     """Open the error for the commands of a part; without a code, close it."""
 
     part: Path

@@ -5,17 +5,19 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kvagents.framework.driving.commands import Record
-from kvagents.framework.driving.parts import Part, Phase, Traits
+from kvagents.framework.driving.parts import PartState, Phase, Traits
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
 from kvnode.data.holds import Decision, SafetyHold
 
 
-def recalled_part(key: Path, traits: Traits, record: Record) -> Part:
+def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     """Return a part in the state that its record describes."""
-    part, saved = Part(key, traits, earlier=record, record=record, saved=record), record.decision or Decision()
+    part = PartState(key, traits, earlier=record, record=record, saved=record)
+    saved = record.decision or Decision()
     part.slots.last_value.value = saved.goal
-    part.reports.sent = part.reports.expected = saved.sent
+    part.reports.sent = saved.sent
+    part.reports.expected = saved.sent
     part.reports.value = saved.found
     part.outdated = saved.outdated
     part.needs_restoring = saved.safety is not None
@@ -23,21 +25,26 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> Part:
     return part
 
 
-def note_decision(part: Part, choice: Decision, ruling: SafetyHold | None) -> None:
+def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) -> None:
     """Update the part of the record that says who decides."""
-    traits, delivery = part.traits, part.delivery
+    traits = part.traits
+    delivery = part.delivery
     if traits.rules.is_action:
         if part.record.decision is not None:
             part.record = replace(part.record, decision=None)
         return
     safety = ruling if part.slots.safety is None else part.slots.safety.hold
     is_busy = delivery is not None and delivery.command is not None and delivery.has_missed
-    goal, sent, found = part.slots.last_value.value, part.reports.sent, part.reports.value
+    last_value = part.slots.last_value.value
+    sent = part.reports.sent
+    reported = part.reports.value
     if traits.turn is not None or (choice.hold is None and part.is_leased):
-        goal = sent = found = None  # a control loop must not wear out the disk
+        last_value = None  # a control loop must not wear out the disk
+        sent = None
+        reported = None
     elif delivery is not None and delivery.phase is Phase.AWAITED and part.saved.decision is not None:
-        found = part.saved.decision.found  # nor must a moving blind
-    facts = choice, safety, is_busy, part.outdated, goal, sent, found
+        reported = part.saved.decision.found  # nor must a moving blind
+    facts = choice, safety, is_busy, part.outdated, last_value, sent, reported
     if facts == part.noted:
         return
     part.noted = facts
@@ -49,9 +56,9 @@ def note_decision(part: Part, choice: Decision, ruling: SafetyHold | None) -> No
         choice.hold,
         choice.until,
         safety=None if safety is None else safety.holder,
-        goal=goal,
+        goal=last_value,
         sent=sent,
-        found=found,
+        found=reported,
         via=None if via == traits.src else via,
         outdated=part.outdated,
         busy=is_busy,

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
-from kvagents.framework.driving.parts import Delivery, Part
+from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import STOP
 from kvnode.core.path import Path
@@ -16,7 +16,7 @@ from kvnode.data.holds import SafetyHold
 class Safety:
     """The safety holds on the `parts` of one device."""
 
-    def __init__(self, parts: dict[Path, Part], sender: Sender) -> None:
+    def __init__(self, parts: dict[Path, PartState], sender: Sender) -> None:
         self._parts: Final = parts
         self._sender: Final = sender
         self.ruling: SafetyHold | None = None
@@ -25,21 +25,24 @@ class Safety:
     def enforce(self) -> None:
         """Fill the safety slots. The hold of the highest rank rules, and those that contradict it wait."""
         ruler = _ruling_part(self._parts)
-        ruling = self.ruling = None if ruler is None else ruler.hold
+        ruling = None if ruler is None else ruler.hold
+        self.ruling = ruling
         for part in self._parts.values():
-            slots, hold = part.slots, part.hold
-            if ruler and ruling and hold and ruler.contradicts(ruling.value, part, hold.value):
+            slots = part.slots
+            hold = part.hold
+            if ruler is not None and _must_wait(part, ruler):
                 hold = None
             slots.is_locked = ruling is not None and part.traits.habits.name != STOP
             if slots.is_locked and part.delivery is not None and part.delivery.cause is not Cause.SAFETY:
                 self._set_aside(part, part.delivery)
             if hold != (slots.safety and slots.safety.hold):
                 self._sender.close_error(part, only="safety")
-                part.delivery = slots.safety = None
+                part.delivery = None
+                slots.safety = None
                 if hold is not None:
                     _fill_safety_slot(part, hold)
 
-    def _set_aside(self, part: Part, delivery: Delivery) -> None:
+    def _set_aside(self, part: PartState, delivery: Delivery) -> None:
         """End a delivery at a safety hold. Anything that its writer still backs applies afterwards."""
         assert self.ruling is not None
         if delivery.cause is Cause.COMMAND and not part.is_leased and part.traits.turn is None:
@@ -49,16 +52,17 @@ class Safety:
             part.delivery = None
             self.defer(part, delivery.command)
 
-    def defer(self, part: Part, command: Command | None) -> None:
+    def defer(self, part: PartState, command: Command | None) -> None:
         """Refuse a command for now. Its value applies when the hold has ended."""
         assert self.ruling is not None
         part.overrule(command, self.ruling.refusal)
         restore_after_hold(part)
 
-    def correct(self, moved: Part, before: Any) -> None:
+    def correct(self, moved: PartState, before: Any) -> None:
         """Undo changes against a safety hold. A door is brought back only if it had arrived, and its relay never."""
         for part in self._parts.values():
-            target, habits = part.slots.safety, part.traits.habits
+            target = part.slots.safety
+            habits = part.traits.habits
             if target is None or part.reports.value is None:
                 continue
             if part.has(target.value):
@@ -75,7 +79,7 @@ class Safety:
                     self._sender.report_defiance(part, target.value)
 
 
-def _ruling_part(parts: dict[Path, Part]) -> Part | None:
+def _ruling_part(parts: dict[Path, PartState]) -> PartState | None:
     """Return the part whose safety hold has the highest rank. Within one rule, off wins."""
     ranks = {
         part: (-part.hold.rank, part.hold.holder, bool(part.traits.habits.power(part.hold.value)))
@@ -85,10 +89,18 @@ def _ruling_part(parts: dict[Path, Part]) -> Part | None:
     return min(ranks, key=ranks.__getitem__, default=None)
 
 
-def _fill_safety_slot(part: Part, hold: SafetyHold) -> None:
+def _must_wait(part: PartState, ruler: PartState) -> bool:
+    """Return True if the safety hold of a part contradicts the one that rules."""
+    if part.hold is None or ruler.hold is None:
+        return False
+    return ruler.contradicts(ruler.hold.value, part, part.hold.value)
+
+
+def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
     """Put a safety hold in force. A door that an earlier run has moved for it is not moved again."""
-    earlier, habits = part.record.decision, part.traits.habits
-    was_moved = earlier is not None and earlier.safety == hold.holder and not part.is_restarted
+    earlier = part.record.decision
+    habits = part.traits.habits
+    was_moved = earlier is not None and earlier.safety == hold.holder and not part.was_ever_caught_up
     may_be_over = part.awaits_hosts and habits.needs_cause(hold.value)
     is_due = not (was_moved and (habits.is_door or may_be_over))
     part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=is_due, hold=hold)
@@ -98,7 +110,7 @@ def _fill_safety_slot(part: Part, hold: SafetyHold) -> None:
             restore_after_hold(changed)
 
 
-def restore_after_hold(part: Part) -> None:
+def restore_after_hold(part: PartState) -> None:
     """Give a part its own value back when the safety hold has ended."""
     part.note_last_value()
     part.needs_restoring = True

@@ -67,7 +67,7 @@ class Slots:
         return self.fail_safe or self.request or self.last_value
 
     @property
-    def stands(self) -> bool:
+    def has_standing_request(self) -> bool:
         """True if a wish or a hand hold is in force."""
         return self.request is not None and self.request.cause in STANDING
 

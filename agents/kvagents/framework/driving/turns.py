@@ -45,7 +45,8 @@ class Turn(NamedTuple):
         """Parse the output of :meth:`value`. Return None for anything else."""
         if not isinstance(value, dict):
             return None
-        session, number = value.get("session"), value.get("turn")
+        session = value.get("session")
+        number = value.get("turn")
         return cls(session, number) if isinstance(session, str) and isinstance(number, int) else None
 
     def answered(self, who: str, writer: str) -> str:
@@ -84,16 +85,19 @@ class Turns:
 
     def obeys(self, author: str, now: float) -> bool:
         """Return True if the setpoint that has just arrived from this author is to be carried out."""
-        found = _ANSWER.fullmatch(author)
-        if found is None or found["session"] != self._session:
+        answer = _ANSWER.fullmatch(author)
+        if answer is None or answer["session"] != self._session:
             return False
-        number, writer = int(found["number"]), found["writer"]
+        number = int(answer["number"])
+        writer = answer["writer"]
         given = self._given.get(number, -math.inf)
         if now >= given + GOOD_S or now >= self._until:
             return False
         if self.writer not in (None, writer) or (writer == self.writer and number < self._heard):
             return False
-        self.writer, self._heard, self._until = writer, number, given + GOOD_S
+        self.writer = writer
+        self._heard = number
+        self._until = given + GOOD_S
         return True
 
     def ends(self) -> float:
@@ -102,4 +106,6 @@ class Turns:
 
     def released(self) -> None:
         """Record that the fail-safe value was applied. The next writer to answer is obeyed."""
-        self.writer, self._heard, self._until = None, 0, math.inf
+        self.writer = None
+        self._heard = 0
+        self._until = math.inf

@@ -1,0 +1,164 @@
+"""Admits or refuses what arrives from the tree: commands, leases, setpoints with a turn, and safety holds. Pure.
+
+:func:`commanded` passes wishes on to ``wishes``, and releases to ``manual``. An ordinary command gets the request slot
+if no hold objects, it was not executed before, it is not too old, and no other part has a command that beats it.
+
+For example, a person sends "on" while the agent restarts. Five seconds later, the agent finds the command in the tree
+and admits it. After the next restart it finds the same command, but the record names it as executed, so nothing is
+sent. Had the first restart taken longer than ``command_age``, the outcome would have been ``expired``.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+
+from kvagents.framework.driving import fail_safe, manual, request_slot, wishes
+from kvagents.framework.driving.commands import Command
+from kvagents.framework.driving.contest import contest
+from kvagents.framework.driving.delivery import SENT
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import PartState
+from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.planning.habits import STOP
+from kvnode.data._fencing import DEPOSED
+from kvnode.data.holds import ENDED, Intent, SafetyHold
+from kvnode.data.outcomes import Last, Outcome, Result
+
+
+def commanded(device: DeviceState, part: PartState, command: Command) -> None:
+    """Take a write to the command path: a new one, one that was there at the start, or a lease that has ended."""
+    part.newest = command
+    part.has_command = True
+    intent = command.mark.intent
+    if part.traits.turn is not None:
+        part.overrule(command, f"the output obeys only a controller that answers the turns at {part.traits.turn}")
+        return
+    if ENDED in command.mark.after:
+        wishes.end(device, part, command)
+        return
+    if intent is Intent.WISH and part.traits.takes_wishes:
+        wishes.take(device, part, command)
+        return
+    known = part.result(command) if command.lease_s is None else None
+    if known is not None and (known.outcome is Outcome.OVERRULED or intent is Intent.RELEASE):
+        return
+    if intent is Intent.RELEASE:
+        manual.release(device, part, command)
+    elif why := _objection(device, part, command):
+        part.overrule(None if command.is_over else command, why)
+    elif command.is_over:
+        end_lease(device, part, command)
+    elif command != part.taken:  # a binding that restarts gets its command again
+        _take_command(device, part, command)
+
+
+def fenced(_: DeviceState, part: PartState, command: Command, why: str = DEPOSED.message) -> None:
+    """Refuse a command that does not count. Its outcome also keeps a restart from taking it."""
+    if part.traits.rules.is_action and part.result(command) is not None:
+        return  # the other side has carried it out
+    result = Result(Outcome.OVERRULED, why)
+    part.record = replace(part.record, last=Last(command.dot, result))
+
+
+def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
+    """Take a setpoint of the writer that has the turn. None means that no writer has it any more."""
+    if command is None:
+        fail_safe.abandon(part)
+    else:
+        part.newest = command
+        request_slot.fill(device, part, Target(command.value, Cause.COMMAND, command))
+
+
+def impose(device: DeviceState, part: PartState, hold: SafetyHold | None) -> None:
+    """Set the safety hold on a part, or clear it. Commands arrive only after the first such event."""
+    part.knows_holds = True
+    if not part.traits.rules.is_action and hold != part.hold:
+        part.hold = hold
+        device.safety.enforce()
+        wishes.judge(device)
+
+
+def _objection(device: DeviceState, part: PartState, command: Command) -> str | None:
+    """Return the reason for refusing a command, if there is one.
+
+    A lease under a safety hold is not refused but noted, so that its end still leads to the fail-safe value.
+    """
+    is_known = command == part.taken or part.earlier.has_executed(command)
+    if part.traits.rules.is_action:
+        if command.mark.intent is Intent.HOLD:
+            return "an action cannot be held"
+        is_manual_stop = part.traits.habits.name == STOP and not command.is_automatic
+        if is_known or is_manual_stop or len(device.parts) == 1:
+            return None
+    if device.safety.ruling is not None and command.lease_s is None and not is_known:
+        return device.safety.ruling.refusal
+    return device.choices.refusal if command.is_automatic else None
+
+
+def _take_command(device: DeviceState, part: PartState, command: Command) -> None:
+    """Put an ordinary command in the request slot, unless it is too old or was executed before."""
+    rules = part.traits.rules
+    was_executed = part.earlier.has_executed(command)
+    age_s = (device.wall - command.written).total_seconds()
+    if part.is_leased and command.lease_s is None:
+        part.is_abandoned = True
+    part.taken = command
+    if not was_executed and age_s > rules.command_age_s and manual.is_waiting_hold(device, part, command, age_s):
+        manual.hold_unreached(device, part, command, command.mark.hold_s - age_s)
+        return
+    if not was_executed and _is_untimely(device, part, command, age_s):
+        return
+    part.may_hold_lease = command.lease_s is not None
+    part.renew_by = request_slot.renewal_deadline(device, part)
+    target = Target(command.value, Cause.COMMAND, command, lease_ends=device.now + (command.lease_s or math.inf))
+    if command.dot == part.earlier.dot and part.result(command) is None:  # an earlier run did not see the answer
+        part.answer(command, SENT)
+    if was_executed and rules.restore and part.traits.is_restored:
+        last_value = part.slots.last_value.value
+        if last_value is not None and command.lease_s is None and rules.renew_within_s is None:
+            target.value = last_value  # a person may have changed it since
+        target.is_due = False
+        part.slots.request = target
+        part.needs_restoring = True
+    elif not was_executed and contest(part, command, device.sender):
+        if not part.traits.is_ageless(command.value):
+            target.expires = device.now + rules.command_age_s - max(age_s, 0.0)
+        request_slot.fill(device, part, target)
+
+
+def _is_untimely(device: DeviceState, part: PartState, command: Command, age_s: float) -> bool:
+    """Refuse a command that is too old, or an action that is dated too far ahead. Returns True if so."""
+    rules = part.traits.rules
+    if age_s > rules.command_age_s and not part.traits.is_ageless(command.value):
+        why = f"a command {age_s:.0f} s old is not carried out, {rules.command_age_s:g} s is the limit"
+        device.sender.expire(part, command, f"{why}: send it again")
+        part.renew_by = min(part.renew_by, request_slot.renewal_deadline(device, part))
+        if not part.slots.has_standing_request:
+            part.slots.request = None  # it may have meant to undo the command before
+        return True
+    if rules.is_action and -age_s > rules.command_age_s:
+        device.sender.expire(
+            part, command, f"an action dated {-age_s:.0f} s ahead is not carried out: check the clocks"
+        )
+        return True
+    return False
+
+
+def end_lease(device: DeviceState, part: PartState, command: Command) -> None:
+    """Drop the request of a lease that has ended, which leads to the fail-safe value."""
+    if command == part.taken:
+        return
+    was_executed = part.earlier.has_executed(command)
+    was_taken = was_executed or command.dot == part.record.dot or replace(command, is_over=False) == part.taken
+    part.taken = command
+    part.slots.request = None
+    part.renew_by = math.inf
+    if part.slots.fail_safe is None:
+        part.is_abandoned |= part.may_hold_lease or was_executed
+        part.repeat_at = math.inf  # so that the device's own time-out can strike
+    if not was_taken:
+        device.sender.expire(part, command, "a command whose lease has ended is not carried out")
+    device.sender.give_up(part)
+    if (result := part.result(command)) is not None:  # it must not stand for its holder's next lease
+        part.record = replace(part.record, last=Last(command.dot, result))

@@ -1,0 +1,206 @@
+"""Reacts to what a device reports: its values, its absence, and that a person has operated it. Pure.
+
+The value that was expected confirms a delivery. For any other change, ``classification`` names the origin, and the
+reaction depends on that.
+
+For example, a rule wishes a plug on, and the plug reports "off". If it came back online a second ago, the origin is
+its return, and the wish is delivered again. If it has been online and quiet, the origin is a person, whose choice
+overrules the wish.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from kvagents.framework.driving import (
+    classification,
+    group_events,
+    manual,
+    other_hosts,
+    reconcile,
+    request_slot,
+    wishes,
+    write_results,
+)
+from kvagents.framework.driving.classification import Origin
+from kvagents.framework.driving.delivery import DONE, STOPPED
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import SETTLE_S, ExpectedChange, PartState, Phase
+from kvagents.framework.driving.target import Cause
+from kvagents.framework.planning.deadband import is_number
+from kvagents.framework.planning.habits import TILT
+
+
+def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, is_cached: bool = False) -> None:
+    """Take a value that the device reports, or that a broker has cached. Changes up to `delta` are noise."""
+    reports = part.reports
+    habits = part.traits.habits
+    if part.traits.rules.is_action:
+        return
+    if reports.elsewhere is not None and _was_read_elsewhere(device, part, value):
+        return
+    before = reports.value
+    is_first = reports.is_unread
+    reports.is_unread = False
+    is_same = value == before
+    if not is_same and is_number(value) and is_number(before):
+        is_same = abs(value - before) <= delta
+    is_expected = habits.is_close(reports.expected, value)
+    if is_expected or not is_same:
+        reports.value = value
+    for written in device.parts.values():
+        is_its_effect = not is_same and (is_expected or written is not part)
+        if written.writing is not None and is_its_effect:
+            manual.choose_by_command(
+                device, written, written.writing
+            )  # a rule that reacts to the reading has to know of it
+    if is_expected:
+        classification.note_arrival(part, device.now)
+    elif not is_same and (before is not None or reports.travel is not None):
+        origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
+        _react(device, part, origin)
+    if not is_cached:
+        reports.blackout_until = -math.inf
+    if habits.kind == "cover":
+        classification.note_position(part)
+    if reports.reads_until < math.inf:
+        reconcile.end_first_reading(device, part)
+    for affected in device.parts.values():
+        if affected is part or (part is part.main and affected.traits.habits.surely_switches):
+            _confirm(device, affected)
+    if device.safety.ruling is not None and (is_first or not is_same):
+        device.safety.correct(part, before)
+
+
+def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> bool:
+    """Handle a first reading that the record of another instance explains. Returns False for any other."""
+    other = part.reports.elsewhere
+    part.reports.elsewhere = None
+    if other is None or value == part.reports.value or not part.traits.habits.is_close(other.found, value):
+        return False
+    reported_elsewhere(device, part, value)
+    if other.safety is not None:
+        other_hosts.adopt_last_value(device, part, other)
+    return True
+
+
+def reported_elsewhere(device: DeviceState, part: PartState, value: Any) -> None:
+    """Take the reading of another instance. Its record has any choice, so the device counts as having been away."""
+    if value != part.reports.value and not part.traits.rules.is_action:
+        part.reports.returns_until = device.now + SETTLE_S
+        reported(device, part, value, 0.0)
+
+
+def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
+    """React to a changed value, according to where it comes from."""
+    traits = part.traits
+    reports = part.reports
+    if origin is Origin.PROGRESS:
+        classification.note_progress(part, device.now)
+        device.sender.progressed(part)
+    elif origin is Origin.REVERSAL:
+        device.sender.reversed(part)
+    if origin in (Origin.ANSWER, Origin.PROGRESS, Origin.REVERSAL):
+        return
+    if origin is Origin.GROUP:
+        classification.note_group_effect(part)
+    if origin is Origin.GROUP and part.delivery is not None and part.delivery.attempts:
+        return  # it is being put back, or has been given a newer value
+    reports.sent = reports.value
+    reports.expected = reports.value
+    reports.travel = None
+    is_free = device.safety.ruling is None and not part.needs_restoring
+    if origin is Origin.GROUP:
+        group_events.follow_group(device, part)
+    elif origin is Origin.OTHER_PART:
+        if is_free and not part.slots.has_standing_request:
+            part.slots.last_value.value = reports.value
+    elif origin is Origin.LOST_HOST:
+        part.slots.last_value.value = reports.value
+        manual.end_choice(device, device.choices.current.since)
+        reconcile.restore(device, was_away=False)
+    elif origin is Origin.RETURN:
+        _react_to_return(device, part, is_free=is_free)
+    elif is_free and traits.rules.repeat_s is None:
+        _react_to_person(device, part)
+
+
+def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> None:
+    """Restore a device that has lost its value. If it `is_free` and nothing is to be restored, accept the new one."""
+    if not part.traits.is_set_at_start:
+        _end_retries(device)
+    is_restoring = reconcile.restore(device, was_away=True)
+    if part.is_left_on:
+        part.slots.last_value.value = False
+        part.needs_restoring = True
+    elif is_free and not is_restoring and not part.traits.is_restored:
+        request_slot.leave_at(part, part.reports.value)
+
+
+def _react_to_person(device: DeviceState, part: PartState) -> None:
+    may_be_return = part.traits.rules.restore and not part.traits.tells_absence
+    if not (may_be_return and reconcile.restore(device, was_away=False)):
+        operated(device, part)
+
+
+def _confirm(device: DeviceState, part: PartState) -> None:
+    """End the delivery that the device has fulfilled, however late."""
+    delivery = part.writing or part.delivery
+    if delivery is None:
+        device.sender.confirm_late(part)
+        return
+    delivery.has_reported = True
+    if delivery.attempts and delivery.phase is not Phase.WRITING and part.has(delivery.value):
+        write_results.take_effect(device, part, delivery)
+        device.sender.finish(part, delivery, DONE)
+
+
+def operated(device: DeviceState, part: PartState) -> None:
+    """Note that a person has operated the device, whether or not it reports a change."""
+    reports = part.reports
+    reports.sent = reports.value
+    reports.expected = reports.value
+    reports.expected_since = -math.inf
+    reports.blackout_until = -math.inf
+    for sibling in device.parts.values():
+        sibling.reports.travel = None
+        sibling.reports.group_effect = ExpectedChange()
+    if device.safety.ruling is not None:
+        device.safety.correct(part, reports.value)
+        return
+    _end_retries(device)
+    device.sender.close_error(part, only=STOPPED)
+    if part.traits.turn is None and not part.is_leased and not part.traits.rules.is_action:
+        manual.choose_at_device(device, part)
+
+
+def overdue(device: DeviceState, part: PartState) -> None:
+    """Note that the time in which a door should have arrived is up."""
+    device.sender.overdue(part)
+
+
+def _end_retries(device: DeviceState) -> None:
+    for part in device.parts.values():
+        delivery = part.delivery
+        if delivery is None or part.slots.has_standing_request:
+            continue
+        if delivery.attempts or part.traits.habits.name == TILT:  # a tilt that waits is older than this change
+            device.sender.give_up(part, wishes.AT_THE_DEVICE)
+
+
+def away(device: DeviceState, part: PartState, reason: str | None) -> None:
+    """Note why the device is known to be out of reach; or, with None, that it is not."""
+    reports = part.reports
+    was_away = part.reports.away is not None
+    reports.away = reason
+    if reason is not None:
+        reports.returns_until = math.inf
+        reports.is_unread = True
+        device.sender.close_error(part, only="no_answer")
+    elif was_away:
+        part.note_return(device.now)
+        reports.returns_until = device.now + SETTLE_S
+        if (delivery := part.delivery) is not None and delivery.phase is Phase.DUE:
+            must_read = delivery.cause is Cause.COMMAND and part.traits.is_read and reports.is_unread
+            delivery.due = device.now + (1.0 if must_read else 0.0)  # a report may show that a person was there

@@ -1,0 +1,36 @@
+"""The state that the parts of a device share. The event handlers that ``machine`` lists work on it. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from datetime import datetime
+from typing import Final
+
+from kvagents.framework.driving.choices import Choices
+from kvagents.framework.driving.delivery import Sender
+from kvagents.framework.driving.parts import PartState, Rollback
+from kvagents.framework.driving.safety import Safety
+from kvagents.framework.supervision.retry import DEFAULT_POLICY, RetryPolicy
+from kvnode.core.path import Path
+
+
+class DeviceState:
+    """The state of one device. `random` returns numbers from 0 to 1; `policy` has the pauses after a refusal."""
+
+    def __init__(self, random: Callable[[], float], policy: RetryPolicy = DEFAULT_POLICY) -> None:
+        self.parts: Final[dict[Path, PartState]] = {}
+        self.sender: Final = Sender(random, policy)
+        self.choices: Final = Choices()
+        self.safety: Final = Safety(self.parts, self.sender)
+        self.rollback: Rollback | None = None
+        """The state to go back to if the last command or wish fails without any effect."""
+        self.operated_part: PartState | None = None
+        self.operated_at = -math.inf
+        """Where and when a person last operated the device itself."""
+
+    def tick(self, now: float, wall: datetime) -> None:
+        """Set the time of the next event: monotonic seconds, and the wall clock for the age of commands."""
+        self.now = now
+        self.wall = wall
+        self.sender.now = now

@@ -1,0 +1,64 @@
+"""Gives a part its fail-safe value when its writer or the node is gone. Pure.
+
+For example, a rule wishes a heater on, and the agent loses its node. After ``fail_safe_after``, :func:`fall_back` fills
+the fail-safe slot, and the heater goes off. The wish stays in the slot below. It applies again once the node is back
+and the agent has caught up, and no sooner, because the rule may have changed its wish in the meantime.
+"""
+
+from __future__ import annotations
+
+import math
+
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import PartState
+from kvagents.framework.driving.safety import restore_after_hold
+from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.planning.output_rules import NOTHING
+
+
+def connect(device: DeviceState, part: PartState, is_up: bool) -> None:
+    """Note that a node is reachable, or that none is."""
+    if is_up:
+        part.disconnected_since = None
+    elif part.disconnected_since is None:
+        part.disconnected_since = device.now
+
+
+def lag(_: DeviceState, part: PartState, lags: bool) -> None:
+    """Note that commands which were missed during an outage may still arrive, or that all have."""
+    part.lags = lags
+
+
+def disconnect_deadline(part: PartState) -> float:
+    """Return the time at which the lack of a node leads to the fail-safe value."""
+    if part.disconnected_since is None or part.slots.fail_safe is not None or part.traits.rules.fail_safe is NOTHING:
+        return math.inf
+    return part.disconnected_since + part.traits.rules.fail_safe_after_s
+
+
+def is_outage_over(device: DeviceState, part: PartState) -> bool:
+    """Return True if a request may replace the fail-safe value. A node reports the end of a lease with a lag."""
+    request = part.slots.request
+    has_request = request is not None and device.now < request.lease_ends
+    is_up_to_date = part.is_caught_up and part.disconnected_since is None and not part.lags
+    return has_request and is_up_to_date
+
+
+def abandon(part: PartState) -> None:
+    """Drop the request, because its writer is gone."""
+    part.slots.request = None
+    fall_back(part)
+
+
+def fall_back(part: PartState) -> None:
+    """Fill the fail-safe slot. A wish, a hand hold or a value to restore applies again afterwards."""
+    rules = part.traits.rules
+    slots = part.slots
+    if rules.fail_safe is NOTHING:
+        return
+    if not (slots.has_standing_request or rules.restore):
+        slots.request = None
+    slots.fail_safe = Target(rules.fail_safe, Cause.FAIL_SAFE)
+    part.is_abandoned = True
+    if slots.is_locked:
+        restore_after_hold(part)

@@ -1,0 +1,80 @@
+"""Handles a write to a group at the machines of its members, and the other way round. Pure.
+
+Each has a machine of its own, and would take the other's write for a wall switch. So a write is announced first.
+
+For example, "all off" goes to a group with a lamp that is held on. The lamp :func:`resists`, so the driver writes to
+each of the other members instead. If it cannot, :func:`group_writes` makes the lamp expect to go off, and
+:func:`group_has_written` switches it on again.
+"""
+
+from __future__ import annotations
+
+from kvagents.framework.driving import classification, groups, request_slot, wishes, write_results
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import PartState, SharedWrite
+from kvnode.data.outcomes import Result, unmarked
+
+
+def resists(device: DeviceState, write: SharedWrite) -> bool:
+    """Return True if this device is held, and a write to its group would change it."""
+    is_held = device.safety.ruling is not None or device.choices.is_held
+    if not is_held or groups.overrides_holds(write):
+        return False
+    return any(groups.is_against(write, part) for part in device.parts.values())
+
+
+def sent_to_members(device: DeviceState, part: PartState, result: Result) -> None:
+    """End a write to this group that has gone to some of its members instead. The group will not confirm it."""
+    delivery = part.writing
+    write_results.accepted(device, part, None)
+    if delivery is not None:
+        device.sender.finish(part, delivery, result)
+
+
+def group_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
+    """Expect the effects of a write to a group that this device is a member of."""
+    for part in device.parts.values():
+        if device.choices.is_held:
+            part.note_last_value()
+        effect = classification.effect_of(write, classification.implied_by(write, part), device.now)
+        if groups.overrides_holds(write):
+            part.reports.part_effect = effect
+        else:
+            part.reports.group_effect = effect
+        part.reports.travel = None
+
+
+def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) -> None:
+    """Put a held device back once a write to its group has gone out. Any other device goes along with the group."""
+    is_held = device.safety.ruling is not None or device.choices.is_held
+    command = write.delivery.command
+    is_choice = command is not None and not command.is_automatic
+    for sibling in device.parts.values():
+        if not groups.is_against(write, sibling):
+            continue
+        if not is_held:
+            groups.give_way(sibling, device.sender, is_choice=is_choice)
+        elif not groups.overrides_holds(write):
+            groups.put_back(sibling)
+    if not is_held and command is not None and is_choice:
+        src = (part.main or part).traits.src
+        device.choices.make(unmarked(command.author), command.dot, src, 0, device.now, device.wall)
+        wishes.judge(device)
+
+
+def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
+    """Expect a write to a member to change the state of this group, and do not try to undo that."""
+    power = write.traits.habits.power(write.delivery.value)
+    for part in device.parts.values():
+        part.reports.part_effect = classification.effect_of(write, power if part is part.main else None, device.now)
+        if groups.is_against(write, part):
+            groups.give_way(part, device.sender)
+
+
+def follow_group(device: DeviceState, part: PartState) -> None:
+    """Accept the value that a group has given to a member, or undo it during a hand hold."""
+    if device.choices.is_held:
+        if not part.has(part.slots.own_value):
+            part.needs_restoring = True
+    elif device.safety.ruling is None and not part.slots.has_standing_request and not part.is_leased:
+        request_slot.keep_reported_value(part)

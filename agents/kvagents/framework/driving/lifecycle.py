@@ -1,0 +1,168 @@
+"""Starts and stops the binding of a part. Pure.
+
+The state of a part outlives its binding, which restarts with each connection to the bus. Only its record outlives the
+agent. After :func:`start`, the driver passes on the safety hold, then the command that is in the tree, and then calls
+:func:`caught_up`.
+
+For example, a controller holds a pump on with a lease, and the lease ends while the agent is stopped. At the next
+start, the record names a command, but none arrives. So :func:`caught_up` gives the pump its fail-safe value.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import Final
+
+from kvagents.framework.driving import admission, fail_safe, manual, reconcile, request_slot
+from kvagents.framework.driving.commands import Record
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import SETTLE_S, PartState, Traits, Write
+from kvagents.framework.driving.records import recalled_part
+from kvagents.framework.driving.target import Cause
+from kvagents.framework.planning.habits import MAIN
+from kvnode.core.path import Path
+from kvnode.data.holds import DEVICE, Decision
+from kvnode.data.outcomes import Outcome
+
+BOOT_S: Final = 300.0
+"""After a power cut, a device that cannot announce its return gets this long for its first report."""
+
+
+def start(
+    device: DeviceState,
+    key: Path,
+    traits: Traits,
+    record: Record,
+    *,
+    was_down: bool = False,
+    may_be_outdated: bool = False,
+) -> PartState:
+    """Start the binding of an output, and return the part that stands for it in all other events.
+
+    `was_down` means that the house may have lost its power since the record was written. `may_be_outdated`
+    means that a newer record may have been lost with another host's store.
+    """
+    part = device.parts.get(key)
+    saved = record.decision or Decision()
+    if part is None:
+        device.choices.recall(saved, traits.src, device.now, device.wall)
+    if part is None or (part.traits.src, part.traits.rules) != (traits.src, traits.rules):
+        remove(device, key)
+        part = recalled_part(key, traits, record)
+        device.parts[key] = part
+    part.traits = traits
+    part.started_at = device.now
+    part.note_return(device.now)
+    part.has_command = False
+    part.is_caught_up = False
+    reports = part.reports
+    reports.is_unread = True
+    if was_down:
+        part.was_down = True
+        reports.blackout_until = math.inf if traits.tells_absence else device.now + BOOT_S
+    reports.may_be_outdated = may_be_outdated
+    must_read = traits.is_read and reports.value is not None and not traits.is_set_at_start
+    reports.reads_until = device.now + SETTLE_S if must_read else math.inf
+    _link_parts(device)
+    return part
+
+
+def remove(device: DeviceState, key: Path) -> None:
+    """Forget an output that is no longer configured."""
+    if device.parts.pop(key, None) is not None:
+        _link_parts(device)
+
+
+def _link_parts(device: DeviceState) -> None:
+    parts = device.parts.values()
+    main = next((part for part in parts if part.traits.habits.name == MAIN), None)
+    for part in parts:
+        part.main = main
+        part.others = [other for other in parts if other.traits.src != part.traits.src]
+    device.safety.enforce()
+
+
+def describe(_: DeviceState, part: PartState, *, opens_a_way: bool) -> None:
+    """Note that a part has turned out to move a door, or not to."""
+    part.traits = replace(part.traits, habits=replace(part.traits.habits, opens_a_way=opens_a_way))
+
+
+def caught_up(device: DeviceState, part: PartState) -> None:
+    """Make up for the time without a binding, now that the command that the tree had at the start has arrived."""
+    traits = part.traits
+    was_caught_up = part.is_caught_up
+    is_first_start = not part.was_ever_caught_up
+    part.is_caught_up = True
+    part.was_ever_caught_up = True
+    if was_caught_up or traits.turn is not None:
+        return
+    _restore_choice(device, part)
+    if not part.has_command:
+        _end_missing_lease(device, part, is_first_start=is_first_start)
+    if is_first_start:
+        _recall_stopped_door(device, part)
+        return
+    may_have_lost_value = traits.resumes or (traits.is_restored and not traits.is_read)
+    has_target = part.slots.fail_safe is not None or part.slots.request is not None
+    if may_have_lost_value and has_target and part.delivery is None:
+        part.needs_restoring = True
+
+
+def _restore_choice(device: DeviceState, part: PartState) -> None:
+    """Give a person's value back to an output that is set at each start."""
+    if part.slots.last_value.value is None or part.delivery is not None:
+        return
+    traits = part.traits
+    choice = device.choices.current
+    is_restored = traits.rules.restore and traits.is_restored
+    if device.choices.is_held and choice.via == traits.src:
+        part.needs_restoring |= traits.is_set_at_start
+    elif is_restored and part.taken is None and choice.since:
+        request_slot.keep_for_restore(part)
+        part.needs_restoring = True
+
+
+def _end_missing_lease(device: DeviceState, part: PartState, *, is_first_start: bool) -> None:
+    """Treat a command that has vanished while the binding was stopped as a lease that has ended."""
+    if is_first_start and part.earlier.time is not None:
+        fail_safe.abandon(part)
+    elif part.is_leased and part.taken is not None:
+        admission.end_lease(device, part, replace(part.taken, is_over=True))
+
+
+def _recall_stopped_door(device: DeviceState, part: PartState) -> None:
+    """Open the error of a door again, unless someone has moved it since it failed."""
+    last = part.record.last
+    choice = device.choices.current
+    if last is None or not part.traits.habits.is_door:
+        return
+    is_stopped = last.result.outcome is Outcome.FAILED and last.result.took is not None
+    if is_stopped and choice.by != DEVICE:
+        device.sender.report_stopped_door(part, last.result)
+
+
+def stop(device: DeviceState, part: PartState) -> None:
+    """Note that the binding stops."""
+    part.started_at = None
+    part.is_caught_up = False
+    part.reports.reads_until = math.inf
+    device.sender.interrupt(part)
+
+
+def leave(device: DeviceState, part: PartState) -> Write | None:
+    """Return the last write before the agent shuts down, unless a safety hold says what is safe."""
+    manual.count_hold(device)
+    fail_safe.fall_back(part)
+    reconcile.pursue_targets(device)
+    delivery = part.delivery
+    if delivery is None or delivery.cause is not Cause.FAIL_SAFE:
+        return None
+    return device.sender.write(part, delivery)
+
+
+def await_hosts(device: DeviceState, part: PartState, awaits: bool) -> None:
+    """Note that another host has yet to return from a power cut, or that it has."""
+    if part.awaits_hosts and not awaits:
+        part.note_return(device.now)
+    part.awaits_hosts = awaits

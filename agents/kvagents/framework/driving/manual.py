@@ -1,0 +1,141 @@
+"""Applies what people do: choices, hand holds and releases. ``choices`` stores the result. Pure.
+
+A person's command becomes a choice only once it has gone out, so that one which is refused does not overrule the
+rules. A hand hold is in force even if the device cannot be reached.
+
+For example, a person holds a heater off for an hour. When the bus accepts the write, :func:`choose_by_command` records
+the hold, and the thermostat's wish is overruled. After the hour, :func:`count_hold` ends the choice, and the
+thermostat's newest wish is granted.
+"""
+
+from __future__ import annotations
+
+import math
+from datetime import datetime
+
+from kvagents.framework.driving import fail_safe, request_slot, wishes
+from kvagents.framework.driving.commands import Command
+from kvagents.framework.driving.delivery import DONE
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
+from kvagents.framework.driving.target import Cause, Target
+from kvnode.data.holds import DEVICE, MAX_HOLD_S
+from kvnode.data.outcomes import Outcome, Result, unmarked
+
+
+def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) -> None:
+    """Record a person's command as a choice, once it has gone out or the device has reacted to it."""
+    command = delivery.command
+    choices = device.choices
+    if command is None or command.is_automatic or delivery.cause is not Cause.COMMAND:
+        return
+    is_lone_action = part.traits.rules.is_action and len(device.parts) == 1
+    if is_lone_action or part.traits.turn is not None:
+        return
+    is_renewal = command.holder is not None and command.holder == choices.current.by and not choices.is_held
+    if not is_renewal:
+        hold_s = min(command.mark.hold_s, MAX_HOLD_S)
+        choices.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
+    for other in part.others:
+        request_slot.end_standing(device, other)
+    wishes.judge(device)
+    if command.mark.hold_s:
+        _make_hold(part, delivery)
+
+
+def choose_at_device(device: DeviceState, part: PartState) -> None:
+    """Record a change at the device as a choice. One touch may change several parts, and is still one choice."""
+    choice = device.choices.current
+    is_recent = choice.by == DEVICE and device.now < device.operated_at + SETTLE_S
+    is_same_touch = is_recent and device.operated_part is not part
+    if not is_same_touch:
+        device.operated_part = part
+        device.operated_at = device.now
+        unique = f"{device.wall} {device.now} {choice.choice}"
+        device.choices.make(DEVICE, unique, part.traits.src, 0, device.now, device.wall)
+    for sibling in device.parts.values():
+        request_slot.end_standing(device, sibling)
+    request_slot.keep_reported_value(part)
+    wishes.judge(device)
+
+
+def release(device: DeviceState, part: PartState, command: Command) -> None:
+    """End the choice and the hand hold at a person's request."""
+    age_s = (device.wall - command.written).total_seconds()
+    if age_s > part.traits.rules.command_age_s:
+        part.answer(command, Result(Outcome.EXPIRED, f"a release {age_s:.0f} s old is not carried out"))
+    else:
+        part.answer(command, DONE)
+        end_choice(device, command.written)
+
+
+def end_choice(device: DeviceState, since: datetime | None) -> None:
+    """Give the device back to the rules. `since` is the time of a person's last decision."""
+    device.choices.end(since)
+    for part in device.parts.values():
+        if part.slots.has_standing_request:
+            request_slot.end_standing(device, part)
+            request_slot.keep_for_restore(part)
+    wishes.judge(device)
+
+
+def count_hold(device: DeviceState) -> None:
+    """Update the time that is left of the hand hold, and end the hold if it has run out."""
+    if device.choices.count_hold(device.now, device.wall):
+        end_choice(device, device.choices.current.since)
+        for part in device.parts.values():
+            if part.newest is not None and part.newest.is_over:  # its controller has died in the meantime
+                fail_safe.abandon(part)
+
+
+def reinstate_hold(device: DeviceState, part: PartState) -> None:
+    """Put the hand hold back in its slot, as after a start or after a command that has failed."""
+    value = part.slots.last_value.value
+    habits = part.traits.habits
+    is_commanded = any(other.delivery and other.delivery.cause is Cause.COMMAND for other in part.others)
+    has_the_hold = device.choices.current.via == part.traits.src
+    if not has_the_hold or value is None:
+        return
+    if is_commanded or not part.is_caught_up:
+        return
+    is_lost = part.reports.value is not None and not part.has(value)
+    request_slot.fill_standing(
+        device, part, Target(value, Cause.HAND_HOLD, is_due=is_lost and not habits.needs_cause(value))
+    )
+
+
+def is_waiting_hold(device: DeviceState, part: PartState, command: Command, age_s: float) -> bool:
+    """Return True for a hand hold that has waited for the agent, and that is neither over nor replaced."""
+    since = device.choices.current.since
+    is_replaced = since is not None and since > command.written
+    return age_s < command.mark.hold_s and not is_replaced and part.result(command) is None
+
+
+def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_s: float) -> None:
+    """Put a hand hold in force although its value has not gone out. A door is held where it is."""
+    for sibling in device.parts.values():
+        request_slot.end_standing(device, sibling)
+    hold_s = min(hold_s, MAX_HOLD_S)
+    device.choices.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
+    part.note_executed(command)
+    wishes.judge(device)
+    if part.traits.habits.needs_cause(command.value):
+        if part.result(command) is None:
+            device.sender.expire(part, command, "it is held where it is, because it was too late to move it")
+        return
+    request_slot.set_last_value(part, command.value)
+    if part.delivery is not None and part.delivery.command is command:
+        _make_hold(part, part.delivery)
+    else:
+        request_slot.fill_standing(device, part, Target(command.value, Cause.HAND_HOLD, command))
+
+
+def _make_hold(part: PartState, delivery: Delivery) -> None:
+    """Turn the delivery of a person's command into that of a hand hold, which has no age unless it moves a door."""
+    delivery.cause = Cause.HAND_HOLD
+    delivery.target.cause = Cause.HAND_HOLD
+    part.renew_by = math.inf
+    if not part.traits.habits.needs_cause(delivery.value):
+        delivery.expires = math.inf
+    if part.delivery is None:
+        part.slots.request = delivery.target

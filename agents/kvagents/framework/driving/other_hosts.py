@@ -1,0 +1,90 @@
+"""Merges the record of another host that has driven the same device, as during a partition. Pure.
+
+A command that either host has executed is not repeated, and the later decision of a person counts.
+
+For example, a person holds a lamp on through host A. Host B is cut off from A, sees the lamp come on, and records a
+wall switch. When they meet, B finds that A's hold explains what it has seen, and adopts the hold although its own
+choice is later. docs/internals/meetings.md has the other cases.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from kvagents.framework.driving import request_slot, wishes
+from kvagents.framework.driving.commands import Record
+from kvagents.framework.driving.delivery import predates_power_cut
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import PartState
+from kvnode.data.holds import Decision
+from kvnode.data.outcomes import Outcome
+
+
+def merge(device: DeviceState, part: PartState, record: Record) -> None:
+    """Take the record of another instance. What it has executed is not repeated, and a newer choice counts."""
+    has_repeated_old_wish = part.was_down and part.applied is not None and predates_power_cut(part, part.applied)
+    has_executed_later = part.record.time is not None and (record.time is None or part.record.time > record.time)
+    is_newer = record.time is not None and record.time != part.record.time and not has_executed_later
+    if is_newer and _may_have_been_received(part, record):
+        part.earlier = replace(record, decision=part.record.decision)
+        part.record = part.earlier
+    other = record.decision
+    if other is None or (other.via is not None and other.safety is None):
+        return
+    is_moved_by_safety = other.safety is not None and not part.has(other.found)
+    if (part.reports.is_unread or is_moved_by_safety) and not has_executed_later:
+        part.reports.elsewhere = other
+    gives_way = device.choices.gives_way(other, part, device.wall)
+    if gives_way:
+        _adopt_choice(device, part, other)
+    elif other.safety is not None and not has_executed_later:
+        adopt_last_value(device, part, other)
+    if has_repeated_old_wish and (is_newer or gives_way):
+        _take_back_wish(device, part, other)
+
+
+def _take_back_wish(device: DeviceState, part: PartState, other: Decision) -> None:
+    """Undo a wish that was put back after a power cut, although the other host had replaced it."""
+    if part.wish is None or other.goal is None:
+        return
+    if part.has(other.goal) or device.choices.is_held:
+        return
+    part.outdated = part.wish.dot
+    request_slot.end_standing(device, part)
+    request_slot.leave_at(part, other.goal)
+    part.needs_restoring = True
+
+
+def _adopt_choice(device: DeviceState, part: PartState, other: Decision) -> None:
+    for sibling in device.parts.values():
+        request_slot.end_standing(device, sibling)
+    device.choices.adopt(other, part.traits.src, device.now, device.wall)
+    if other.choice is not None and other.goal is not None:
+        request_slot.leave_at(part, other.goal)
+    wishes.judge(device)
+
+
+def adopt_last_value(device: DeviceState, part: PartState, other: Decision) -> None:
+    """Take the value that the device had before a safety hold which only the other side has seen begin."""
+    own_since = device.choices.current.since
+    has_decided_later = own_since is not None and (other.since is None or own_since > other.since)
+    is_unmoved = part.traits.habits.is_close(other.found, part.reports.value)
+    has_own_value = has_decided_later or part.slots.has_standing_request
+    if other.goal is not None and is_unmoved and not has_own_value:
+        request_slot.leave_at(part, other.goal)
+
+
+def _may_have_been_received(part: PartState, record: Record) -> bool:
+    """Return False if the last command in another host's record has gone unanswered, and can safely be sent again.
+
+    A broker takes a command even if it is cut off from the device.
+    """
+    habits = part.traits.habits
+    decision = record.decision
+    if decision is None or not habits.patience_s:
+        return True
+    if habits.sends_once or habits.needs_cause(decision.sent):
+        return True
+    if record.last is None or record.last.dot != record.dot:
+        return habits.is_close(decision.sent, decision.found)
+    return record.last.result.outcome is not Outcome.SENT

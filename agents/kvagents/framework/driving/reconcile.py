@@ -1,0 +1,89 @@
+"""Starts and ends deliveries so that each part gets its desired value. Pure.
+
+Events do not send anything themselves. They change a part's slots, or set ``needs_restoring`` if the slots are right
+and the device is wrong. :func:`pursue_targets` runs after each event and draws the consequences.
+
+For example, a rule wishes a valve open, and a leak puts a safety hold on it. The hold fills the safety slot and sets
+``needs_restoring``. The new target is due, so "closed" is delivered. When the hold ends, the wish is the target again.
+It is not due, because it has been delivered before, but ``needs_restoring`` has it delivered once more.
+"""
+
+from __future__ import annotations
+
+import math
+
+from kvagents.framework.driving import fail_safe, manual, wishes, write_results
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import Delivery, PartState
+from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.planning.habits import TILT
+
+
+def pursue_targets(device: DeviceState) -> None:
+    """Start a delivery where the target has changed or the device has lost it. End those without a target."""
+    if device.rollback is not None and device.rollback.part.delivery is not device.rollback.delivery:
+        write_results.roll_back_if_failed(device, device.rollback)
+    for part in device.parts.values():
+        slots = part.slots
+        if slots.request is None and device.choices.current.hold is not None:
+            manual.reinstate_hold(device, part)
+        if part.is_abandoned and slots.request is None and slots.fail_safe is None:
+            fail_safe.fall_back(part)
+        target = slots.desired()
+        if target is not None and target.is_due:
+            target.is_due = False
+            device.sender.begin(part, Delivery(target, target.value, target.cause, target.command, target.expires))
+        elif part.delivery is not None and part.delivery.target is not target:
+            device.sender.give_up(part)
+            part.delivery = None
+        may_restore = part.is_caught_up and device.safety.ruling is None
+        if part.needs_restoring and may_restore and target is not None:
+            _deliver_again(device, part, target)
+        if part.delivery is not None and part.traits.habits.name == TILT:
+            device.sender.postpone_tilt(part, part.delivery)
+
+
+def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None:
+    """Give a part the value that it has lost. A device that is to be off gets nothing that switches it on."""
+    part.needs_restoring = False
+    if part.delivery is not None or part.traits.rules.is_action:
+        return
+    if target.cause is Cause.FAIL_SAFE:
+        part.is_abandoned = True
+        device.sender.begin(part, Delivery(target, target.value, Cause.FAIL_SAFE))
+        return
+    if target.value is None or part.traits.habits.needs_cause(target.value):
+        return
+    main = part.main
+    would_switch_on = main is not None and part.contradicts(target.value, main, main.slots.own_value)
+    if would_switch_on:
+        return
+    wish = target.command if target.cause is Cause.WISH and target.command is part.wish else None
+    device.sender.begin(part, Delivery(target, target.value, Cause.RESTORE, wish))
+
+
+def end_first_reading(device: DeviceState, part: PartState) -> None:
+    """Stop waiting for the first reading, and start on the wishes that have waited."""
+    part.reports.reads_until = math.inf
+    wishes.judge(device)
+    pursue_targets(device)
+
+
+def restore(device: DeviceState, *, was_away: bool) -> bool:
+    """Mark the values that the device may have lost. Returns True if it gets any back.
+
+    A door keeps its position without power, and its relay must not pulse again.
+    """
+    is_restoring = False
+    for part in device.parts.values():
+        traits = part.traits
+        slots = part.slots
+        if slots.fail_safe is not None or traits.rules.is_action:
+            continue
+        if traits.habits.needs_cause(slots.own_value):
+            continue
+        restores_command = was_away and traits.is_restored and slots.request is not None
+        if device.choices.is_held or slots.has_standing_request or restores_command:
+            is_restoring = True
+            part.needs_restoring |= part.is_caught_up or not traits.resumes  # or a newer command may yet object
+    return is_restoring

@@ -1,0 +1,96 @@
+"""Fills and clears the two lowest slots of a part: its request, and its last value. Pure.
+
+A *standing* request is a wish or a hand hold. Unlike an ordinary command, it has no age, and applies again whenever
+the device has lost its value.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Any
+
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import PartState
+from kvagents.framework.driving.target import Cause, Target
+
+
+def fill(device: DeviceState, part: PartState, target: Target) -> None:
+    """Fill the slot for requests. One that is due ends the fail-safe value, but waits for a safety hold."""
+    part.slots.request = target
+    if not target.is_due:
+        return
+    part.slots.fail_safe = None
+    if part.slots.is_locked:
+        target.is_due = False
+        device.safety.defer(part, target.command)
+
+
+def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
+    """Put a wish or a hand hold in force. It is also due if the device was given another value last."""
+    if part.is_leased:
+        part.is_abandoned = True
+        part.taken = None
+    part.may_hold_lease = False
+    part.renew_by = math.inf
+    if not part.traits.habits.needs_cause(target.value):
+        target.is_due |= part.delivery is not None or part.reports.sent != target.value
+    elif not target.is_due and part.delivery is not None and part.delivery.value == target.value:
+        part.delivery.target = target  # the door is on its way there
+    fill(device, part, target)
+
+
+def end_standing(device: DeviceState, part: PartState) -> None:
+    """Leave the output as it is, but no longer pursue the wish or hand hold."""
+    if part.slots.has_standing_request:
+        if part.delivery is not None and part.delivery is not part.applied and not part.slots.is_locked:
+            for sibling in device.parts.values():  # it never got the value
+                sibling.forget_unsent_value()
+        part.slots.request = None
+        part.renew_by = renewal_deadline(device, part)
+        device.sender.give_up(part)
+
+
+def drop(part: PartState) -> None:
+    """Clear the slot for requests, unless its value is on its way to the device."""
+    request = part.slots.request
+    is_being_delivered = part.delivery is not None and part.delivery.target is request
+    if request is not None and not request.is_due and not is_being_delivered:
+        part.slots.request = None
+
+
+def renewal_deadline(device: DeviceState, part: PartState) -> float:
+    """Return the time by which a command that is taken now must be renewed."""
+    within_s = part.traits.rules.renew_within_s
+    return math.inf if within_s is None else device.now + within_s
+
+
+def keep_for_restore(part: PartState) -> None:
+    """Let an output with ``restore`` keep the value that a hold or a wish has left."""
+    slots = part.slots
+    if part.traits.rules.restore and slots.request is None and slots.last_value.value is not None:
+        slots.request = Target(slots.last_value.value, Cause.RESTORE, is_due=False)
+
+
+def keep_reported_value(part: PartState) -> None:
+    """Accept the value that a person or a group has given to a part, as one that ``restore`` brings back."""
+    slots = part.slots
+    value = part.reports.value
+    slots.last_value.value = value
+    if part.traits.resumes:
+        return
+    drop(part)
+    if slots.request is None and value is not None:
+        slots.request = Target(value, Cause.RESTORE, is_due=False)
+
+
+def set_last_value(part: PartState, value: Any) -> None:
+    """Set the value to go back to. A brightness also sets that of the lamp's switch."""
+    part.slots.last_value.value = value
+    if part.main is not None and part.traits.habits.surely_switches:
+        part.main.slots.last_value.value = part.traits.habits.power(value)
+
+
+def leave_at(part: PartState, value: Any) -> None:
+    """Accept a value that no writer backs."""
+    part.slots.last_value.value = value
+    drop(part)

@@ -1,0 +1,64 @@
+"""Does the work that is caused by time and not by an event. Pure.
+
+A timer is a field with a monotonic time, which is infinite while the timer is off. To add one, handle it in
+:func:`next_task` and list it in :func:`deadline`, or the driver will sleep through it.
+"""
+
+from __future__ import annotations
+
+import math
+
+from kvagents.framework.driving import fail_safe, manual, reconcile
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import Ask, PartState, Write
+
+
+def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
+    """Do what is due, and return the next task of a free binding."""
+    now = device.now
+    reports = part.reports
+    if device.choices.current.hold is not None and device.choices.is_count_due(now, device.wall):
+        manual.count_hold(device)
+        reconcile.pursue_targets(device)
+    if now >= reports.reads_until:
+        reconcile.end_first_reading(device, part)
+    if now >= reports.returns_until:
+        _end_return(device, part)
+    if part.delivery is not None:
+        device.sender.check_timers(part)
+    if part.disconnected_since is not None and now >= fail_safe.disconnect_deadline(part):
+        fail_safe.fall_back(part)
+    elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
+        part.slots.fail_safe = None
+        part.needs_restoring = True
+    if now >= part.renew_by and not device.choices.is_held:
+        part.renew_by = math.inf
+        fail_safe.abandon(part)
+    reconcile.pursue_targets(device)
+    if now >= part.repeat_at:
+        device.sender.repeat(part)
+    return device.sender.next(part)
+
+
+def _end_return(device: DeviceState, part: PartState) -> None:
+    """Stop waiting for the report of a device that has returned. If it is silent, assume that it lost its value."""
+    reports = part.reports
+    reports.returns_until = math.inf
+    if reports.is_unread or device.now < reports.blackout_until:
+        reconcile.restore(device, was_away=True)
+    reports.blackout_until = -math.inf
+
+
+def deadline(device: DeviceState, part: PartState) -> float:
+    """Return when to call :func:`next_task` again if no event comes first."""
+    if part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
+        return -math.inf
+    return min(
+        device.choices.hold_due,
+        part.repeat_at,
+        part.reports.reads_until,
+        part.reports.returns_until,
+        part.renew_by if device.choices.current.hold is None else math.inf,
+        math.inf if part.disconnected_since is None else fail_safe.disconnect_deadline(part),
+        math.inf if part.delivery is None else device.sender.deadline(part, part.delivery),
+    )

@@ -1,0 +1,151 @@
+"""Decides which wishes of rules are carried out. Pure.
+
+A wish is a command without an age. It names the last choice of a person that its rule knew of, and is granted unless
+there is a choice that it does not name. It is kept when it is overruled, and :func:`judge` looks at it again whenever
+the choice or a hold changes.
+
+For example, a rule wishes a lamp on, and a person switches it off at the wall. That is a choice, which the wish does
+not name, so the lamp stays off even if the wish arrives again. The rule's next edge makes a wish that names the choice.
+That wish is granted, and ends the choice.
+"""
+
+from __future__ import annotations
+
+import math
+from datetime import timedelta
+from typing import Final
+
+from kvagents.framework.driving import request_slot
+from kvagents.framework.driving.commands import Command
+from kvagents.framework.driving.contest import contest
+from kvagents.framework.driving.delivery import SENT
+from kvagents.framework.driving.device_state import DeviceState
+from kvagents.framework.driving.parts import PartState, Phase
+from kvagents.framework.driving.target import Cause, Target
+from kvnode.data.holds import DEVICE
+from kvnode.data.outcomes import Outcome, Result
+
+BRIEF_READ_S: Final = 0.5
+"""After a start, an urgent wish waits this long for the device's state. Other wishes wait for :data:`SETTLE_S`."""
+URGENT_FOR: Final = timedelta(seconds=10)
+"""This covers a wish that was made during a takeover."""
+LATE: Final = timedelta(seconds=1)
+"""A wish that has taken longer to arrive has waited for a link."""
+AT_THE_DEVICE: Final = "it was changed at the device"
+
+
+def take(device: DeviceState, part: PartState, wish: Command) -> None:
+    """Note a wish, and grant it unless it is overruled."""
+    if part.wish is None or part.wish.dot != wish.dot:
+        part.returns = 0
+        if device.wall - wish.written > LATE:
+            part.note_return(device.now)
+    part.wish = wish
+    if part.outdated != wish.dot:
+        part.outdated = None if contest(part, wish, device.sender) else wish.dot
+    judge(device)
+
+
+def end(device: DeviceState, part: PartState, notice: Command) -> None:
+    """Stop pursuing a wish that no rule backs any more. The `notice` takes over its outcome."""
+    slots = part.slots
+    delivery = part.delivery
+    last = part.record.last
+    was_sent = part.reports.sent == notice.value
+    part.wish = None
+    part.note_executed(notice)
+    if part.result(notice) is None:
+        part.answer(notice, last.result if last and was_sent else Result(Outcome.EXPIRED, "its rule has ended"))
+    if slots.request is not None and slots.request.cause is Cause.WISH:
+        slots.request.cause = Cause.RESTORE
+        if delivery is not None and delivery.target is slots.request and delivery.phase is not Phase.DUE:
+            delivery.cause = Cause.COMMAND
+            delivery.command = notice
+            delivery.expires = device.now
+        elif delivery is not None or slots.fail_safe is not None or part.needs_restoring:
+            device.sender.give_up(part)
+            slots.request = None
+    if part.traits.rules.restore and not device.choices.is_held:
+        request_slot.keep_for_restore(part)
+        part.needs_restoring |= not part.is_caught_up
+
+
+def judge(device: DeviceState) -> None:
+    """Give the slot to each wish that nobody has overruled."""
+    is_reading = any(part.reports.reads_until < math.inf for part in device.parts.values())
+    for part in device.parts.values():
+        wish = part.wish
+        request = part.slots.request
+        choice = device.choices.current
+        if wish is None or wish is not part.newest or wish.dot == part.outdated:
+            continue
+        has_the_slot = request is not None and request.command is wish
+        if not choice.admits(wish.mark.after):
+            if choice.hold is None or choice.via != part.traits.src:
+                request_slot.end_standing(device, part)
+            why = AT_THE_DEVICE if choice.by == DEVICE else f"{choice.by or 'a person'} chose otherwise"
+            part.overrule(wish, device.choices.refusal or why)
+        elif device.safety.ruling is not None and not has_the_slot:
+            request_slot.end_standing(device, part)
+            part.overrule(wish, device.safety.ruling.refusal)
+        elif is_reading:
+            if _is_urgent(device, part, wish):
+                _shorten_reading(device)
+        elif not has_the_slot:
+            _grant(device, part, wish)
+
+
+def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
+    """Return True for a new wish to switch the device over. A person who did so unseen has wanted the same."""
+    main = part.main
+    if main is None or part.result(wish) is not None or device.wall - wish.written > URGENT_FOR:
+        return False
+    return {part.traits.habits.power(wish.value), main.traits.habits.power(main.reports.value)} == {True, False}
+
+
+def _shorten_reading(device: DeviceState) -> None:
+    for part in device.parts.values():
+        if part.reports.reads_until < math.inf and part.started_at is not None:
+            part.reports.reads_until = part.started_at + BRIEF_READ_S
+
+
+def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
+    """Put a wish in the request slot. That ends the choice, and requests of other parts that contradict it."""
+    target = Target(wish.value, Cause.WISH, wish, is_due=not _was_delivered(part, wish))
+    if not part.traits.habits.needs_cause(wish.value):
+        target.is_due |= part.traits.is_set_at_start and not part.is_caught_up
+    elif target.is_due:
+        age_s = abs((device.wall - wish.written).total_seconds())
+        target.expires = device.now + part.traits.rules.command_age_s - age_s
+        known = part.result(wish)
+        if known is not None and known.outcome is Outcome.OVERRULED:
+            return
+    choice = device.choices.current.choice
+    if choice:
+        device.choices.end(device.choices.current.since)
+    for other in part.others:
+        if choice and other.wish is not None and choice not in other.wish.mark.after:
+            other.outdated = other.wish.dot  # or a wish that the person had overruled would come back
+        if other.slots.request is not None and part.contradicts(wish.value, other, other.slots.request.value):
+            request_slot.drop(other)
+        if part.contradicts(wish.value, other, other.slots.own_value):
+            other.needs_restoring = False
+    request_slot.fill_standing(device, part, target)
+
+
+def _was_delivered(part: PartState, wish: Command) -> bool:
+    """Return True if a wish needs no further attempt, as when a restart finds it in the tree."""
+    known = part.result(wish)
+    habits = part.traits.habits
+    is_single = habits.sends_once or habits.needs_cause(wish.value)
+    was_overruled = known is not None and known.outcome is Outcome.OVERRULED
+    if is_single and part.record.dot == wish.dot and not was_overruled:
+        if known is None:
+            part.answer(wish, SENT)
+        return True
+    if known is None:
+        return False
+    if known.outcome is Outcome.FAILED:
+        return habits.has_motor and known.took is not None  # it was stopped on its way
+    is_unconfirmed = known.outcome is Outcome.SENT and habits.patience_s > 0
+    return known.is_carried_out and not is_unconfirmed
