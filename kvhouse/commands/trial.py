@@ -29,12 +29,14 @@ async def _report(console: Console) -> None:
     """Show how often each rule has agreed with the house, and the occasions on which it has not."""
     from kvagents.rules.trial.report import read_report
     from kvhouse.tree import require_configuration
+    from kvnode.client._house import house_zone
 
     async with console.session() as link:
         await require_configuration(link)
         with link.limit():
             report = await read_report(link.client)
-    console.answer(report.value(), "\n".join(report.lines()))
+            zone = await house_zone(link.client)
+    console.answer(report.value(), "\n".join(report.lines(zone)))
 
 
 @trial.subcommand("hand-over", examples=("kv trial hand-over hall house", "kv trial hand-over home.hall.lamp --yes"))

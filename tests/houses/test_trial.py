@@ -9,6 +9,7 @@ from typing import Any
 import anyio
 import pytest
 
+from kvagents.framework import Failed, ask
 from kvagents.framework.toolbox.inbox import INBOX
 from kvagents.framework.tree.reads import values_below
 from kvagents.rules.trial.report import read_report
@@ -128,6 +129,9 @@ def test_messages_go_to_the_inbox_and_a_plug_in_waits_for_the_end_of_the_trial()
             await anyio.sleep(3)
             assert {entry["message"] for entry in (await values_below(kv, INBOX)).values()} == {"Ding", "Dong"}
             assert not (plug_in.data / "diary").exists()
+            with pytest.raises(Failed, match="this is a trial"):
+                async with ask(kv, "notify/phone", "test phone.home_notify", {}) as parts:
+                    await anext(parts)
             await kv.delete(TRIAL)
             await anyio.sleep(5)
             assert await values_below(kv, Path.parse("mqtt")) == {}

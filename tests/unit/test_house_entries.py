@@ -311,3 +311,12 @@ def test_the_bids_of_a_rule_and_an_ended_wish() -> None:
     }
     assert Mark.of(wish["author"]) == Mark(Intent.WISH, ("cc42c99d", ENDED))
     assert Decision.from_record(record["value"]) == Decision(goal=True, command_age=60)
+
+
+def test_a_door_of_a_relay_and_a_contact() -> None:
+    found = Points()
+    for path, value in values_in("relay-door.jsonl").items():
+        found.take(path, value)
+    about = found.abouts[P("home.gate")]
+    assert (about.contacts, about.travel) == ((P("home.gate.contact"),), 20)
+    assert found.sources[P("home.gate.position")].relay == P("home.gate.relay")

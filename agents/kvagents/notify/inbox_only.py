@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
 from contextlib import ExitStack
 
 import anyio
 
-from kvagents.framework import Link, WatchItem
+from kvagents.framework import Failed, Link, Question, WatchItem
 from kvagents.framework.toolbox.inbox import asks, is_answer
 from kvagents.framework.toolbox.inbox_writes import keep_unsent
+from kvagents.notify.access import Access
 from kvagents.notify.config import Channel
 from kvnode.client import EventItem
-from kvnode.core.path import Pattern
+from kvnode.core.path import Path, Pattern
 
 
 async def fill_inbox(channel: Channel, link: Link) -> None:
@@ -25,7 +27,13 @@ async def fill_inbox(channel: Channel, link: Link) -> None:
         if not is_in_inbox and not is_answer(item.path, item.value):
             keep_unsent(link, item.path, item.value, item.author)
 
+    def refuse_test(question: Question) -> AsyncIterator[bool]:
+        raise Failed("bad_request", f"this is a trial, so nothing is sent; see kv trial hand-over {link.path}")
+
+    name = Path(link.path[2:])
     with ExitStack() as stack:
+        stack.enter_context(link.answering(f"secret {name}", Access(channel.target, link).take_secret))
+        stack.enter_context(link.answering(f"test {name}", refuse_test))
         for top in {pattern.prefix for pattern in patterns}:
             stack.callback(link.subscribe(top, hear, below=True))
         link.up()

@@ -6,7 +6,7 @@ import json
 import os
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -26,6 +26,7 @@ from kvagents.rules.replay import Replay, ReplayLine, changes_per_day
 from kvagents.rules.replay_feed import feed_past
 from kvagents.rules.rule import Rule
 from kvnode.client import Client
+from kvnode.client._house import house_zone
 from kvnode.core.path import Path
 from kvnode.data.literals import UNMATCHED
 from kvnode.data.sources import LEVEL, SOURCES, Source
@@ -131,10 +132,14 @@ async def test(console: Console, target: str | None, name: str, since: float, un
                     progress.show("replaying", max(int((time - start).total_seconds()), 0))
 
                 await feed_past(session.client, [replay], end, reached)
-    _report(console, replay, replay.finish(end), end - start)
+        with session.limit():
+            zone = await house_zone(session.client)
+    _report(console, replay, replay.finish(end), end - start, zone)
 
 
-def _report(console: Console, replay: Replay, lines: Sequence[ReplayLine], length: timedelta) -> None:
+def _report(
+    console: Console, replay: Replay, lines: Sequence[ReplayLine], length: timedelta, zone: tzinfo | None
+) -> None:
     missing = replay.not_recorded()
     unknown = replay.unknown_outputs()
     late = {str(path): time for path, time in replay.recorded_since().items()}
@@ -148,21 +153,21 @@ def _report(console: Console, replay: Replay, lines: Sequence[ReplayLine], lengt
         }
         console.answer({"changes": changes, "per_day": per_day, "not_recorded": missing, "recorded_since": late}, "")
         return
-    rows = [(_cells(line, is_unknown=line.path in unknown), None) for line in lines]
+    rows = [(_cells(line, zone, is_unknown=line.path in unknown), None) for line in lines]
     empty = "nothing can be replayed" if missing else "nothing would have happened"
     console.show(("TIME", "PATH", "WOULD", "HAPPENED", "RULE"), rows, empty=empty)
     for path, (would, did) in rates.items():
         estimate = "cannot be replayed" if path in unknown else f"would change {would:.1f} times a day"
         click.echo(f"{path}: {estimate}, did change {did:.1f} times a day")
     for name, time in late.items():
-        click.echo(f"{name} is known only since {time.astimezone():%Y-%m-%d %H:%M}")
+        click.echo(f"{name} is known only since {time.astimezone(zone):%Y-%m-%d %H:%M}")
     if missing:
         click.echo(f"not recorded: {', '.join(missing)}; presses and events never are, but a trial compares them")
 
 
-def _cells(line: ReplayLine, *, is_unknown: bool) -> tuple[str, ...]:
+def _cells(line: ReplayLine, zone: tzinfo | None, *, is_unknown: bool) -> tuple[str, ...]:
     value = json.dumps(to_data(line.value), ensure_ascii=False)
     happened = "(event)" if line.is_event else value if line.happened else "-"
-    time = f"{line.time.astimezone():%Y-%m-%d %H:%M:%S}"
+    time = f"{line.time.astimezone(zone):%Y-%m-%d %H:%M:%S}"
     nothing = "?" if is_unknown else "-"
     return time, str(line.path), value if line.rule else nothing, happened, line.rule or "-"

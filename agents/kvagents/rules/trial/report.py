@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import tzinfo
 from typing import Any, Final
 
 from kvagents.framework.tree.reads import values_below
@@ -31,7 +32,7 @@ class RuleResult:
         facts = {"rule": view.name, "enabled": view.is_enabled, "problem": view.problem}
         return facts | {"handed_over": self.is_handed_over} | self.tally.value()
 
-    def lines(self) -> Iterator[str]:
+    def lines(self, zone: tzinfo | None = None) -> Iterator[str]:
         """Yield the verdict, and the differences below it."""
         state = "" if self.view.is_enabled else "disabled; "
         if self.is_handed_over:
@@ -42,7 +43,7 @@ class RuleResult:
         for difference in self.tally.differences:
             house = "did nothing" if difference.house is None else f"set {literal_text(difference.house)}"
             would = "done nothing" if difference.would is None else f"set {literal_text(difference.would)}"
-            yield f"  {difference.time.astimezone():%Y-%m-%d %H:%M:%S}  {difference.cause}"
+            yield f"  {difference.time.astimezone(zone):%Y-%m-%d %H:%M:%S}  {difference.cause}"
             yield f"    {difference.path}: the house {house}, kvnode would have {would}"
         if earlier := self.tally.differed - len(self.tally.differences):
             yield f"  and {earlier} before these"
@@ -61,14 +62,14 @@ class TrialReport:
         rules = [rule.value() for rule in self.rules]
         return {"trial": self.is_on, "rules": rules, "handed_over": list(map(str, self.handed_over))}
 
-    def lines(self) -> Iterator[str]:
+    def lines(self, zone: tzinfo | None = None) -> Iterator[str]:
         """Yield the text for people."""
         if not self.is_on:
             yield "there is no trial; to start one, add trial: true to house.yaml and apply it"
             return
         yield NOTICE
         for rule in self.rules:
-            yield from rule.lines()
+            yield from rule.lines(zone)
         for path in self.handed_over:
             yield f"{path}: handed over"
         yield LOOPS
