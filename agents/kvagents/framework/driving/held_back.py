@@ -26,13 +26,18 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 
-async def hold_back(link: Link, output: Output, read: Callable[[], Awaitable[Any]] | None = None) -> None:
-    """Refuse commands until cancelled. The outcome also keeps a later hand-over from carrying them out."""
+async def hold_back(
+    link: Link,
+    output: Output,
+    read: Callable[[], Awaitable[Any]] | None = None,
+    meanwhile: Callable[[], Awaitable[None]] = anyio.sleep_forever,
+) -> None:
+    """Refuse commands until `meanwhile` returns. The outcome also keeps a later hand-over from carrying them out."""
     record = replace(await link.outputs.recall(output), decision=None)
     link.outputs.let_go(output)
     link.outputs.save(output.src, record)
 
-    def hear(item: WatchItem) -> None:
+    def on_change(item: WatchItem) -> None:
         nonlocal record
         if not isinstance(item, Change) or item.deleted or str(item.dot) == record.dot:
             return
@@ -41,11 +46,11 @@ async def hold_back(link: Link, output: Output, read: Callable[[], Awaitable[Any
             record = replace(record, last=Last(str(item.dot), HELD_BACK, holder_of(item)))
             link.outputs.save(output.src, record)
 
-    unsubscribe = link.subscribe(output.src, hear, config=output.path)
+    unsubscribe = link.subscribe(output.src, on_change, config=output.path)
     try:
         if read is not None and output.state is not None:
             await _read_state(link, output, read)
-        await anyio.sleep_forever()
+        await meanwhile()
     finally:
         unsubscribe()
 
