@@ -85,6 +85,10 @@ class Explained(Unknown):
 INPUT_CODES: Final = (Unknown.code, Undecided.code, Explained.code)
 
 
+def _no_race(rule: Rule, path: Path) -> None:
+    """Stand in outside a trial. Unlike a lambda, this can be pickled with the engine."""
+
+
 class Facts:
     """Holds the inputs of all rules, and evaluates expressions on them."""
 
@@ -96,7 +100,7 @@ class Facts:
         self._records: Final[dict[Path, dict[str, Record]]] = {}
         """The recent past of each path that has been asked for, by the key of its period."""
         self.own_writes: Final = OwnWrites()
-        self.before_race: Callable[[Rule, Path], Any] = lambda rule, path: None
+        self.before_race: Callable[[Rule, Path], Any] = _no_race
         """Gives a rule on trial the value of its output from before the old controller's reaction, if any."""
         self.explained: Final[set[Path]] = set()
         """The computed values that have no result for an :class:`Explained` cause."""
