@@ -234,7 +234,7 @@ def _of_outdated_hosts(output: Demands) -> Iterator[Cause]:
     for early, late in permutations(absences, 2):
         known = output.channel.at(early.begin)
         if early.begin < late.begin <= early.end < late.recovered and not output.moves_door(known):
-            yield Cause("outdated host", early.end - 1, late.recovered, known)
+            yield Cause("outdated host", early.end - 1, late.recovered, WANTED, (known,))
             newer = output.channel.at(late.begin - 0.001)
             alternatives = () if output.moves_door(newer) else (newer,)
             yield Cause("return of the newer host", late.end - 1, output.deadline(late.end), WANTED, alternatives)

@@ -74,6 +74,14 @@ ANNOUNCEMENT = (
     ' "brightness_command_topic": "zigbee2mqtt/l/b", "device": {"name": "Hall lamp", "identifiers": ["l"]}}'
 )
 SETTINGS = {
+    "how-to/trial": Setting(
+        (
+            "kv set @.trial true",
+            """kv set agent.rules.house.hall '{"when": "home.motion", "do": {"home.lamp": true}}'""",
+            "mkdir house",
+        ),
+        {"hall house": "hall house --yes"},
+    ),
     "agents/gpio": Setting(
         (GPIO,),
         {

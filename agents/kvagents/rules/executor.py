@@ -17,7 +17,7 @@ from kvagents.rules.acts import Acts
 from kvagents.rules.facts import Fact, Facts, Unknown
 from kvagents.rules.outputs import Outputs
 from kvagents.rules.rule import Dimming, Earlier, Send, Step, Write
-from kvagents.rules.running import Running, Trouble
+from kvagents.rules.running import UNKNOWN_AGE, Running, Trouble
 from kvagents.rules.state import Want
 from kvagents.rules.values import filled
 from kvnode.core.path import Path
@@ -66,6 +66,10 @@ class Executor:
             traced.sent[act.path] = value
             self._acts[running].events.append((act.path, value))
             self._outputs.chains.note(act.path, running.chain, now)
+            return
+        may_be_done = running.unsure_until is not None and running.run.late_by >= UNKNOWN_AGE
+        if act.is_action and may_be_done and not running.run.is_delayed:
+            running.trouble = Trouble("missed", f"{act.path} was not set, because another host may have done that")
             return
         is_harmless_twice = running.run.is_delayed and not act.is_action
         if act.path not in running.run.done_elsewhere or is_harmless_twice:

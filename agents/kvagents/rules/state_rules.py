@@ -142,10 +142,10 @@ class StateRules:
         """Return at least how long ago a rule that moves doors should have begun or ended, as after an outage."""
         rule = running.rule
         has_never_acted = running.is_new and running.state.since is None
+        if running.unsure_until is not None and (unknown_age := running.unknown_age(now - delay)):
+            return unknown_age
         if not rule.moves_doors or has_never_acted:
             return timedelta()
-        if unknown_age := running.unknown_age(now - delay):
-            return unknown_age
         follows_clock = running.timers.clock_at is not None or bool(rule.recent)
         if follows_clock and not running.was_away:
             return timedelta()

@@ -9,9 +9,12 @@ each of the other members instead. If it cannot, :func:`group_writes` makes the 
 
 from __future__ import annotations
 
+from typing import Any
+
 from kvagents.framework.driving import classification, groups, request_slot, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import PartState, SharedWrite
+from kvagents.framework.driving.parts import Delivery, PartState, SharedWrite
+from kvagents.framework.driving.target import Cause, Target
 from kvnode.data.outcomes import Result, unmarked
 
 
@@ -29,6 +32,25 @@ def sent_to_members(device: DeviceState, part: PartState, result: Result) -> Non
     write_results.accepted(device, part, None)
     if delivery is not None:
         device.sender.finish(part, delivery, result)
+
+
+def sent_for_group(device: DeviceState, part: PartState, value: Any) -> None:
+    """Await a member's answer to the value that it got in its group's place, so that a lost message is sent again."""
+    habits = part.traits.habits
+    is_single = part.traits.rules.is_action or habits.sends_once or habits.needs_cause(value)
+    is_busy = part.delivery is not None or part.writing is not None or part.slots.is_locked
+    will_answer = habits.patience_s > 0 and part.reports.away is None
+    if is_single or is_busy or not will_answer or part.has(value):
+        return
+    if part.slots.request is None:
+        part.slots.request = Target(value, Cause.RESTORE, is_due=False)
+    if part.slots.desired() is not part.slots.request or not habits.is_close(value, part.slots.request.value):
+        return
+    expires = device.now + part.traits.rules.command_age_s
+    delivery = Delivery(part.slots.request, value, Cause.RESTORE, expires=expires)
+    device.sender.begin(part, delivery)
+    device.sender.write(part, delivery)
+    write_results.accepted(device, part, None)
 
 
 def group_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:

@@ -37,7 +37,7 @@ def announce(driver: OutputDriver) -> list[tuple[OutputDriver, SharedWrite]]:
 
 
 def split(driver: OutputDriver, shared: list[tuple[OutputDriver, SharedWrite]]) -> Split | None:
-    """Return the messages that spare a group's held members. With None, the write goes to the group itdriver."""
+    """Return the messages that spare a group's held members. With None, the write goes to the group itself."""
     held = list(dict.fromkeys(member for member, write in shared if member.machine.resists(write)))
     singles = driver.link.outputs.devices.single_members(driver.output.path) if held else None
     if singles is None or not singles <= driver.drivers.keys():

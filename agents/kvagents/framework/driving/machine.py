@@ -71,6 +71,7 @@ class DeviceMachine(DeviceState):
     # A group or a member is written to
     resists = group_events.resists
     sent_to_members = group_events.sent_to_members
+    sent_for_group = group_events.sent_for_group
     group_writes = group_events.group_writes
     group_has_written = group_events.group_has_written
     member_writes = group_events.member_writes
