@@ -43,9 +43,9 @@ def changes(size: int) -> Iterator[tuple[str, int]]:
 def ours(size: int) -> float:
     """Microseconds for a change."""
     from kvagents.framework.planning.config import Config
-    from kvagents.rules.checks import read_plan
+    from kvagents.rules.checking.checks import read_plan
     from kvagents.rules.home_assistant import Entities, translate
-    from kvagents.rules.virtual import VirtualHouse
+    from kvagents.rules.simulation.virtual import VirtualHouse
     from kvnode.core.path import Path
 
     root, sensors = Path.parse("agent.rules.bench"), Path.parse("home.sensor")

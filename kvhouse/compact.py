@@ -28,11 +28,11 @@ from anyio.abc import TaskGroup
 from kvagents.framework.errors import CannotServe
 from kvagents.framework.running.process import run_loop
 from kvagents.framework.running.server import Launch
-from kvhouse import processes
-from kvhouse.launching import BadOption, launch_of, node_settings
-from kvhouse.lineup import BROKER, NODE, Description, Lineup, decoded
-from kvhouse.processes import Process, ending
-from kvhouse.supervisor import next_pause_s, reporting
+from kvhouse.host.lineup import BROKER, NODE, Description, Lineup, decoded
+from kvhouse.runtime.launching import BadOption, launch_of, node_settings
+from kvhouse.runtime.supervisor import next_pause_s, reporting
+from kvhouse.upkeep import processes
+from kvhouse.upkeep.processes import Process, ending
 from kvnode.cli.errors import CliError, Exit, complain, unwrap
 from kvnode.data.system.logs import LOGGERS, JsonFormatter, TextFormatter, set_up_logging
 from kvnode.node.descriptors import have_descriptors

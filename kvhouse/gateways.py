@@ -17,7 +17,7 @@ from kvagents.framework import values_below
 from kvagents.framework.claims.buses import is_local
 from kvagents.framework.planning.use import Tie, Use
 from kvagents.framework.running.survey import Survey, survey
-from kvhouse.tree import SETTINGS
+from kvhouse.planning.tree import SETTINGS
 from kvnode.client import Client, connect
 from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern

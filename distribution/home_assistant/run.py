@@ -16,7 +16,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Final
 
-from kvhouse.supervisor import Program, Supervisor, external, kv
+from kvhouse.runtime.supervisor import Program, Supervisor, external, kv
 from kvnode.cli.errors import CliError
 from kvnode.data.system.private_files import write_private
 

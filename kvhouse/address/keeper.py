@@ -18,7 +18,7 @@ from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.writer import write_all
 from kvhouse.address.connections import Connection
 from kvhouse.address.interface import Interface
-from kvhouse.lineup import ADDRESS
+from kvhouse.host.lineup import ADDRESS
 from kvnode.client import ABSENT, Client, KvError, connect
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next

@@ -33,7 +33,7 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
     async with planning(console, folder) as (link, found):
         replayed = None
         if since is not None:
-            from kvhouse.replay import replay
+            from kvhouse.planning.replay import replay
 
             replayed = await replay(link, found, since)
     more: dict[str, Any] = {} if replayed is None else {"replay": replayed.as_data()}
@@ -60,7 +60,9 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invi
     Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
     the files, as on the page, are kept. If an entry was changed in both places, nothing is applied.
     """
-    from kvhouse import agreeing, applying, readiness
+    from kvhouse.host import agreeing
+    from kvhouse.planning import applying
+    from kvhouse.runtime import readiness
     from kvnode.cli.admin import administering
     from kvnode.cli.admission import invite_host
 

@@ -20,7 +20,7 @@ from kvnode.cli.progress import Progress
 from kvnode.cli.text import printable
 
 if TYPE_CHECKING:
-    from kvhouse.hosts import Layout
+    from kvhouse.host.hosts import Layout
 
 
 _FILE: Final = click.Path(dir_okay=False, allow_dash=True, path_type=FilePath)
@@ -44,7 +44,7 @@ async def backup(
     It holds the store, recorded series, the broker's sessions, all keys and the agents' secrets. Only you can read it;
     keep it as safe as the keys themselves. The files of the house are not in it.
     """
-    from kvhouse import archive
+    from kvhouse.upkeep import archive
     from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
 
     left_out = [admin_folder() / RECOVERY_FILE] if no_recovery_code else []
@@ -63,7 +63,7 @@ async def backup(
 
 
 async def _back_up_to_pipe(console: Console, data: FilePath | None, left_out: list[FilePath]) -> None:
-    from kvhouse import archive
+    from kvhouse.upkeep import archive
 
     if sys.stdout.isatty():
         raise usage("a backup is not for a terminal; pipe it into a program, or name a file")
@@ -94,7 +94,7 @@ def _check_target(file: FilePath, *, force: bool) -> None:
 
 def _layout_of(name: str, data: FilePath | None) -> Layout:
     """Find out whether the node is the user's or the system's. Raises CliError if it is neither."""
-    from kvhouse.hosts import Layout
+    from kvhouse.host.hosts import Layout
     from kvnode.cli.address import is_served
     from kvnode.store.sqlite import FILE_NAME
 
@@ -131,8 +131,8 @@ def _restore_from_pipe(user: bool | None) -> Layout:
 
 
 def _restore(file: FilePath, user: bool | None) -> Layout:
-    from kvhouse import archive
-    from kvhouse.hosts import Layout
+    from kvhouse.host.hosts import Layout
+    from kvhouse.upkeep import archive
     from kvnode.store.sqlite import FILE_NAME
 
     name, was_system = archive.read_header(file)

@@ -77,7 +77,7 @@ async def init(
 
 
 def _check_options(folder: FilePath, source: FilePath | None, zone: str | None, *, only_schema: bool) -> None:
-    from kvhouse.folder import files_in
+    from kvhouse.files.folder import files_in
 
     if folder.exists() and not folder.is_dir():
         raise usage(f"{folder} is not a folder")
@@ -99,8 +99,8 @@ def _place(text: str) -> list[float]:
 
 def _write(folder: FilePath, house: Mapping[str, str], secrets: Mapping[str, Any]) -> list[FilePath]:
     """Write the files of a house, if any, with those that go with them. After a failure, none of them is left."""
-    from kvhouse.folder import SECRETS
-    from kvhouse.schema import house_schema
+    from kvhouse.files.folder import SECRETS
+    from kvhouse.files.schema import house_schema
 
     texts = {**house, SCHEMA_FILE: json.dumps(house_schema(), indent=1, ensure_ascii=False) + "\n"}
     if house and not (folder / ".gitignore").exists():

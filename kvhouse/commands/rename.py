@@ -29,10 +29,10 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
     Bindings, rules, dashboards, grants, values, counters, recorded series and Home Assistant's entities all follow. The
     files of the house are edited, with their comments kept, and applied. Without such files, only the tree changes.
     """
-    from kvhouse.folder import files_in, read_texts
-    from kvhouse.moving import carry_out, plan_move
-    from kvhouse.renaming import Rename
-    from kvhouse.tree import read_tree, require_configuration, rows_below
+    from kvhouse.editing.moving import carry_out, plan_move
+    from kvhouse.editing.renaming import Rename
+    from kvhouse.files.folder import files_in, read_texts
+    from kvhouse.planning.tree import read_tree, require_configuration, rows_below
 
     if old.is_below(new) or new.is_below(old):
         raise usage("OLD and NEW must not be the same, nor lie below one another")

@@ -28,7 +28,7 @@ _leave_option: Final = click.option("--leave-automations", is_flag=True, help="C
 async def _report(console: Console) -> None:
     """Show how often each rule has agreed with the house, and the occasions on which it has not."""
     from kvagents.rules.trial.report import read_report
-    from kvhouse.tree import require_configuration
+    from kvhouse.planning.tree import require_configuration
     from kvnode.client._house import house_zone
 
     async with console.session() as link:

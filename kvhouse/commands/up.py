@@ -61,11 +61,11 @@ async def up(
     files have a mistake. Agents start and stop as kv apply and the page change the house. Each is a process with the
     rights that it needs, and is restarted if it dies or hangs.
     """
-    from kvhouse import foreground
-    from kvhouse.lineup import Request
+    from kvhouse.host.lineup import Request
+    from kvhouse.runtime import foreground
 
     if stop or uninstall:
-        from kvhouse import units
+        from kvhouse.runtime import units
         from kvnode.service.install import Places
 
         if install or simulate or dry_run or not start:
@@ -82,6 +82,6 @@ async def up(
     request = Request(folder, host, invitation, free_ports, compact, simulate, install, user)
     if follow or not install:
         return AfterLoop(partial(foreground.run, request))
-    from kvhouse import running
+    from kvhouse.runtime import running
 
     return AfterLoop(partial(running.install, request, start=start, dry_run=dry_run))

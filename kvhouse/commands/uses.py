@@ -27,7 +27,7 @@ async def uses(console: Console, path: Path) -> Exit:
     """
     from kvagents.framework.running.edits import read_surroundings
     from kvagents.framework.running.survey import survey
-    from kvhouse.tree import READ_S, rows_below
+    from kvhouse.planning.tree import READ_S, rows_below
 
     async with console.session() as link:
         with link.limit(READ_S):

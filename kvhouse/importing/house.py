@@ -20,11 +20,9 @@ from kvagents.rules.home_assistant.entities import EntityPoint
 from kvagents.rules.home_assistant.house import ImportedHouse, house_of
 from kvagents.rules.home_assistant.ownership import leave_shared_helpers, remaining_users
 from kvagents.rules.home_assistant.storage import NEWER
-from kvhouse.applying import MAX_CHANGES
-from kvhouse.checks import Checked, check
-from kvhouse.compiling import compile_house
-from kvhouse.errors import Invalid, Where
-from kvhouse.folder import merge
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.errors import Invalid, Where
+from kvhouse.files.folder import merge
 from kvhouse.importing.draft import STATE, Draft, Entity
 from kvhouse.importing.esphome import add_esphome
 from kvhouse.importing.gaps import Gaps, knx_attributes
@@ -34,6 +32,8 @@ from kvhouse.importing.mqtt import add_mqtt
 from kvhouse.importing.report import Outcome, report_text
 from kvhouse.importing.source import Source
 from kvhouse.importing.writing import File
+from kvhouse.planning.applying import MAX_CHANGES
+from kvhouse.planning.checks import Checked, check
 from kvnode.core.path import Path
 from kvnode.data.device_model.functions import FUNCTIONS
 

@@ -10,11 +10,11 @@ from unittest.mock import patch
 from kvagents.framework.cli.into import flow_text, section_text
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running import registry
-from kvhouse.checks import check
-from kvhouse.compiling import House, compile_house
-from kvhouse.errors import Invalid
-from kvhouse.folder import merge
-from kvhouse.grants import wanted_grants
+from kvhouse.files.compiling import House, compile_house
+from kvhouse.files.errors import Invalid
+from kvhouse.files.folder import merge
+from kvhouse.planning.checks import check
+from kvhouse.planning.grants import wanted_grants
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 

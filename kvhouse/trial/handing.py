@@ -12,12 +12,12 @@ import anyio
 
 from kvagents.framework import Config, Failed, as_path
 from kvagents.framework.running.survey import Survey, by_agent, survey
-from kvagents.rules.catalogue import surroundings
-from kvagents.rules.checks import read_plan
-from kvagents.rules.rule import Rule
-from kvhouse.checks import RULES
+from kvagents.rules.checking.checks import read_plan
+from kvagents.rules.parsing.catalogue import surroundings
+from kvagents.rules.parsing.rule import Rule
 from kvhouse.commands.shared import ask_first
-from kvhouse.tree import read_tree, require_configuration, rows_below
+from kvhouse.planning.checks import RULES
+from kvhouse.planning.tree import read_tree, require_configuration, rows_below
 from kvhouse.trial import automations
 from kvhouse.trial.planning import by_reason, not_started
 from kvhouse.trial.subjects import Subjects, name_of

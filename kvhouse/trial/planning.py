@@ -7,8 +7,8 @@ from typing import Any
 
 from kvagents.framework.running.survey import Survey
 from kvagents.framework.running.trial import split_for_trial
-from kvhouse.checks import Checked
-from kvhouse.tree import rows_below
+from kvhouse.planning.checks import Checked
+from kvhouse.planning.tree import rows_below
 from kvnode.cli.session import CommandSession
 from kvnode.core.path import Path
 from kvnode.data._trial import NOTICE, TRIAL, TRIED, HouseTrial

@@ -8,9 +8,9 @@ from typing import Final
 
 from kvagents.framework import READS
 from kvagents.framework.running.survey import Survey
-from kvagents.rules.rule import Rule
+from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.trial.shadow import only_computes, reaches_out, sends_of
-from kvhouse.checks import RULES
+from kvhouse.planning.checks import RULES
 from kvnode.cli.errors import usage
 from kvnode.core.path import Path, PathError
 from kvnode.data._trial import HandOver

@@ -6,7 +6,7 @@ The hashes are grouped by parent path, which keeps the record of a large house w
 
 ``hosts`` lists the agents of each host, such as ``rules/house``. Release 0.3 neither writes nor reads it. ``zone`` is
 the time zone, if the files have one. ``provided`` has patterns for the paths that exist even without a declaration.
-For ``options`` and ``fingerprints``, see ``kvhouse.agreeing``.
+For ``options`` and ``fingerprints``, see ``kvhouse.host.agreeing``.
 """
 
 from __future__ import annotations

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from kvagents.framework.running.survey import survey
-from kvhouse.applying import load
-from kvhouse.checks import check
-from kvhouse.compiling import compile_house
-from kvhouse.folder import merge
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.folder import merge
+from kvhouse.planning.applying import load
+from kvhouse.planning.checks import check
 from kvnode.core.path import Path
 from kvnode.data.text.yaml_text import native_documents
 from tests.agents.conftest import kv_here, node

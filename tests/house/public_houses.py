@@ -21,9 +21,9 @@ import anyio.from_thread
 
 from kvagents.hass.adopted.parts import PARTS
 from kvagents.rules.home_assistant.folder import load_folder
-from kvhouse.checks import RULES, check, unconnected_paths
-from kvhouse.compiling import compile_house
-from kvhouse.folder import files_in, merge
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.folder import files_in, merge
+from kvhouse.planning.checks import RULES, check, unconnected_paths
 from kvnode.cli.main import main
 from tests.agents.hass.fake_api import TOKEN, FakeApi
 

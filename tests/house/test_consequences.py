@@ -11,7 +11,7 @@ from kvagents.framework.running.consequences import consequences
 from kvagents.framework.running.edits import Consequences, Edit
 from kvagents.mqtt.tree.paths import path_of
 from kvagents.rules.agent import Rules
-from kvhouse.checks import check
+from kvhouse.planning.checks import check
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.applied import PROVIDED, RECORD, record_of

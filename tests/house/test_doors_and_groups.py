@@ -10,15 +10,15 @@ import pytest
 from kvagents.hass.devices import devices_of
 from kvagents.hass.values import read_values
 from kvagents.homekit.selection import Spec, select
-from kvagents.rules.rooms import Room
-from kvhouse import roster
-from kvhouse.checks import Checked, check
-from kvhouse.compiling import compile_house
-from kvhouse.device_checks import index_of
-from kvhouse.errors import Invalid
-from kvhouse.folder import merge
-from kvhouse.grants import rights_from, wanted_grants
-from kvhouse.tree import Tree
+from kvagents.rules.parsing.rooms import Room
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.errors import Invalid
+from kvhouse.files.folder import merge
+from kvhouse.planning import roster
+from kvhouse.planning.checks import Checked, check
+from kvhouse.planning.device_checks import index_of
+from kvhouse.planning.grants import rights_from, wanted_grants
+from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path, Pattern
 from kvnode.data.device_model import find_devices
 from kvnode.data.points import Points

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvhouse.compiling import compile_house
-from kvhouse.exporting import new_file, written_back
-from kvhouse.folder import merge
+from kvhouse.editing.exporting import new_file, written_back
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.folder import merge
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 

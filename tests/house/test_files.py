@@ -8,20 +8,22 @@ from pathlib import Path as FilePath
 import jsonschema
 import pytest
 
-from kvhouse import archive, grants, units
-from kvhouse.applying import entry_writes, load, make_plan
-from kvhouse.changes import compare
-from kvhouse.checks import check
 from kvhouse.commands.backup import _restore
-from kvhouse.compiling import compile_house
-from kvhouse.documents import parse
-from kvhouse.errors import Invalid
-from kvhouse.folder import merge
-from kvhouse.hosts import Layout, Settings, lineup
-from kvhouse.lineup import Request
-from kvhouse.renaming import Rename, with_keys
-from kvhouse.schema import house_schema
-from kvhouse.tree import Tree
+from kvhouse.editing.renaming import Rename, with_keys
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.documents import parse
+from kvhouse.files.errors import Invalid
+from kvhouse.files.folder import merge
+from kvhouse.files.schema import house_schema
+from kvhouse.host.hosts import Layout, Settings, lineup
+from kvhouse.host.lineup import Request
+from kvhouse.planning import grants
+from kvhouse.planning.applying import entry_writes, load, make_plan
+from kvhouse.planning.changes import compare
+from kvhouse.planning.checks import check
+from kvhouse.planning.tree import Tree
+from kvhouse.runtime import units
+from kvhouse.upkeep import archive
 from kvnode.cli.errors import CliError
 from kvnode.client import Del, Reading
 from kvnode.core.path import Path

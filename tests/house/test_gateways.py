@@ -16,12 +16,12 @@ from kvagents.mqtt.io.origins import REMEMBER_S, Origins, networks_in
 from kvagents.mqtt.io.own_certificate import is_valid_for, own_certificate
 from kvagents.web.certificate import context_of
 from kvagents.web.serve import Options, _for_phones
-from kvhouse.checks import check
-from kvhouse.compiling import compile_house
-from kvhouse.folder import merge
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.folder import merge
+from kvhouse.files.placing import what_stops
 from kvhouse.gateways import Whereabouts, find_gateways
-from kvhouse.placing import what_stops
-from kvhouse.roster import placement
+from kvhouse.planning.checks import check
+from kvhouse.planning.roster import placement
 from kvnode.cli.commands.doctor_hosts import of_dialling, of_gateways
 from kvnode.client import Address
 from kvnode.data._dialling import BROKERS, LocalClient, local_clients

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from kvhouse.health import Relapses, judge
-from kvhouse.lineup import Watched
-from kvhouse.processes import SETTLED_S, Process
-from kvhouse.services import Services
+from kvhouse.host.lineup import Watched
+from kvhouse.upkeep.health import Relapses, judge
+from kvhouse.upkeep.processes import SETTLED_S, Process
+from kvhouse.upkeep.services import Services
 from kvnode.cli.ports import free_port
 from kvnode.client import sync
 from kvnode.data._health import ProgramHealth

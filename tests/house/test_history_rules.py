@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from kvhouse.applying import keep_history
-from kvhouse.tree import HISTORY, read_tree
+from kvhouse.planning.applying import keep_history
+from kvhouse.planning.tree import HISTORY, read_tree
 from kvnode.client import Refused
 from kvnode.core.path import Path
 from kvnode.testing.served import served_client

@@ -9,14 +9,16 @@ from pathlib import Path as FilePath
 import msgspec
 import pytest
 
-from kvhouse import joining, roster, units
-from kvhouse.checks import check
-from kvhouse.compiling import House, compile_house
-from kvhouse.errors import Invalid
-from kvhouse.folder import merge
-from kvhouse.hosts import Layout, Settings, lineup
-from kvhouse.lineup import Request
-from kvhouse.placing import what_stops
+from kvhouse.files.compiling import House, compile_house
+from kvhouse.files.errors import Invalid
+from kvhouse.files.folder import merge
+from kvhouse.files.placing import what_stops
+from kvhouse.host import joining
+from kvhouse.host.hosts import Layout, Settings, lineup
+from kvhouse.host.lineup import Request
+from kvhouse.planning import roster
+from kvhouse.planning.checks import check
+from kvhouse.runtime import units
 from kvnode.cli.errors import CliError
 from kvnode.data._lan import default_gateways, interface_for
 from kvnode.security.identity import Enclosures, enclosures_of

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from kvhouse import running, units
-from kvhouse.lineup import Lineup
-from kvhouse.steward import Steward
+from kvhouse.host.lineup import Lineup
+from kvhouse.runtime import running, units
+from kvhouse.runtime.steward import Steward
 from kvnode.client import Unavailable
 from kvnode.service import install
 from kvnode.service.unit import HOUSE_MARK
@@ -68,7 +68,7 @@ def test_an_upgrade_changes_every_unit_and_uninstalling_keeps_the_data(
     kv_here("init", str(root / "house"))
     first = kv_here(*words).out
     with monkeypatch.context() as patch:
-        patch.setattr("kvhouse.units.version_on_disk", lambda: "99.0")
+        patch.setattr("kvhouse.runtime.units.version_on_disk", lambda: "99.0")
         assert kv_here(*words).out == first
     removed = kv_here("up", "--uninstall", "--user").out.splitlines()
     assert [Path(line).stem for line in (removed[0], removed[-1])] == ["kvhouse-house", "kvnode-house"]

@@ -12,11 +12,11 @@ import anyio
 import pytest
 
 from kvagents.framework.running.survey import survey
-from kvagents.rules.virtual import VirtualHouse
-from kvhouse.checks import Checked, check
-from kvhouse.compiling import compile_house
-from kvhouse.folder import merge
+from kvagents.rules.simulation.virtual import VirtualHouse
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.folder import merge
 from kvhouse.importing.house import REPORT, Imported
+from kvhouse.planning.checks import Checked, check
 from kvnode.cli.main import main
 from kvnode.core.path import Path
 from tests.agents.hass.fake_api import TOKEN, FakeApi

@@ -12,7 +12,7 @@ from xknx.dpt.payload import DPTArray, DPTBinary
 
 from kvagents.knx.datapoints import address_number
 from kvagents.knx.simulated import Installation
-from kvhouse.documents import parse
+from kvhouse.files.documents import parse
 from kvhouse.importing.house import Imported, import_house
 from kvhouse.importing.source import read_source
 from kvhouse.importing.writing import File

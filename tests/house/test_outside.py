@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from kvhouse.options import listens
+from kvhouse.planning.options import listens
 from kvnode.cli.ports import free_port
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for

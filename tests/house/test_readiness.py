@@ -7,7 +7,7 @@ import os
 import anyio
 import pytest
 
-from kvhouse import readiness
+from kvhouse.runtime import readiness
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.support.virtual_node import VirtualNode, anyio_backend

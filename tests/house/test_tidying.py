@@ -25,8 +25,8 @@ from urllib.error import HTTPError
 
 import pytest
 
-from kvhouse.applying import load
-from kvhouse.checks import check
+from kvhouse.planning.applying import load
+from kvhouse.planning.checks import check
 from kvnode.client import sync
 from tests.house.plugs import Plugs, plugs_at
 from tests.support.houses import RealHouse, real_house

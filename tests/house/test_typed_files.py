@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from kvhouse.checks import check
-from kvhouse.compiling import compile_house
-from kvhouse.documents import parse
-from kvhouse.errors import Invalid
-from kvhouse.folder import merge
-from kvhouse.renaming import Rename
+from kvhouse.editing.renaming import Rename
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.documents import parse
+from kvhouse.files.errors import Invalid
+from kvhouse.files.folder import merge
+from kvhouse.planning.checks import check
 from kvnode.core.path import Path
 
 P = Path.parse

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kvhouse.hosts import SETTINGS_SUFFIX
+from kvhouse.host.hosts import SETTINGS_SUFFIX
 from kvnode.client import sync
 from kvnode.core.path import Path
 from kvnode.data.applied import RECORD, record_of

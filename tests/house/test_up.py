@@ -230,7 +230,7 @@ def test_a_second_host_joins_by_invitation_and_its_counter_survives_a_rename(roo
 
 
 IMPATIENT = """
-from kvhouse import readiness
+from kvhouse.runtime import readiness
 from kvnode.__main__ import run
 
 readiness.PATIENCE_S = 0.5

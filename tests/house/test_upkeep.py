@@ -14,11 +14,12 @@ from pathlib import Path
 import anyio
 import pytest
 
-from kvhouse import agreeing, applying
-from kvhouse.hosts import Settings
-from kvhouse.lineup import Nightly
-from kvhouse.nightly import KEEP, Backups, is_due
-from kvhouse.options import listens
+from kvhouse.host import agreeing
+from kvhouse.host.hosts import Settings
+from kvhouse.host.lineup import Nightly
+from kvhouse.planning import applying
+from kvhouse.planning.options import listens
+from kvhouse.upkeep.nightly import KEEP, Backups, is_due
 from kvnode.cli.ports import free_port
 from kvnode.cli.sight import sees_all, sees_some
 from kvnode.core.path import Path as TreePath

@@ -14,8 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from kvhouse.compiling import compile_house
-from kvhouse.folder import merge
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.folder import merge
 from kvhouse.testing.twin import FAULTS, Story
 from kvnode.data.text.yaml_text import documents
 

@@ -25,7 +25,7 @@ BUGS = {
     "a lock gets no more time than a relay": Bug(
         281, "slow_is_not_failed", {f"{DRIVING}.drive.PATIENCE_S": lambda _: {"lock": 0.0}}
     ),
-    "false is never late": Bug(21, "writes_have_causes", {"kvagents.rules.outbox._is_late": returns(False)}),
+    "false is never late": Bug(21, "writes_have_causes", {"kvagents.rules.runtime.outbox._is_late": returns(False)}),
     "any path takes commands": Bug(
         408, "commands_are_not_writes", {"kvnode.data.points.Points.misdirected": returns(None)}
     ),

@@ -17,7 +17,7 @@ BUGS = {
         40, "one_judge_of_hands", {f"{CLASSIFICATION}._follows_another_part": returns(False)}
     ),
     "the rules ignore the record of choices": Bug(
-        66, "one_judge_of_hands", {"kvagents.rules.device_agents.DeviceAgents.chosen_at": returns(None)}
+        66, "one_judge_of_hands", {"kvagents.rules.arbitration.device_agents.DeviceAgents.chosen_at": returns(None)}
     ),
     "a blind's travel is a person": Bug(
         0, "own_effects_end_no_hold", {f"{CLASSIFICATION}._on_its_travel": returns(None)}

@@ -73,7 +73,9 @@ BUGS = {
     "the device's agent ignores safety holds": Bug(
         466, "interlocks_hold", {f"{DRIVING}.safety._ruling_part": returns(None)}
     ),
-    "the rules place no safety hold": Bug(466, "interlocks_hold", {"kvagents.rules.safety.Safety.writes": returns({})}),
+    "the rules place no safety hold": Bug(
+        466, "interlocks_hold", {"kvagents.rules.runtime.safety.Safety.writes": returns({})}
+    ),
     "a write is repeated for ever": Bug(404, "retries_end", {f"{MACHINE}.accepted": repeats}),
     "a restart forgets which commands were done": Bug(
         1356, "writes_have_causes", {f"{DRIVING}.outputs.Outputs._take": returns(None)}

@@ -37,7 +37,7 @@ BUGS = {
         0,
         "sound_is_quiet",
         {
-            "kvagents.rules.member.Member.report": lambda _: (
+            "kvagents.rules.runtime.member.Member.report": lambda _: (
                 lambda rule, _: rule.link.failed(rule.rule.path, "input", "lost")
             )
         },

@@ -16,10 +16,10 @@ from tests.houses.test_planted_bugs import Bug, plant, returns
 
 STORIES = Path(__file__).parent / "stories"
 BUGS = [
-    ("evening", "cut-long-old-clock", "kvagents.rules.deadlines.recall", None),
-    ("evening", "standby-first", "kvagents.rules.meetings._borrowed_notes", {}),
+    ("evening", "cut-long-old-clock", "kvagents.rules.engine.deadlines.recall", None),
+    ("evening", "standby-first", "kvagents.rules.engine.meetings._borrowed_notes", {}),
     ("people", "two-leads", "kvagents.framework.tree.follower.is_inferred", False),
-    ("people", "two-leads-across-an-input", "kvagents.rules.meetings.question_of", None),
+    ("people", "two-leads-across-an-input", "kvagents.rules.engine.meetings.question_of", None),
 ]
 
 

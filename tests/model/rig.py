@@ -18,9 +18,9 @@ from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.habits import PATIENCE_S, Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
-from kvagents.rules.engine import Engine
-from kvagents.rules.facts import Fact
-from kvagents.rules.state import State
+from kvagents.rules.engine.engine import Engine
+from kvagents.rules.engine.facts import Fact
+from kvagents.rules.engine.state import State
 from kvnode.core.path import Path
 from kvnode.data.holds import Intent, Mark, SafetyHold, is_automatic
 from kvnode.data.outcomes import COMMANDS

@@ -14,7 +14,7 @@ from itertools import product
 from typing import Any
 
 from kvagents.framework.driving.parts import Traits
-from kvagents.rules.rule import Rule, Step, Write
+from kvagents.rules.parsing.rule import Rule, Step, Write
 from kvnode.core.path import Path
 from tests.model.reference import Model, after
 from tests.model.rig import Rig

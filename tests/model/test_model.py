@@ -132,11 +132,11 @@ def played(text, order):
 @pytest.mark.parametrize(
     ("setup", "verbs", "target", "result"),
     [
-        ("setpoint:borrow,else", RULES, "kvagents.rules.outputs.Outputs._lend", None),
-        ("setpoint:else+1,when", RULES, "kvagents.rules.arbiter._outranks", False),
-        ("setpoint:else+1,else", RULES, "kvagents.rules.arbiter.Arbiter.blocker", None),
-        ("lamp:bare", OUTAGES, "kvagents.rules.reconciler.Reconciler._withdraw", None),
-        ("lamp:else", PEOPLE, "kvagents.rules.reconciler.Reconciler._resend", None),
+        ("setpoint:borrow,else", RULES, "kvagents.rules.arbitration.outputs.Outputs._lend", None),
+        ("setpoint:else+1,when", RULES, "kvagents.rules.arbitration.arbiter._outranks", False),
+        ("setpoint:else+1,else", RULES, "kvagents.rules.arbitration.arbiter.Arbiter.blocker", None),
+        ("lamp:bare", OUTAGES, "kvagents.rules.arbitration.reconciler.Reconciler._withdraw", None),
+        ("lamp:else", PEOPLE, "kvagents.rules.arbitration.reconciler.Reconciler._resend", None),
         ("door:bare", PEOPLE, "kvagents.framework.planning.habits.Habits.needs_cause", False),
         ("lamp:else", OUTAGES, "kvagents.framework.driving.reconcile.restore", False),
     ],

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from kvhouse.options import listens
+from kvhouse.planning.options import listens
 from tests.agents.hass.proof.network import network_of
 from tests.house.test_outside import NAME, example, get, running
 from tests.package.hosts import HOUSE_ADDRESS, Host

@@ -24,7 +24,7 @@ from kvagents.mqtt.shared_topics import SharedTopics
 from kvagents.mqtt.tree.large import LargeMessages, is_head
 from kvagents.notify.agent import Notify
 from kvagents.notify.outbox import Outbox
-from kvagents.rules.state import PendingSteps, State, Want
+from kvagents.rules.engine.state import PendingSteps, State, Want
 from kvagents.web.remembered import Remembered
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path

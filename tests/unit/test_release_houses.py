@@ -25,12 +25,12 @@ from kvagents.job.record import Record
 from kvagents.mqtt.io.session_file import SessionFile
 from kvagents.notify.agent import Notify
 from kvagents.notify.outbox import Outbox
-from kvagents.rules.state import State
+from kvagents.rules.engine.state import State
 from kvagents.satellite.simulated import THERMOMETER_PIN, SimulatedBoard
 from kvagents.series.remote import Sample
 from kvagents.series.store import Store
 from kvagents.web.remembered import Remembered
-from kvhouse import archive
+from kvhouse.upkeep import archive
 from kvnode.cli.commands.dump import dump_row
 from kvnode.core.path import Path
 from kvnode.data.clock import Clock

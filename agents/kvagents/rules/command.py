@@ -13,10 +13,10 @@ import asyncclick as click
 from kvagents.framework import Failed, ask, reading_at
 from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
 from kvagents.framework.cli.listing import Rows, listing
-from kvagents.rules.importing import import_
-from kvagents.rules.overview import RuleView, find, read_rules
-from kvagents.rules.replay_command import test
-from kvagents.rules.state import TracedRun
+from kvagents.rules.cli.importing import import_
+from kvagents.rules.cli.overview import RuleView, find, read_rules
+from kvagents.rules.cli.replay_command import test
+from kvagents.rules.engine.state import TracedRun
 from kvnode.client import Client
 from kvnode.client._house import house_zone
 from kvnode.data.text.times import age

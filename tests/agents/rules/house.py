@@ -8,9 +8,9 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from kvagents.framework.planning.config import Config, Plan
-from kvagents.rules.checks import read_plan
-from kvagents.rules.rule import Rule
-from kvagents.rules.virtual import VirtualHouse
+from kvagents.rules.checking.checks import read_plan
+from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.sources import Source, source_of
 

@@ -12,12 +12,12 @@ from pathlib import Path as FilePath
 from random import Random
 from typing import Any, NamedTuple
 
-from kvagents.rules.acts import Act
+from kvagents.rules.engine.acts import Act
 from kvagents.rules.home_assistant import Entities, automations_in, translate
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.entities import EntityPoint, TreeFacts
 from kvagents.rules.home_assistant.syntax import is_number, listed
-from kvagents.rules.virtual import VirtualHouse
+from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.agents.hass.proof.install import Release, enter, environment, install

@@ -11,9 +11,9 @@ import pytest
 from kvagents.framework.claims.process import Process
 from kvagents.framework.cli.named_entries import open_errors
 from kvagents.framework.link import Link
-from kvagents.rules import cleanup
 from kvagents.rules.agent import Rules
 from kvagents.rules.home_assistant import Entities, translate
+from kvagents.rules.runtime import cleanup
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
@@ -201,7 +201,7 @@ async def test_a_rule_that_fails_to_start_leaves_no_subscription(monkeypatch: py
         return lambda: (subscribed.remove(path), unsubscribe())
 
     monkeypatch.setattr(Link, "subscribe", counting)
-    monkeypatch.setattr("kvagents.rules.intake.MAX_MEMBERS", 1)
+    monkeypatch.setattr("kvagents.rules.runtime.intake.MAX_MEMBERS", 1)
     rule = {"when": "home.go", "use": {"anyone": "any people.+"}, "if": "anyone", "do": {"home.lamp": True}}
     tree = VirtualNode({RULE: rule, "people.a": True, "people.b": True})
     async with running(Rules(), tree):

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from kvagents.rules.facts import Fact
-from kvagents.rules.meaning import meaning_of
+from kvagents.rules.checking.meaning import meaning_of
+from kvagents.rules.engine.facts import Fact
 from kvnode.core.path import Path
 from tests.agents.rules.house import ROOT, House, at, plan, problems
 

@@ -9,8 +9,8 @@ import anyio
 import pytest
 
 from kvagents.rules.agent import Rules
-from kvagents.rules.engine import Engine
-from kvagents.rules.facts import Fact
+from kvagents.rules.engine.engine import Engine
+from kvagents.rules.engine.facts import Fact
 from kvnode.core.path import Path
 from kvnode.data.sources import ACTION, Source
 from tests.agents.rules.house import at, plan

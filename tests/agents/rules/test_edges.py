@@ -7,8 +7,8 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from kvagents.rules.state import State
-from kvagents.rules.virtual import VirtualHouse
+from kvagents.rules.engine.state import State
+from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import parse_json
 from tests.agents.rules.house import ROOT, House, at, plan, problems

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from kvagents.rules.facts import Fact
-from kvagents.rules.virtual import VirtualHouse
+from kvagents.rules.engine.facts import Fact
+from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.sources import PartOf, Source
 from tests.agents.rules.house import at, plan

@@ -11,9 +11,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kvagents.rules.files import read_document
 from kvagents.rules.home_assistant import Entities, translate
 from kvagents.rules.home_assistant.entities import EntityPoint, TreeFacts
+from kvagents.rules.parsing.files import read_document
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.agents.rules.house import ROOT, House, plan

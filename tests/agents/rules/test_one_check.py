@@ -11,7 +11,7 @@ import pytest
 
 from kvagents.framework import Config
 from kvagents.rules.agent import Rules
-from kvagents.rules.checks import read_plan
+from kvagents.rules.checking.checks import read_plan
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import parse_json
 from tests.agents.rules.house import HOUSE, ROOT, plan

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from kvagents.framework import Failed
 from kvagents.framework.past import PastChange
 from kvagents.rules.page import calls
-from kvagents.rules.replay import Replay, changes_per_day
+from kvagents.rules.simulation.replay import Replay, changes_per_day
 from kvnode.client import connect, sync
 from kvnode.core.path import Path
 from kvnode.data.sources import Source

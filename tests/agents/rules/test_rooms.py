@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from kvagents.framework import Config, Plan
-from kvagents.rules.checks import read_plan
-from kvagents.rules.meaning import meaning_of
-from kvagents.rules.rule import Rule
+from kvagents.rules.checking.checks import read_plan
+from kvagents.rules.checking.meaning import meaning_of
+from kvagents.rules.parsing.rule import Rule
 from kvnode.core.path import Path
 from tests.agents.rules.house import HOUSE, ROOT
 from tests.agents.rules.test_examples import RULES

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kvagents.rules.meaning import meaning_of
+from kvagents.rules.checking.meaning import meaning_of
 from tests.agents.rules.house import House, plan, problems
 
 

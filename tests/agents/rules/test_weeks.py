@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from kvagents.framework.past import PastChange
-from kvagents.rules.replay import Replay
-from kvagents.rules.state import State
-from kvagents.rules.virtual import VirtualHouse
+from kvagents.rules.engine.state import State
+from kvagents.rules.simulation.replay import Replay
+from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.kinds import kind
 from kvnode.data.literals import Domain, Misfit

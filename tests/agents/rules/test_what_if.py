@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from kvagents.rules.facts import Fact
-from kvagents.rules.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE, SUSPENSION
-from kvagents.rules.virtual import VirtualHouse
+from kvagents.rules.engine.facts import Fact
+from kvagents.rules.engine.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE, SUSPENSION
+from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.sources import Source
 from tests.agents.rules.house import ROOT, House, at, plan, problems

@@ -7,8 +7,8 @@ from pathlib import Path as FilePath
 import pytest
 import yaml
 
-from kvagents.rules.outline import timers_of
-from kvagents.rules.state import PendingSteps
+from kvagents.rules.engine.state import PendingSteps
+from kvagents.rules.runtime.outline import timers_of
 from kvagents.web.descriptions import device_row
 from kvagents.web.icons import OFFERED, icon_of, picture
 from kvagents.web.outline import Outline

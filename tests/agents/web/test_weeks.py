@@ -4,7 +4,7 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from kvagents.rules.outline import scratch_of, weeks_of
+from kvagents.rules.runtime.outline import scratch_of, weeks_of
 from kvagents.web.outline import Outline
 from kvagents.web.week_rows import week_row
 from kvnode.core.path import Path

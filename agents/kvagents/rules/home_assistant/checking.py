@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kvagents.framework import Config, Problem
-from kvagents.rules.checks import read_plan
-from kvagents.rules.files import merged
+from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.home_assistant.automation import Translation
+from kvagents.rules.parsing.files import merged
 from kvnode.core.path import Path
 
 

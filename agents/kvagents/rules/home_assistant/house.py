@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.framework import Config
-from kvagents.rules.checks import read_plan
+from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.home_assistant.automation import Translation, automations_in, translate
 from kvagents.rules.home_assistant.checking import accepted, entries_for
 from kvagents.rules.home_assistant.entities import HOME, Entities, EntityPoint, TreeFacts
 from kvagents.rules.home_assistant.folder import Folder
 from kvagents.rules.home_assistant.needs import Need, Usage, needs_of
 from kvagents.rules.home_assistant.syntax import Unsupported, is_number, listed, number, require_readable
-from kvagents.rules.rule import Write
+from kvagents.rules.parsing.rule import Write
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.literals import Domain, Misfit

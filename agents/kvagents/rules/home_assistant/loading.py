@@ -11,8 +11,8 @@ import warnings
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from kvagents.rules.files import MAX_BYTES
 from kvagents.rules.home_assistant.syntax import Input, Secret, Unreadable, listed
+from kvagents.rules.parsing.files import MAX_BYTES
 from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.data.text.yaml_text import CORE_TAGS, Node, YamlTextError, compose_all

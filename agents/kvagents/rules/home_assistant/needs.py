@@ -12,7 +12,7 @@ from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.messages import NOTIFY, is_allowed
 from kvagents.rules.home_assistant.scope import CALLS, EVENTS, RELAYS, TRIGGERS
 from kvagents.rules.home_assistant.syntax import listed
-from kvagents.rules.rule import Rule, Send
+from kvagents.rules.parsing.rule import Rule, Send
 from kvnode.core.path import Path
 from kvnode.data._channels import channels_in
 

@@ -7,13 +7,13 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE
-from kvagents.rules.actions import MAX_STEPS
 from kvagents.rules.home_assistant.actions import Branch, Item, Loop, Stop, flattened
 from kvagents.rules.home_assistant.heads import choice
 from kvagents.rules.home_assistant.logic import TRUE, tolerant
 from kvagents.rules.home_assistant.scope import CALLS, RELAYS, Scope
 from kvagents.rules.home_assistant.syntax import Unsupported
-from kvagents.rules.values import PLACEHOLDER, read_value
+from kvagents.rules.parsing.actions import MAX_STEPS
+from kvagents.rules.parsing.values import PLACEHOLDER, read_value
 from kvnode.core.path import Path
 
 _CALLED: Final = "a service of Home Assistant has changed it"

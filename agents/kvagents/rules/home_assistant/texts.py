@@ -9,7 +9,7 @@ from kvagents.rules.home_assistant.entities import Entities
 from kvagents.rules.home_assistant.logic import as_number, is_group, name_of, words_of
 from kvagents.rules.home_assistant.scope import Computed
 from kvagents.rules.home_assistant.syntax import Unsupported
-from kvagents.rules.values import TIME_FORMAT, UNAVAILABLE
+from kvagents.rules.parsing.values import TIME_FORMAT, UNAVAILABLE
 
 _DETAILS: Final = {"cover": "status", "person": "zone", "device_tracker": "zone"}
 _TIMES: Final = ("button", "input_button", "input_datetime", "event", "scene", "script", "automation", "sun")

@@ -6,13 +6,13 @@ from datetime import timedelta
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Failed
-from kvagents.rules.catalogue import declarations
-from kvagents.rules.names import Names
-from kvagents.rules.overview import RULES
+from kvagents.rules.cli.overview import RULES
 from kvagents.rules.page.checking import check, form, read_draft
 from kvagents.rules.page.making import remote, scene, week
-from kvagents.rules.replay import Replay
-from kvagents.rules.replay_feed import feed_past
+from kvagents.rules.parsing.catalogue import declarations
+from kvagents.rules.parsing.names import Names
+from kvagents.rules.simulation.replay import Replay
+from kvagents.rules.simulation.replay_feed import feed_past
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM

@@ -9,16 +9,16 @@ import msgspec
 
 from kvagents.framework import AttributeProblem, Config, Failed, Plan, Problem
 from kvagents.framework.tree.reads import entries_below
-from kvagents.rules.catalogue import surroundings
-from kvagents.rules.checks import problems_of, read_plan
-from kvagents.rules.files import merged
-from kvagents.rules.language import CAUSES
-from kvagents.rules.names import Names
-from kvagents.rules.overview import RULES
+from kvagents.rules.checking.checks import problems_of, read_plan
+from kvagents.rules.cli.overview import RULES
 from kvagents.rules.page.reading import read_form
 from kvagents.rules.page.shapes import Form
 from kvagents.rules.page.writing import edited
-from kvagents.rules.rule import Rule
+from kvagents.rules.parsing.catalogue import surroundings
+from kvagents.rules.parsing.files import merged
+from kvagents.rules.parsing.language import CAUSES
+from kvagents.rules.parsing.names import Names
+from kvagents.rules.parsing.rule import Rule
 from kvnode.client import Client
 from kvnode.client._house import house_zone
 from kvnode.core.path import Path, PathError

@@ -12,11 +12,11 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem, attribute_errors
 from kvagents.framework.planning import moments
 from kvagents.framework.planning.time_attributes import read_seconds
-from kvagents.rules.catalogue import is_selection
-from kvagents.rules.names import Names, as_list
 from kvagents.rules.page import shapes
 from kvagents.rules.page.shapes import Action, Change, Condition, Form, Test
-from kvagents.rules.rule import CAUSE, OWN_NAMES
+from kvagents.rules.parsing.catalogue import is_selection
+from kvagents.rules.parsing.names import Names, as_list
+from kvagents.rules.parsing.rule import CAUSE, OWN_NAMES
 from kvnode.data._times_of_day import time_text
 from kvnode.data._weeks import WEEK
 from kvnode.data.literals import WORDS, Domain, Misfit

@@ -15,7 +15,7 @@ from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.page import shapes
 from kvagents.rules.page.reading import NAME, UNTIL_ANSWERED, outer_words
 from kvagents.rules.page.shapes import Action, Change, Condition, Form
-from kvagents.rules.rule import CAUSE
+from kvagents.rules.parsing.rule import CAUSE
 from kvnode.data._weeks import days_text
 from kvnode.data.text.value_text import parse_json
 

@@ -10,8 +10,8 @@ from typing import Any, Final
 from kvagents.framework.planning.fade import FADE
 from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S
 from kvagents.framework.toolbox.moved_in import CALLED, HOME
-from kvagents.rules.comparison import Expectation
-from kvagents.rules.rule import Rule, Send, Write
+from kvagents.rules.parsing.rule import Rule, Send, Write
+from kvagents.rules.simulation.comparison import Expectation
 from kvagents.rules.trial.shadow import real_path
 from kvnode.core.path import Path
 

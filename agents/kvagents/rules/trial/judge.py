@@ -17,13 +17,13 @@ from datetime import datetime, timedelta
 from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
-from kvagents.rules.comparison import MOST_RECENT, RACE, Comparison, Expectation, Observation
-from kvagents.rules.rule import Earlier, Rule, Send, Write
-from kvagents.rules.times import FromValue
+from kvagents.rules.parsing.rule import Earlier, Rule, Send, Write
+from kvagents.rules.parsing.times import FromValue
+from kvagents.rules.parsing.values import expressions_in
+from kvagents.rules.simulation.comparison import MOST_RECENT, RACE, Comparison, Expectation, Observation
 from kvagents.rules.trial import effects
 from kvagents.rules.trial.shadow import sends_of
 from kvagents.rules.trial.tally import Difference, Tally
-from kvagents.rules.values import expressions_in
 from kvnode.core.path import Path
 
 PROMPT: Final = timedelta(seconds=2)

@@ -12,9 +12,9 @@ import anyio
 from kvagents.framework import Link, WatchItem
 from kvagents.framework.toolbox.inbox import asks
 from kvagents.framework.toolbox.inbox_writes import keep_unsent
-from kvagents.rules.acts import Act
-from kvagents.rules.engine import Engine
-from kvagents.rules.rule import AUTHOR, Aggregate, Rule, Send, Write
+from kvagents.rules.engine.acts import Act
+from kvagents.rules.engine.engine import Engine
+from kvagents.rules.parsing.rule import AUTHOR, Aggregate, Rule, Send, Write
 from kvagents.rules.trial.effects import NOTIFY, shown_at
 from kvagents.rules.trial.judge import Judge, actions_of
 from kvagents.rules.trial.shadow import reaches_out

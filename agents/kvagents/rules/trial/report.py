@@ -8,7 +8,7 @@ from datetime import tzinfo
 from typing import Any, Final
 
 from kvagents.framework.tree.reads import values_below
-from kvagents.rules.overview import RULES, RuleView, read_rules
+from kvagents.rules.cli.overview import RULES, RuleView, read_rules
 from kvagents.rules.trial.tally import Tally, tally_of
 from kvnode.client import Client
 from kvnode.core.path import Path

@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final
 
-from kvagents.rules.comparison import RACE
-from kvagents.rules.rule import Rule, Send, Step, Write
-from kvagents.rules.state import State
+from kvagents.rules.engine.state import State
+from kvagents.rules.parsing.rule import Rule, Send, Step, Write
+from kvagents.rules.simulation.comparison import RACE
 from kvnode.core.path import Path
 from kvnode.data._trial import TRIED
 

@@ -13,8 +13,8 @@ from kvagents.energy.heat.simulated.agent import HouseAgent
 from kvagents.energy.heat.simulated.house import ROOT, House, home_entries, plant_of
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running import registry
-from kvhouse.compiling import compile_house
-from kvhouse.folder import merge
+from kvhouse.files.compiling import compile_house
+from kvhouse.files.folder import merge
 from kvnode.core.path import Path
 from tests.agents.energy.heat.rigs import DAY, MINUTE, winter
 from tests.agents.energy.world import open_world

@@ -1,0 +1,4 @@
+"""Holds the larger parts of ``kv rules``.
+
+The command itself is in ``kvagents.rules.command``.
+"""

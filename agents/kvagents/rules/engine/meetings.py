@@ -1,0 +1,99 @@
+"""Merges the state of a rule with the one that another host has stored while they were apart. Pure.
+
+What the other host did as the only lead has happened, and so has a question that a person may have seen. Those are
+facts, which this host takes over. What it did beside this host's instance is a decision, which is made again here.
+
+For example, attic lowers a setpoint from 21 to 7 for an open window, and loses power. cellar starts on an older copy,
+runs the same rule, and notes 7 as the value to restore. When attic returns, cellar takes over its note of 21.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from kvagents.framework.planning.stored_times import FIRST_DATE
+from kvagents.framework.toolbox.inbox import entry_of
+from kvagents.rules.engine.asking import QUESTION, TWIN
+from kvagents.rules.engine.running import Running
+from kvagents.rules.engine.state import State
+from kvagents.rules.parsing.rule import ANSWER, Rule
+from kvnode.core.path import Path
+
+
+def continues_from(rule: Rule, own: State, other: State, started: datetime) -> bool:
+    """Return True if a rule continues from the `other` state. This instance has run since `started`."""
+    known = {run.time for run in own.runs}
+    if not other.runs or other.runs[0].time in known:
+        return False
+    ran_at = other.runs[0].time
+    if any(ran_at < time < started for time in known):
+        return False  # the other host is the one that is behind
+    has_run_here = bool(own.runs) and all(run.time != own.runs[0].time for run in other.runs)
+    if not has_run_here:
+        is_first_run = rule.is_state and own.since is None and other.active
+        return ran_at < started or is_first_run or question_of(other) is not None
+    has_restored_loan = not own.active and other.active and bool(_borrowed_notes(own, other))
+    return ran_at < started and has_restored_loan
+
+
+def corrections(running: Running, other: State, started: datetime) -> dict[Path, object]:
+    """Return the right values for the outputs that this host has set in a run which the other had ended."""
+    own = running.state
+    values = {}
+    for write in running.rule.writes:
+        want = own.wants.get(write.path)
+        is_wanted_anyway = running.rule.is_state and write.path in other.wants
+        if want is None or want.time < started or is_wanted_anyway:
+            continue
+        if write.path in other.runs[0].wrote:
+            values[write.path] = other.runs[0].wrote[write.path]
+        elif write.command in own.finish:
+            values[write.path] = own.finish[write.command]
+    return values
+
+
+def take_facts(running: Running, other: State, started: datetime) -> None:
+    """Correct a rule's own state by what the other host knows."""
+    own = running.state
+    own.earlier |= _borrowed_notes(own, other)
+    for path, stored in running.unsure_notes.items():
+        if other.since == own.since and own.earlier.get(path) == stored:
+            own.earlier[path] = other.earlier.get(path, stored)
+    running.unsure_notes = {}
+    has_started_alone = running.unsure_until is not None
+    was_waiting_there = other.waits is not None and other.waits < started
+    if has_started_alone and other.since == own.since and was_waiting_there:
+        own.waits = other.waits  # its ``for`` or ``linger`` has begun there
+    question = question_of(other) or _answered_question(own, other)
+    if question is not None and running.run.given.get(QUESTION) not in (None, question):
+        running.run.given = {**running.run.given, TWIN: question}
+
+
+def question_of(state: State) -> Path | None:
+    """Return the question that a stored run waits for."""
+    return None if state.progress is None else state.progress.given.get(QUESTION)
+
+
+def _answered_question(own: State, other: State) -> Path | None:
+    """Return the question of the other host's last run, if it was answered after this host had asked its own."""
+    if not own.runs or not other.runs:
+        return None
+    answer = other.runs[0].inputs.get(ANSWER)
+    if answer is None or answer.get("time", FIRST_DATE) < own.runs[0].time:
+        return None
+    for path, message in other.runs[0].sent.items():
+        if isinstance(message, dict) and QUESTION in message:
+            return entry_of(path, message[QUESTION])
+    return None
+
+
+def _borrowed_notes(own: State, other: State) -> dict[Path, object]:
+    """Return the other host's values for ``restore``, where this one has noted the borrowed value itself."""
+    notes = {}
+    for path, value in other.earlier.items():
+        loan = other.wants.get(path)
+        if loan is None or loan.is_restored:
+            continue
+        if path in own.earlier and own.earlier[path] in (None, loan.value):
+            notes[path] = value
+    return notes

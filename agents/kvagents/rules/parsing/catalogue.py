@@ -1,0 +1,305 @@
+"""The declared points of a house, as rules select and check them. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Final
+
+from kvagents.framework import Config, FullKv, values_below
+from kvagents.framework.planning.fade import FADE
+from kvagents.framework.planning.habits import Habits, opens_a_way, place_of
+from kvagents.framework.planning.hints import LIST_IT
+from kvagents.rules.parsing.rooms import Room, listed
+from kvagents.rules.parsing.rule import Lamp
+from kvnode.core.path import ROOT, Element, Path, Pattern
+from kvnode.data._channels import CHANNELS
+from kvnode.data.about import ABOUT, HELPERS
+from kvnode.data.applied import RECORD, hashes_in, provided_in
+from kvnode.data.device_model import Device, Devices, find_devices
+from kvnode.data.device_model.doors import TRIGGER
+from kvnode.data.device_model.functions import FUNCTIONS
+from kvnode.data.device_model.roles import role_of
+from kvnode.data.kinds import device_types, kind
+from kvnode.data.points import Point, Points
+from kvnode.data.sources import ACTION, SOURCES
+from kvnode.data.text.spelling import did_you_mean
+
+READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#")
+"""The entries against which rules are checked."""
+_KIND_IN_PLACE: Final = re.compile(r"(?P<kind>\w+) in (?P<place>.+)")
+_LAMP_PARTS: Final = ("brightness", "colour_temp", "colour", FADE)
+PARTS: Final = frozenset(
+    {FADE, *(part for name in (*FUNCTIONS, "meter", "charger") for part in device_types()[name].parts)}
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The declared `points` that a text selects. With `is_open`, other values that match `pattern` belong to it too."""
+
+    pattern: Pattern
+    points: tuple[Point, ...]
+    is_open: bool
+    in_room: tuple[Device, ...] = ()
+    """The devices that it has selected for being in a room."""
+
+
+def is_selection(text: str) -> bool:
+    """Return True for a pattern with wildcards, and for ``KIND in PLACE``."""
+    return _KIND_IN_PLACE.fullmatch(text) is not None or not {"+", "#"}.isdisjoint(text.split("."))
+
+
+async def declarations(kv: FullKv) -> dict[Path, Any]:
+    """Read the entries that a catalogue is made of."""
+    return await values_below(kv, SOURCES) | await values_below(kv, ABOUT)
+
+
+async def surroundings(kv: FullKv) -> dict[Path, Any]:
+    """Read all that the running agent checks its rules against, as far as the user may."""
+    entries: dict[Path, Any] = {}
+    for pattern in READS:
+        async with kv.tree(ROOT, Pattern(pattern)) as rows:
+            entries |= {row.path: row.value async for row in rows}
+    return entries
+
+
+class Catalogue:
+    """The points that the entries in ``config.tree`` declare. Get it by ``config.read_once``."""
+
+    def __init__(self, config: Config, root: Path) -> None:
+        self._index: Final = Points()
+        for path, value in config.tree.items():
+            self._index.take(path, value)
+        self._tree: Final = config.tree
+        self._provided: Final = provided_in(config.tree.get(RECORD))
+        self.is_from_files: Final = RECORD in config.tree
+        self.is_complete: Final = self._provided is not None
+        """True if it knows all values of the house, because ``kv apply`` has recorded the undeclared ones."""
+
+    def point(self, path: Path) -> Point:
+        """Describe the value at any path."""
+        return self._index.point(path)
+
+    @cached_property
+    def _devices(self) -> Devices:
+        return find_devices(self._index)
+
+    def main_of(self, path: Path) -> Path:
+        """Return the point that a path stands for: itself, or a part of a device."""
+        return self._index.main_of(path)
+
+    def commanded(self, path: Path, value: Any = None) -> Path:
+        """Return the point that a command for a path is meant for: itself, or a part of a device."""
+        return self._index.commanded(path, value)
+
+    def place(self, point: Point) -> tuple[Path, Habits]:
+        """Return the device with which a point shares the answer to who decides, and its habits as a part of it."""
+        name = str(point.path[-1])
+        if point.kind_name is None and name in _LAMP_PARTS:
+            return point.path.parent, Habits(name)
+        device, name = place_of(point.path, point.kind_name, point.source.device if point.source else None)
+        is_way_in = opens_a_way(self._devices.owner(point.path), point.path)
+        return device, Habits(name, point.kind_name, opens_a_way=is_way_in)
+
+    def lamp(self, level: Path) -> Lamp:
+        """Return the lamp that has this brightness."""
+        device = self._devices.owner(level)
+        switch = None if device is None else device.part("switch")
+        return Lamp(level, None if switch is None else switch.path)
+
+    def member_parts(self, path: Path) -> list[Point]:
+        """For a part of a group, return that part of each member that takes commands there."""
+        group = self._devices.owner(path)
+        if group is None:
+            return []
+        name = next(part.name for part in group.parts if part.path == path)
+        parts = (member.part(name) for member in self._devices.members_of(group))
+        return [part.point for part in parts if part is not None and part.point.command is not None]
+
+    def buttons_beside(self, key: Path) -> list[Path]:
+        """For a button of a remote, return its other buttons."""
+        remote = self._devices.owner(key)
+        if remote is None or self.point(key).kind_name != "button":
+            return []
+        buttons = (part for part in remote.parts if part.point.kind_name == "button" and part.point.command is None)
+        return [button.path for button in buttons if button.path != key]
+
+    def is_bare_trigger(self, path: Path) -> bool:
+        """Return True for the relay of a door that has no contact, and so cannot be told to open or close."""
+        door = self._devices.owner(path)
+        if door is None or door.main is None or door.wiring is not None:
+            return False
+        return door.main.path == path and door.main.name == TRIGGER
+
+    def takes_states(self, point: Point) -> bool:
+        """Return True for a point in everyday use that can be set, and is not an action such as a press."""
+        source = point.source
+        if source is None:
+            return not point.is_event
+        return source.set is not None and source.accepts != ACTION and role_of(point, self._index.abouts).is_everyday
+
+    def is_top(self, name: Element) -> bool:
+        """Return True for the first element of the paths of some points, such as ``home``."""
+        return bool(self._below.get((name,)))
+
+    def room(self, text: str) -> Room | None:
+        """Return the room that the attribute ``in`` names, or None if it is a path.
+
+        A room need not have a device yet, if its name begins with a capital letter.
+        """
+        is_path = "." in text.replace(". ", "")
+        if is_path or self.is_top(text):
+            return None
+        devices = self._devices.in_room(text)
+        return Room(text, devices) if devices or text[:1].isupper() else None
+
+    def __contains__(self, path: Path) -> bool:
+        """Return True if the value has an agent, a kind or options. The name of a room does not make it a point."""
+        return self._index.is_point(path)
+
+    def is_listed(self, path: Path) -> bool:
+        """Return True for a value that is not a point, but that the house's files or an annotation name."""
+        if self.is_deleted(path):
+            return False
+        if path in self._index.abouts:
+            return True
+        provided = self._provided or ()
+        subtrees = (Pattern.below(Path(path[:size])).text for size in range(1, len(path) + 1))
+        return bool(provided) and (Pattern.exact(path).text in provided or any(one in provided for one in subtrees))
+
+    def is_deleted(self, path: Path) -> bool:
+        """Return True for a helper that has been deleted, and for a value that its agent has withdrawn."""
+        if path in self:
+            return False
+        is_withdrawn = self._index.is_declared(path)
+        if is_withdrawn or path in self._index.abouts:
+            return is_withdrawn
+        return ABOUT / path in self._applied
+
+    @cached_property
+    def _applied(self) -> Collection[Path]:
+        """The entries that have come from the house's files."""
+        try:
+            return hashes_in(self._tree.get(RECORD))
+        except ValueError:
+            return ()
+
+    def has_first_value(self, path: Path) -> bool:
+        """Return True for a helper that was made with a value."""
+        about = self._tree.get(ABOUT / path)
+        if not isinstance(about, dict):
+            return False
+        is_from_page = path.is_below(HELPERS) and not self.point(path).is_event  # release 0.5 noted no first value
+        return is_from_page or "initial" in about
+
+    def exists(self, path: Path) -> bool:
+        """Return True for a point, for the path that takes its commands, and for a listed value."""
+        return path in self or path in self._commands or self.is_listed(path)
+
+    @cached_property
+    def _commands(self) -> set[Path | None]:
+        return {source.set for source in self._index.sources.values()}
+
+    @property
+    def paths(self) -> list[Path]:
+        """The paths of all points."""
+        return [point.path for point in self._below[()]]
+
+    @cached_property
+    def _below(self) -> dict[tuple[Any, ...], list[Point]]:
+        """The points at and below each path."""
+        below: dict[tuple[Any, ...], list[Point]] = defaultdict(list)
+        paths = filter(self.__contains__, self._index.sources.keys() | self._index.abouts.keys())
+        for path in sorted(paths, key=lambda path: path.key):
+            point = self.point(path)
+            for size in range(len(path) + 1):
+                below[path[:size]].append(point)
+        return below
+
+    def select(self, text: str) -> Selection:
+        """Resolve a pattern, or ``KIND in PLACE``, where PLACE is a path, a pattern or an area. Raises ValueError."""
+        found = _KIND_IN_PLACE.fullmatch(text)
+        pattern = Pattern(text if found is None else f"{found['place']}.#")
+        points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
+        if found is None:
+            return Selection(pattern, tuple(points), is_open=True)
+        in_room = [] if points else self._devices.in_room(found["place"])
+        if in_room:
+            points = [part.point for device in in_room for part in device.parts]
+            points.sort(key=lambda point: point.path.key)
+            pattern = pattern_of(points) if points else pattern
+        wanted = kind(found["kind"])
+        chosen = {point.path: point for point in points if point.kind is wanted or self._stands_for(point, wanted.name)}
+        devices = (device for device in in_room if any(part.path in chosen for part in device.parts))
+        return Selection(pattern, tuple(chosen.values()), is_open=False, in_room=tuple(devices))
+
+    def _stands_for(self, point: Point, kind: str) -> bool:
+        """Return True for a switch that a person has declared to be a light or a fan."""
+        device = self._devices.owner(point.path) if point.kind_name == "switch" and kind in FUNCTIONS else None
+        return device is not None and device.type.name == kind and device.parts[0].path == point.path
+
+    def label(self, point: Point) -> str:
+        """Name a point in a message: by its own name, its device's, or its path."""
+        if point.about.name:
+            return point.about.name
+        device = self._devices.owner(point.path) if point.source and point.source.device else None
+        return label_of(point.path) if device is None else device.name
+
+    def parts(self, device: Path) -> list[Point]:
+        """Return the points directly below a path that are named like the parts of a device."""
+        return [point for point in self._below[device] if point.path[:-1] == device and point.path[-1] in PARTS]
+
+    def missing_part(self, path: Path) -> str | None:
+        """Describe the mistake if `path` is meant as a part of an agent's device, which does not have it.
+
+        For any other name below a device, see :meth:`unknown_part`.
+        """
+        if not path or path in self:
+            return None
+        device, name = path.parent, str(path[-1])
+        if not (self._is_device(device) or device in self._index.sources) or path in self._commands:
+            return None
+        names = self._part_names(device)
+        similar = [one for one in names if name in one.split("_") or name.startswith(f"{one}_")]
+        hint = did_you_mean(name, names) or (f"; did you mean {' or '.join(similar)}?" if similar else "")
+        return f"{device} has no {name}{hint}" if hint or did_you_mean(name, PARTS) else None
+
+    def unknown_part(self, path: Path) -> str | None:
+        """Describe the mistake if a path that does not exist lies directly below an agent's device."""
+        if not path or not self._is_device(path.parent) or (self.is_from_files and not self.is_complete):
+            return None  # the record of an earlier release does not say which values the files list
+        parts = self._part_names(path.parent)
+        return f"{path.parent} has no {path[-1]}{f', only {listed(parts)}' if parts else ''}{LIST_IT}"
+
+    def _is_device(self, path: Path) -> bool:
+        devices = (point.source.device for point in self._below[path] if point.source)
+        return any(device is not None and path in (device.path, device.whole) for device in devices)
+
+    def _part_names(self, device: Path) -> list[str]:
+        points = (point for point in self._below[device] if device in (point.path.parent, _whole_of(point)))
+        return [str(point.path[-1]) for point in points if point.path != device]
+
+    def misdirected(self, path: Path) -> str | None:
+        """Describe the mistake if a command for `path` is meant for a device, but would only be written."""
+        return self.missing_part(path) or self._index.misdirected(path)
+
+
+def _whole_of(point: Point) -> Path | None:
+    return point.source.device.whole if point.source and point.source.device else None
+
+
+def pattern_of(points: Sequence[Point]) -> Pattern:
+    """Return the smallest subtree that has all these points."""
+    start = points[0].path
+    while not all(point.path.is_below(start) for point in points):
+        start = start.parent
+    return Pattern.below(start)
+
+
+def label_of(path: Path) -> str:
+    """Name a value by its path: ``home.bath.window`` is "bath window"."""
+    return " ".join(map(str, path[1:] or path)).replace("_", " ")

@@ -1,0 +1,366 @@
+"""Resolves the names in one rule to paths, and parses its expressions. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
+from kvagents.framework.planning.expression import Expression, names_in, with_names
+from kvagents.framework.planning.moments import DAYS
+from kvagents.framework.planning.time_attributes import read_seconds
+from kvagents.rules.checking.never_true import NEVER_TRUE, never_true
+from kvagents.rules.engine.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
+from kvagents.rules.parsing.catalogue import PARTS, Catalogue, Selection, pattern_of
+from kvagents.rules.parsing.rooms import HOME, Match
+from kvagents.rules.parsing.rule import (
+    AGGREGATES,
+    ANSWER,
+    CAUSE,
+    FIELD,
+    MAX_MEMBERS,
+    OWN_NAMES,
+    UNANSWERED,
+    Aggregate,
+    Found,
+)
+from kvnode.core.path import Path
+from kvnode.data._times_of_day import time_text
+from kvnode.data._weeks import WEEK
+from kvnode.data.device_model import Device
+from kvnode.data.device_model.lookup import commanded_part
+from kvnode.data.kinds import COUNTER
+from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
+
+_OWN_DOMAINS: Final = {
+    "hour": Domain(unit="h"),
+    "sun": Domain(unit="°"),
+    "azimuth": Domain(unit="°"),
+    "day_of_week": Domain(options=DAYS),
+}
+_YIELDING: Final = ("day_of_month", "month_of_year", "azimuth")
+"""A declared value of such a name takes precedence."""
+_RECENT: Final = re.compile(
+    rf"""'[^']*'|"[^"]*"|(?<![\w.])(?P<how>{"|".join(FUNCTIONS)})\s*\((?P<arguments>[^()]*)\)"""
+)
+"""A text in quotes, or a call of a function of the past."""
+_NAME: Final = re.compile(r"[^\W\d]\w*(?:\.\w+)*")
+
+
+def as_list(given: Any) -> list[Any]:
+    """Return the items of an attribute that takes one item or a list."""
+    return given if isinstance(given, list) else [given]
+
+
+class Names:
+    """The scope of the rule at `path`. It collects the rule's `inputs`, and the `problems` that do not stop it."""
+
+    def __init__(self, config: Config, path: Path) -> None:
+        own = config.own(path)
+        self.catalogue: Final = config.read_once(Catalogue, config.root)
+        self.inputs: Final[dict[str, Path | Aggregate]] = {}
+        self.recent: Final[dict[str, Recent]] = {}
+        self.problems: Final[list[Problem]] = []
+        self.warnings: Final[list[Problem]] = []
+        self.undeclared: Final[dict[Path, str]] = {}
+        self.found: Final[set[Found]] = set()
+        self._mentioned: Final[set[str]] = set()
+        self.answers: list[str | None] = []
+        """The actions of the messages that have been read so far. A computed one is None."""
+        self._path: Final = path
+        place = config.attribute(path, "in") if config.above(path, "in") is not None else None
+        self._room: Final = self.catalogue.room(place) if isinstance(place, str) else None
+        self._base: Final = read_path(config, path, "in") if self._room is None else self._room.path
+        self.use: Final = {str(name): self._used(str(name), text) for name, text in own.get("use", {}).items()}
+        items = as_list(own.get("when", []))
+        self.when: Final = {str(name): self.reading("when", name) for name in items if not isinstance(name, dict)}
+        self.edges: Final = [(str(one.get("as", one.get("becomes"))), one) for one in items if isinstance(one, dict)]
+        """The conditions among the items of ``when``, each with its name."""
+        with attribute_errors("at"):
+            self._causes: Final = (*self.when, *dict(self.edges), *map(time_text, as_list(own.get("at", []))))
+
+    def report(self, key: str, message: str, code: str = MISFIT) -> None:
+        """Note a problem below the rule's entry, because one at the entry would mean that the rule does not run."""
+        if (problem := Problem(self._path / key, message, code=code)) not in self.problems:
+            self.problems.append(problem)
+
+    def warn(self, key: str, message: str) -> None:
+        """Note something that is valid, but probably not what was meant."""
+        self.warnings.append(Problem(self._path / key, message, code=MISFIT, is_warning=True))
+
+    def note(self, key: str, path: Path) -> None:
+        """Note that the attribute `key` reads or sets a value, in case nothing declares it."""
+        if not self.catalogue.exists(path):
+            self.undeclared.setdefault(path, key)
+
+    def follow(self, path: Path) -> None:
+        """Make an input of a value that the rule depends on without naming it."""
+        if path not in self.inputs.values():
+            self.inputs[str(path)] = path
+
+    def unused(self) -> tuple[str, ...]:
+        """Return the names in ``use`` that have not been resolved so far."""
+        return tuple(name for name in self.use if name not in self._mentioned)
+
+    def domain(self, what: Path | Aggregate) -> Domain:
+        """Return the values that an input or output can have."""
+        if isinstance(what, Path):
+            point = self.catalogue.point(what)
+            return replace(Domain.of(point), kind=None) if point.kind_name == WEEK else Domain.of(point)
+        return what.domain if what.how in ("min", "max", "mean") else ANYTHING
+
+    def weeks(self) -> dict[Path, Domain]:
+        """Return the weeks among the values that the rule reads."""
+        paths = (one for one in (*self.inputs.values(), *self.when.values()) if isinstance(one, Path))
+        return {path: self.domain(path) for path in paths if self.catalogue.point(path).kind_name == WEEK}
+
+    def helpers(self) -> tuple[Path, ...]:
+        """Return the helpers among the inputs that were made with a value."""
+        paths = (path for path in self.inputs.values() if isinstance(path, Path))
+        return tuple(filter(self.catalogue.has_first_value, paths))
+
+    def is_known(self, name: str) -> bool:
+        """Return True if a name without dots is in ``use``, or is a declared point or a device of ``in``."""
+        if name in self.use or self._in_room(name):
+            return True
+        return self._base is not None and self.catalogue.main_of(self._base / (name,)) in self.catalogue
+
+    def meanings(self, name: str) -> list[Path]:
+        """Return the values that a name stands for, such as all lamps of the room. Raises AttributeProblem."""
+        return [match.part.path for match in self._in_room(name)] or [self.reading("in", name)]
+
+    def select(self, key: str, text: str) -> Selection:
+        """Resolve a pattern, or ``KIND in PLACE``."""
+        with attribute_errors(key, text):
+            selection = self.catalogue.select(text)
+        if len(selection.points) > MAX_MEMBERS:
+            raise AttributeProblem(key, f"{text} matches {len(selection.points)} values, the limit is {MAX_MEMBERS}")
+        for device in selection.in_room:
+            self._note_found(text, device, needs_name=False)
+        return selection
+
+    def _used(self, name: str, given: Any) -> Path | Aggregate:
+        """Parse one item of ``use``."""
+        if not name.isidentifier():
+            raise AttributeProblem("use", f"{name!r} is not a valid name: use letters, digits and _")
+        how, _, rest = str(given).partition(" ")
+        if rest and how in AGGREGATES:
+            return self._aggregate(how, rest.strip())
+        with attribute_errors("use", name):
+            return given if isinstance(given, Path) else as_path(str(given))
+
+    def _aggregate(self, how: str, text: str) -> Aggregate:
+        selected, _, condition = text.partition(" where ")
+        selection = self.select("use", selected.strip())
+        points = selection.points
+        if not points and not selection.is_open:
+            self.report("use", f"{selected} matches no value", UNMATCHED)
+        domains = {Domain.of(point) for point in points}
+        domain = domains.pop() if len(domains) == 1 else ANYTHING
+        where = self._parsed("use", condition, ("value",), {"value": domain} if points else {}) if condition else None
+        return Aggregate(
+            how,
+            selection.pattern,
+            members=None if selection.is_open else frozenset(point.path for point in points),
+            where=where,
+            labels={point.path: self.catalogue.label(point) for point in points} if how == "names" else {},
+            domain=domain,
+            text=f"{how} {text}",
+        )
+
+    def _in_room(self, name: str, *, to_set: bool = False) -> list[Match]:
+        first, dot, _ = name.partition(".")
+        if self._room is None or first in self.use or (dot and self.catalogue.is_top(first)):
+            return []
+        matches = self._room.find(name, to_set=to_set)
+        for match in matches:
+            self._note_found(name, match.device, needs_name=self._room.needs_name(match.device, name))
+        return matches
+
+    def _note_found(self, word: str, device: Device, *, needs_name: bool) -> None:
+        self.found.add(Found(word, device.path, frozenset(part.path for part in device.parts), needs_name))
+
+    def missing_part(self, name: str) -> str | None:
+        """Describe the mistake if a name such as ``lamp.colour`` asks a device of the room for a part that it lacks."""
+        first = name.partition(".")[0]
+        if self._room is None or not self._room.has_hardware or first in self.use or self.catalogue.is_top(first):
+            return None
+        return None if first == HOME else self._room.missing_part(name)
+
+    def _checked(self, key: str, name: str, path: Path) -> Path:
+        """Return the value that is read for a path, and report it if it is a part that its device lacks."""
+        main = self.catalogue.main_of(path)
+        if mistake := self.missing_part(name) or self.catalogue.missing_part(main):
+            self.report(key, mistake)
+        else:
+            self.note(key, main)
+        return main
+
+    def _ambiguous(self, key: str, name: str, matches: Sequence[Match]) -> AttributeProblem:
+        assert self._room is not None
+        paths = ", ".join(str(match.device.path if match.is_whole else match.part.path) for match in matches)
+        return AttributeProblem(key, f"{name} could be several things in {self._room.name}: name one of {paths}")
+
+    def _find(self, key: str, name: str) -> Path | Aggregate:
+        """Resolve a name that is read. Several sensors or lamps of a room count as ``any``."""
+        matches = self._in_room(name)
+        if not matches:
+            found = self._written_as(key, name)
+            return self._checked(key, name, found) if isinstance(found, Path) else found
+        points = [match.part.point for match in matches]
+        if len(points) == 1:
+            return points[0].path
+        can_combine = all(match.device.type.name == "light" or match.part.point.command is None for match in matches)
+        if not can_combine or any(Domain.of(point).type != "boolean" for point in points):
+            raise self._ambiguous(key, name, matches)
+        paths = [point.path for point in points]
+        text = f"any of {', '.join(map(str, paths))}"
+        return Aggregate("any", pattern_of(points), frozenset(paths), domain=Domain.of(points[0]), text=text)
+
+    def _written_as(self, key: str, name: str) -> Path | Aggregate:
+        """Resolve a name through ``use``, or else as a child of ``in``. One with a dot is a full path."""
+        if "." in name:
+            path = attribute_path(key, name)
+            is_part = len(path) == 2 and path[1] in PARTS and not (path[0] == HOME or self.catalogue.is_top(path[0]))
+            return self._plain(key, name, self._room.path / path) if self._room is not None and is_part else path
+        if name in self.use:
+            self._mentioned.add(name)
+            return self.use[name]
+        if self._base is None:
+            raise AttributeProblem(
+                key, f"unknown name {name}: set `in` to its room or parent path, or define it in `use`"
+            )
+        return self._plain(key, name, self._base / (name,))
+
+    def _plain(self, key: str, name: str, path: Path) -> Path:
+        """Return the path for a name that finds no device. In a room of adopted devices, that is likely a mistake."""
+        if (
+            self._room is not None
+            and self._room.has_hardware
+            and path not in self.catalogue
+            and not self.missing_part(name)
+        ):
+            self.report(key, self._room.lacks(name), UNMATCHED)
+        return path
+
+    def reading(self, key: str, name: Any) -> Path:
+        """Resolve a name to the one value that it stands for."""
+        return self._checked(key, str(name), self.target(key, name))
+
+    def target(self, key: str, name: Any) -> Path:
+        """Resolve a name to a single path. Text with a dot is a full path."""
+        text = str(name)
+        if matches := self._in_room(text):
+            if len(matches) > 1:
+                raise self._ambiguous(key, text, matches)
+            return matches[0].part.path
+        path = attribute_path(key, name)
+        if len(path) > 1 and self._room is None:
+            return path
+        if "." in text and len(path) == 1 and self._base is not None:  # a single element with an escaped dot
+            return self._base / path
+        found = self._written_as(key, text if text in self.use or len(path) != 1 else str(path[0]))
+        if isinstance(found, Aggregate):
+            raise AttributeProblem(key, f"{text} combines several values ({found}); expected a single path")
+        return found
+
+    def outputs(self, key: str, name: Any, value: Any) -> list[Path] | None:
+        """Resolve a name that is set to parts of the room's devices. Return None if it is not for the room to say.
+
+        Several lamps are all set. `value` is None unless it is a literal.
+        """
+        matches = self._in_room(str(name), to_set=True)
+        if not matches:
+            return None
+        if len(matches) > 1 and any(match.device.type.name != "light" for match in matches):
+            raise self._ambiguous(key, str(name), matches)
+        parts = (commanded_part(match.device, value) if match.is_whole else match.part for match in matches)
+        return [part.path for part in parts if part is not None]
+
+    def expression(self, key: str, given: Any) -> Expression:
+        """Parse an expression, and add its names to `inputs`."""
+        text = str(given).lower() if isinstance(given, bool) else str(given)
+        source = _RECENT.sub(partial(self._name_of_recent, key), text)
+        names = sorted(names_in(source)) or ["value"]
+        domains = {name: domain for name in names if (domain := self._domain_of(key, name)) is not None}
+        found = self._parsed(key, text, names, domains, source)
+        for name in sorted(found.used - self.recent.keys()):
+            if name.startswith(FIELD) and self.when:
+                continue
+            if self._is_input(name):
+                self.inputs[name] = self._find(key, name)
+            elif name in ("value", "old") and not self.when:
+                raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
+        if not found.misfits:
+            self._warn_if_never_true(key, found)
+        return found
+
+    def _warn_if_never_true(self, key: str, expression: Expression) -> None:
+        calls = {name: recent.text for name, recent in self.recent.items()}
+        for mistake in never_true(expression, expression.used.difference(self.inputs)):
+            message = with_names(mistake, lambda name: calls.get(name, name))
+            self.warnings.append(Problem(self._path / key, message, code=NEVER_TRUE, is_warning=True))
+
+    def _name_of_recent(self, key: str, call: re.Match[str]) -> str:
+        """Make an input of a call such as ``mean_over(temp, 1 h)``, and return its name."""
+        how = call["how"]
+        if how is None:
+            return call[0]
+        name, comma, period = (part.strip() for part in call["arguments"].partition(","))
+        if not _NAME.fullmatch(name) or not self._is_input(name) or bool(comma) == (how == SINCE):
+            example = "since(door)" if how == SINCE else f"{how}(temp, 24 h)"
+            raise AttributeProblem(key, f"{call[0]}: write it as {example}, with the name of a value")
+        path = self.reading(key, name)
+        period_s = round(read_seconds({key: period}, key)) if comma else 0
+        if comma and period_s < MIN_PERIOD_S:
+            raise AttributeProblem(key, f"{call[0]}: the period must be at least a minute")
+        kind = self.catalogue.point(path).kind
+        if comma and kind is not None and kind.type not in ("number", "boolean"):
+            raise AttributeProblem(key, f"{call[0]}: {path} is not a number")
+        own = f"{how}_{period_s}s_{name}"
+        self.inputs[own] = path
+        is_counter = kind is not None and kind.record == COUNTER
+        self.recent[own] = Recent(how, path, period_s, is_counter, text=call[0])
+        return own
+
+    def _is_input(self, name: str) -> bool:
+        if name in UNANSWERED and self.answers:
+            return self.is_known(name)
+        if name == CAUSE and (len(self._causes) > 1 or len(self.edges) > 1):
+            return self.is_known(name)
+        return name in self.use or name not in OWN_NAMES or (name in _YIELDING and self.is_known(name))
+
+    def _domain_of(self, key: str, name: str) -> Domain | None:
+        """Return None for a name that nothing declares."""
+        if (recent := self.recent.get(name)) is not None:
+            unit = "s" if recent.how == SINCE else self.domain(recent.path).unit
+            return None if unit is None else Domain(unit=unit)
+        if name.startswith(FIELD) and self.when:
+            return None
+        if self._is_input(name):
+            found = self._find(key, name) if "." in name or self.is_known(name) else None
+        elif name in ("value", "old"):
+            paths = list(self.when.values())
+            found = paths[0] if len(set(map(self.domain, paths))) == 1 else None
+        elif name == CAUSE:
+            return Domain(options=self._causes)
+        elif name == ANSWER:
+            return None if None in self.answers else Domain(options=tuple(dict.fromkeys(map(str, self.answers))))
+        else:
+            return _OWN_DOMAINS.get(name)
+        if found is None:
+            return None
+        is_declared = found in self.catalogue if isinstance(found, Path) else found.domain != ANYTHING
+        return self.domain(found) if is_declared or name in WORDS else None
+
+    def _parsed(
+        self, key: str, text: str, names: Collection[str], domains: Mapping[str, Domain], source: str | None = None
+    ) -> Expression:
+        with attribute_errors(key):
+            found = Expression(text, names, domains, source)
+        for misfit in found.misfits:
+            self.report(key, misfit)
+        return found

@@ -1,0 +1,88 @@
+"""Saves the states and safety holds of rules, and reports their errors.
+
+Normally a command is stored together with its rule's state. If losing that state would do no harm, the command gets a
+*head start*. For example, a motion rule's command leaves at once, and its state follows when the lamp's agent has
+answered, or after `HEAD_START_S`. So the lamp does not wait while the state is encoded and stored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from kvagents.rules.engine.acts import Act
+from kvagents.rules.engine.engine import Engine
+from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.runtime.member import Member
+from kvagents.rules.runtime.outbox import Outbox
+from kvagents.rules.runtime.outline import Outline
+from kvagents.rules.runtime.safety import Safety
+from kvnode.core.path import Path
+from kvnode.data.clock import loop_time
+
+HEAD_START_S: Final = 0.05
+"""The longest wait for a device's agent to report on a leading command, before its rule's state is saved."""
+
+
+class Bookkeeper:
+    """Queues all writes but commands. `members` is the runner's live map of rules."""
+
+    def __init__(
+        self, engine: Engine, members: Mapping[Path, Member], outbox: Outbox, safety: Safety, outline: Outline
+    ) -> None:
+        self._engine: Final = engine
+        self._members: Final = members
+        self._outbox: Final = outbox
+        self._safety: Final = safety
+        self._outline: Final = outline
+        self.session = 0
+        """A random number that marks the states which this instance has written."""
+        self.head_start_ends: float | None = None
+        """The loop time until which :meth:`flush` should wait for commands to reach their devices."""
+
+    def on_acts(self, acts: list[Act]) -> None:
+        """Give the commands of a step a head start, if all of them may leave before the states."""
+        if not all(act.may_precede_state for act in acts) or not self._engine.may_save_later:
+            self.head_start_ends = None
+        elif self.head_start_ends is None and any(act.writes for act in acts):
+            self.head_start_ends = loop_time() + HEAD_START_S
+
+    def head_start_left_s(self) -> float:
+        """Return the rest of the head start. It is over unless this is positive."""
+        return 0.0 if self.head_start_ends is None else self.head_start_ends - loop_time()
+
+    def flush(self) -> None:
+        """Queue the states and holds that have changed, and report troubles."""
+        self.head_start_ends = None
+        member = next(iter(self._members.values()), None)
+        if member is None:
+            return
+        changed = self._engine.changed()
+        if member.link.roams:
+            changed += self._note_seen(set(changed))
+        for path in changed:
+            member = self._members[path]
+            seen = member.seen.entry() if member.link.roams else {}
+            self._outbox.add_state(member.rule, self.stored_form(member.rule, self._engine.saved(path)) | seen)
+            self._outline.note_state(member.rule, self._engine.saved(path), member.link)
+            member.check_at = None
+        for path, trouble in self._engine.troubles().items():
+            member = self._members[path]
+            if holds := self._safety.writes(member.rule):
+                self._outbox.add_holds(member.rule, holds)
+            unheld = self._safety.trouble(member.rule) if member.rule.is_safety else None
+            member.report(member.pending.refusal or unheld or trouble)
+
+    def _note_seen(self, saving: set[Path]) -> list[Path]:
+        """Update what each rule has seen of its ``when``. Return those that must be saved for that reason alone."""
+        outdated = []
+        for path, member in self._members.items():
+            has_changed = member.seen.update(self._engine, member.inputs, is_saving=path in saving)
+            if has_changed and path not in saving:
+                outdated.append(path)
+        return outdated
+
+    def stored_form(self, rule: Rule, state: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a state as it is stored: with this instance's mark, and the paths that the rule sets."""
+        sets = list(dict.fromkeys(write.command for write in rule.writes))
+        return {**state, "by": self.session, "sets": sets}

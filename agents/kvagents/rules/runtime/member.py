@@ -1,0 +1,51 @@
+"""One rule's connection to the tree, and the report of its errors."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Final
+
+from kvagents.framework import Inputs, Known, Link
+from kvagents.rules.engine.facts import Explained, Undecided, Unknown
+from kvagents.rules.engine.running import Trouble
+from kvagents.rules.engine.seen import Seen
+from kvagents.rules.engine.state import State
+from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.runtime.outbox import Pending
+
+_NOT_REPORTED: Final = Trouble("new", "")
+
+
+@dataclass(eq=False)
+class Member:
+    """A running rule with its link."""
+
+    rule: Rule
+    link: Link
+    inputs: Inputs
+    pending: Pending
+    known: Mapping[str, Known]
+    """The inputs as the engine has them."""
+    state_name: str
+    """The name of the rule's stored state among the inputs."""
+    seen: Seen
+    check_at: datetime | None = None
+    """When time alone may next change an input. None if something has happened since the last check."""
+    is_checking: bool = False
+    reported: Trouble | None = _NOT_REPORTED
+    unmerged: dict[str, State] = field(default_factory=dict)
+    """The states of other hosts. Each waits for the inputs that its host has seen."""
+
+    def report(self, trouble: Trouble | None) -> None:
+        """Report or clear a rule's error, if it has changed."""
+        if trouble == self.reported:
+            return
+        self.reported = trouble
+        if trouble is None or trouble.code == Explained.code:
+            self.link.works(self.rule.path)
+        elif trouble.code == Unknown.code:
+            self.link.lacks(self.rule.path, trouble.code, trouble.message)
+        elif trouble.code != Undecided.code:
+            self.link.failed(self.rule.path, trouble.code, trouble.message)

@@ -1,0 +1,178 @@
+"""Writes the tree's configuration as the text of house files. Pure.
+
+An edit of an entry that stands in a file changes only the attributes that differ, so comments and layout stay.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from kvhouse.editing.renaming import Edit, edited, items_in
+from kvhouse.files.compiling import DEFAULT_NAME, LABELS, MISSING, House
+from kvhouse.files.folder import Item
+from kvhouse.files.model import Host
+from kvhouse.files.placing import HOUSE_RULES
+from kvhouse.host.agreeing import options_in
+from kvhouse.host.hosts import Options
+from kvnode.client import ABSENT
+from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
+from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yamlout import to_flow
+
+_OF_THE_VALUE: Final = ("kind", "unit")
+
+
+def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: House) -> str:
+    """Return the sections for entries that no file has, and for the plain `values` that they need."""
+    sections: dict[str, dict[str, Any]] = {"agents": {}, "values": {}, "rules": {}, "entries": {}}
+    sections["values"] = {str(path): value for path, value in values.items()}
+    for path in sorted(entries, key=lambda path: path.key):
+        value = entries[path]
+        if path.is_below(HOUSE_RULES) and path != HOUSE_RULES and isinstance(value, dict):
+            sections["rules"][str(Path(path[3:]))] = value
+        elif path[0] == "agent" and len(path) > 2 and isinstance(value, dict):
+            sections["agents"][str(path[1] if path[2:] == (DEFAULT_NAME,) else Path(path[1:]))] = value
+        elif _is_label(path, value) and Path(path[2:]) not in house.values:
+            sections["values"][str(Path(path[2:]))] = value
+        else:
+            sections["entries"][str(path)] = value
+    lines = []
+    for name, items in sections.items():
+        lines += [f"{name}:", *(f"  {_flow(key)}: {_flow(item)}" for key, item in items.items())] if items else []
+    return "".join(f"{line}\n" for line in lines)
+
+
+def sole_host(name: str, record: Mapping[str, Any]) -> str:
+    """Return the sections for the only host of a house, with those of its applied options that are not the default."""
+    applied = options_in(record, name) or Options({}, {})
+    usual = Options.of(House(address=applied.address), Host(name))
+    host = {}
+    for server, options in applied.servers.items():
+        if own := {key: value for key, value in options.items() if usual.servers[server].get(key) != value}:
+            host[server] = own
+    host |= {agent.replace("/", "."): options for agent, options in applied.agents.items()}
+    lines = [f"address: {applied.address}"] if applied.address else []
+    lines += [] if applied.backup is True else [f"backup: {_flow(applied.backup)}"]
+    return "".join(f"{line}\n" for line in (*lines, "hosts:", f"  {_flow(name)}: {_flow(host)}"))
+
+
+def _is_label(path: Path, value: Any) -> bool:
+    """Return True for an annotation that can be written as a value."""
+    is_about = path[:2] == ABOUT and len(path) > 2 and path[2] not in ("@", "agent") and "set" not in path
+    return is_about and isinstance(value, dict) and bool(value) and value.keys() <= {*LABELS, *_OF_THE_VALUE, "initial"}
+
+
+def _flow(value: Any) -> str:
+    return to_flow(to_data(value))
+
+
+def written_back(house: House, texts: Mapping[str, str], edits: Mapping[Path, Any]) -> dict[str, str]:
+    """Return the changed files after these edits of the tree, in which ABSENT is a deletion.
+
+    An annotation of a value that has none yet is added to that value.
+    """
+    items: dict[tuple[str, int, str], tuple[Item, Any]] = {}
+    for path, value in edits.items():
+        origin = house.origins.get(path)
+        item = house.values[Path(path[2:])] if origin is None else origin.item
+        _, now = items.get(item.where, (item, item.value))
+        if item.where.key != str(path) and path[:2] == ABOUT:
+            now = _with_annotation(now, house.entries.get(path, {}), value)
+        elif origin is not None and origin.binding is not None:
+            now = _with_binding(now, origin.binding, house.entries[path], value)
+        else:
+            now = _patched(now, house.entries[path], value)
+        items[item.where] = item, now
+    changed = {}
+    for file in {file for file, _, _ in items}:
+        text, found = texts[file], list[Edit]()
+        for section, key, node in items_in(text):
+            if (own := items.get((file, key.start_mark.line + 1, key.value))) is not None:
+                found += _edits(text, section, key, node, own[0].value, own[1])
+        changed[file] = edited(text, sorted(found))
+    return changed
+
+
+def _patched(written: Any, before: Any, after: Any) -> Any:
+    """Carry the difference between two versions of an entry over to the attributes that a person has `written`."""
+    if not (isinstance(before, dict) and isinstance(after, dict)):
+        return after
+    kept = {key: value for key, value in (written or {}).items() if key in after or key not in before}
+    return kept | {key: value for key, value in after.items() if repr(before.get(key, ABSENT)) != repr(value)}
+
+
+def _with_annotation(written: Any, before: dict[str, Any], after: Any) -> Any:
+    """Return a value's attributes after an edit of its annotation. A helper goes with it, and comes back with it."""
+    if after is ABSENT:
+        return _patched(written, before, {}) or ABSENT
+    return _patched(written, before | {MISSING: True}, after)
+
+
+def _with_binding(written: dict[str, Any], key: str, before: dict[str, Any], after: Any) -> Any:
+    """Return a value's attributes after an edit of its binding."""
+    if not isinstance(after, dict):
+        return {name: value for name, value in written.items() if name not in (key, "set")} | {MISSING: True}
+
+    def part(entry: Mapping[str, Any], *, outer: bool) -> dict[str, Any]:
+        own = {name: value for name, value in entry.items() if name != "src" and (name in _OF_THE_VALUE) == outer}
+        return own | ({"set": entry["src"]} if outer and "src" in entry else {})
+
+    found: dict[str, Any] = _patched(written, part(before, outer=True), part(after, outer=True))
+    return found | {key: _patched(written[key], part(before, outer=False), part(after, outer=False))}
+
+
+def _edits(text: str, parent: Any, key: Any, node: Any, before: Any, after: Any) -> Iterator[Edit]:
+    """Yield the edits that turn the value `before`, at a key of the map `parent`, into `after`."""
+    if after is ABSENT:
+        yield _removal(text, parent, key, node)
+    elif repr(before) == repr(after):
+        return
+    elif _is_own_map(node, key) and isinstance(after, dict) and after.keys() & before:
+        yield from _map_edits(text, node, before, after)
+    else:
+        yield text.index(":", key.end_mark.index) + 1, _end(text, key, node), f" {_flow(after)}"
+
+
+def _map_edits(text: str, node: Any, before: Mapping[str, Any], after: Mapping[str, Any]) -> Iterator[Edit]:
+    end, has_kept = 0, False
+    for key, item in node.value:
+        if node.flow_style and has_kept and key.value not in after:
+            yield end, _end(text, key, item), ""  # with the comma before it
+        else:
+            yield from _edits(text, node, key, item, before[key.value], after.get(key.value, ABSENT))
+        end, has_kept = _end(text, key, item), has_kept or key.value in after
+    separator = ", "
+    if not node.flow_style:
+        separator = ("\r\n" if "\r\n" in text else "\n") + " " * node.value[0][0].start_mark.column
+        end = _line_end(text, end)
+    yield end, end, "".join(f"{separator}{_flow(name)}: {_flow(after[name])}" for name in after if name not in before)
+
+
+def _is_own_map(node: Any, key: Any) -> bool:
+    """Return True for a map that is neither an alias nor merges one."""
+    is_here = node.id == "mapping" and node.start_mark.index > key.start_mark.index
+    return is_here and all(inner.value != "<<" for inner, _ in node.value)
+
+
+def _end(text: str, key: Any, node: Any) -> int:
+    """Return where the text of a key's value ends. A block's own mark includes the comments that follow it."""
+    if node.start_mark.index < key.start_mark.index:  # the marks of an alias are those of its anchor
+        start = text.index("*", key.end_mark.index)
+        return start + len(text[start:].split(None, 1)[0].rstrip(",}"))
+    if node.id == "scalar" or node.flow_style:
+        return len(text[: node.end_mark.index].rstrip())
+    last = node.value[-1]
+    return _end(text, *last) if node.id == "mapping" else _end(text, key, last)
+
+
+def _line_end(text: str, at: int) -> int:
+    return at + len(text[at:].partition("\n")[0].rstrip("\r"))
+
+
+def _removal(text: str, parent: Any, key: Any, node: Any) -> Edit:
+    start, end = key.start_mark.index, _end(text, key, node)
+    if parent.flow_style:
+        return start, len(text) - len(text[end:].removeprefix(",").lstrip(" ")), ""
+    return len(text[: start - key.start_mark.column].removesuffix("\n").removesuffix("\r")), _line_end(text, end), ""

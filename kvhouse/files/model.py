@@ -1,0 +1,62 @@
+"""A compiled house: its entries with their places in the files, and its hosts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from kvhouse.files.errors import Where
+from kvhouse.files.folder import Item
+from kvnode.core.path import Path
+
+
+class Origin(NamedTuple):
+    """The item that an entry comes from. For a value, `binding` is the key that holds the entry's attributes."""
+
+    item: Item
+    binding: str | None = None
+
+
+@dataclass
+class Host:
+    """The command-line options of a host's servers, by name, and of its agents, by root."""
+
+    name: str
+    servers: dict[str, Item] = field(default_factory=dict)
+    agents: dict[Path, Item | None] = field(default_factory=dict)
+    may_lead: bool = True
+
+    @property
+    def has_peer(self) -> bool:
+        """True if the host joins a cluster, rather than founding one."""
+        node = self.servers.get("node")
+        return node is not None and bool((node.value or {}).get("peer"))
+
+
+@dataclass
+class House:
+    """A compiled house. `values` are the paths that its section of that name lists."""
+
+    entries: dict[Path, Any] = field(default_factory=dict)
+    origins: dict[Path, Origin] = field(default_factory=dict)
+    values: dict[Path, Item] = field(default_factory=dict)
+    agents: dict[Path, Where] = field(default_factory=dict)
+    hosts: dict[str, Host] = field(default_factory=dict)
+    address: str = ""
+    zone: str = ""
+    backup: str | bool = True
+    """The folder of the nightly backups, True for the usual one, or False for none."""
+    missing: set[Path] = field(default_factory=set)
+    """Those of the `values` that are gone. Rules may name them, and have an error while they do."""
+    reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
+    """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
+
+    def place_of(self, path: Path, key: str | None = None) -> Where | None:
+        """Return the place of an entry's key, or of the nearest entry above it. None if it is not from the files."""
+        for size in range(len(path), 0, -1):
+            if (origin := self.origins.get(Path(path[:size]))) is not None:
+                key = key if key is not None or size == len(path) else str(path[size])
+                where = origin.item.place_of(origin.binding, key)
+                is_named = key is None or where.key.endswith(f": {key}")
+                return where if is_named else where._replace(key=f"{where.key}: {key}")
+        return self.agents.get(Path(path[:3]))

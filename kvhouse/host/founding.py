@@ -1,0 +1,187 @@
+"""Gives a host its key before its node first starts, and its agents their secrets."""
+
+from __future__ import annotations
+
+import secrets
+import stat
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+from kvagents.framework.cli.into import flow_text
+from kvagents.framework.running import registry
+from kvhouse.files.compiling import House, Mistake, agent_path
+from kvhouse.files.documents import HOUSE_YAML
+from kvhouse.files.errors import Invalid, Where
+from kvhouse.files.folder import SECRETS, read_text
+from kvhouse.host.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
+from kvhouse.host.joining import keep_enclosures, refuse_second_house
+from kvhouse.host.lineup import Description, Lineup
+from kvnode.cli.admin import is_admin, load_admin, now_us, refuse_second_admin
+from kvnode.cli.admission import issue_key, new_cluster
+from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.key_files import RECOVERY_FILE as RECOVERY_FILE
+from kvnode.cli.key_files import admin_folder
+from kvnode.core.path import Path
+from kvnode.data.system.private_files import make_private_folder, write_private
+from kvnode.data.text.yaml_text import Map, YamlTextError, line_of_bare_anchor, located_documents
+from kvnode.security.codes import RECOVERY_BYTES, written
+from kvnode.security.identity import INVITATION, KEY, Identity, read_invitation
+from kvnode.security.logins import new_token
+from kvnode.security.statements import LOGIN, NODE, USER
+
+OWNER: Final = "owner"
+LINK_FILE: Final = "login-link"
+_COPIED: Final = "# Copied by kv up from the secrets.yaml of the house; edit that file instead.\n"
+
+
+def has_key(layout: Layout) -> bool:
+    """Return True if the host's node belongs to a secured cluster."""
+    return (layout.data / KEY).exists() or (layout.data / INVITATION).exists()
+
+
+def make_folders(layout: Layout, programs: Lineup | None = None) -> None:
+    """Create a host's folders, and those for the sockets of the broker and of these programs."""
+    make_private_folder(layout.places.state)
+    layout.places.make_agents_folder()
+    layout.places.configs.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if layout.places.user:
+        make_private_folder(layout.socket.parent)
+    else:
+        layout.places.configs.chmod(0o755)
+    make_private_folder(layout.data)
+    make_private_folder(layout.data / SOCKETS)
+    agents = [one for one in (programs.programs.values() if programs else ()) if one.name]
+    for user in (*SERVER_USERS.values(), *map(user_of_program, agents)):
+        make_private_folder(folder := layout.socket_of(user).parent)
+        if not layout.places.user:
+            folder.chmod(0o755)
+
+
+def give_key(host: Settings, layout: Layout, invitation: FilePath | None, url: str) -> None:
+    """Found a cluster, or join one by invitation, unless the host has a key. Raises CliError."""
+    if not has_key(layout):
+        if invitation is not None:
+            _join(host.name, layout, invitation)
+        else:
+            refuse_second_house(host)
+            _found(host.name, layout)
+    file = admin_folder() / LINK_FILE
+    if file.exists():  # the address may have changed
+        write_private(file, f"{url}#{file.read_text(encoding='utf-8').partition('#')[2]}".encode())
+
+
+def _join(name: str, layout: Layout, file: FilePath) -> None:
+    try:
+        data = file.read_bytes()
+        key, trust = read_invitation(data)
+    except OSError as error:
+        raise usage(f"{file}: {(error.strerror or str(error)).lower()}") from None
+    except ValueError as error:
+        raise usage(f"{file}: {error}") from None
+    if trust.whose(key.public) != (NODE, name):
+        raise CliError(f"{file} is not an invitation for the host {name}", Exit.REFUSED)
+    keep_enclosures(layout, data)
+    Identity.create(layout.data, key, trust)
+    complain(f"{name} has joined the cluster; delete {file}, which holds its key")
+
+
+def _found(name: str, layout: Layout) -> None:
+    folder = admin_folder()
+    if is_admin():
+        admin = load_admin()
+        if set(admin.trust.names(NODE)) - {name}:  # otherwise this house starts over, or its founding was interrupted
+            refuse_second_admin()
+    else:
+        recovery = secrets.token_bytes(RECOVERY_BYTES)
+        own, trust = new_cluster(recovery)
+        token, login = new_token()
+        trust.sign(own, USER, OWNER, {"operator": True}, now_us())
+        trust.sign(own, LOGIN, f"{OWNER}.link", login, now_us())
+        make_private_folder(folder)
+        write_private(folder / RECOVERY_FILE, f"{written(recovery)}\n".encode())
+        write_private(folder / LINK_FILE, f"#login={OWNER}:{token}\n".encode())
+        admin = Identity.create(folder, own, trust)
+        complain(f"founded a secured cluster; write down {folder / RECOVERY_FILE}, and then delete that file")
+    key = issue_key(admin.trust, admin.key, NODE, name, {})
+    admin.save()
+    Identity.create(layout.data, key, admin.trust)
+
+
+def _secrets_file(folder: FilePath) -> FilePath | None:
+    return next((one for one in (folder / SECRETS, folder / "secrets.yml") if one.exists()), None)
+
+
+def _parse_quietly(file: FilePath) -> list[Any]:
+    """Parse a file of secrets. The parser's own messages may quote a part of one. Raises Invalid."""
+    text = read_text(file)
+    try:
+        documents = located_documents(text, HOUSE_YAML)
+        line = line_of_bare_anchor(text)
+    except YamlTextError as error:
+        line = error.line
+    if line is not None:
+        why = "not valid YAML; indent with spaces, name each key once, and put a secret with punctuation in quotes"
+        raise Invalid([Where(str(file), line).says(why)])
+    return documents
+
+
+def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
+    """Return each agent's part of the house's secrets, or None if it has no such file. Raises Invalid."""
+    file = _secrets_file(folder)
+    if file is None:
+        return None
+    parts, problems = {}, []
+    for document in _parse_quietly(file):
+        if document is None:
+            continue
+        if not isinstance(document, Map):
+            raise Invalid([Where(str(file), 1).says("expected a map of agents")])
+        for key, part in document.items():
+            try:
+                root = agent_path(key, registry.known())
+                if root not in house.agents:
+                    raise Mistake("the house has no such agent")
+                if not isinstance(part, dict):
+                    raise Mistake("expected a map of hosts and devices")
+                parts[root] = part
+            except Mistake as mistake:
+                problems.append(Where(str(file), document.lines[key], key).says(str(mistake)))
+    if problems:
+        raise Invalid(problems)
+    return parts
+
+
+def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
+    """Copy each agent's secrets to its own folder. Without a secrets file, earlier copies are kept."""
+    source, parts = _secrets_file(folder), read_secrets(folder, house)
+    if source is None or parts is None:
+        return
+    if parts and stat.S_IMODE(source.stat().st_mode) & 0o077:
+        complain(f"warning: others can read {source}; run chmod 600 {source}")
+    for root in house.hosts[layout.name].agents:
+        file = layout.folder_of(str(root[1]), str(root[2])) / SECRETS
+        is_copy = file.exists() and file.read_bytes().startswith(_COPIED.encode())
+        if root in parts:
+            if file.exists() and not is_copy:
+                file.replace(kept := file.with_suffix(".yaml.old"))
+                complain(f"{file} is now a copy from the house; the earlier file is kept as {kept}")
+            text = f"{_COPIED}{flow_text(parts[root])}\n".encode()
+            if not file.exists() or file.read_bytes() != text:
+                make_private_folder(file.parent)
+                write_private(file, text)
+        elif is_copy:
+            file.unlink()
+
+
+def secrets_of(layout: Layout, root: Path) -> Any:
+    """Return the secrets that an agent has on this host, or None."""
+    try:
+        return next(iter(_parse_quietly(layout.folder_of(str(root[1]), str(root[2])) / SECRETS)), None)
+    except Invalid:
+        return None
+
+
+def secrets_time(layout: Layout, program: Description) -> int:
+    """Return when an agent's secrets were last changed, or 0 if it has none."""
+    file = layout.folder_of(program.kind, program.name) / SECRETS
+    return file.stat().st_mtime_ns if program.name and file.exists() else 0

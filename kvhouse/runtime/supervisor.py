@@ -1,0 +1,345 @@
+"""Runs programs as child processes: restarts those that die or hang, and stops them in order.
+
+Children are forked, so they share the modules that the parent has imported. The parent never has an event loop or a
+key. Each child has its own process group, so that Ctrl-C reaches only the parent.
+
+A child shows progress as it would to systemd, but on a pipe. See :mod:`kvnode.service.watchdog`.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import math
+import os
+import select
+import signal
+import socket
+import sys
+import time
+import traceback
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path as FilePath
+from typing import Any, Final, NoReturn, Self
+
+from kvhouse.upkeep.processes import HUNG, Process, ending
+from kvnode.cli.errors import CliError, Exit, complain, explain, unwrap
+from kvnode.cli.main import main as kv_main
+from kvnode.data.system.versions import installed_version
+from kvnode.service.manager import PIPE_VARIABLE, ServiceManager
+from kvnode.service.watchdog import Stall
+
+FIRST_PAUSE_S: Final = 1.0
+LONGEST_PAUSE_S: Final = 30.0
+"""The pause before a restart doubles up to this, and starts over once a program has run this long."""
+STOP_S: Final = 30.0
+POLL_S: Final = 0.05
+LOOK_S: Final = 2.0
+MAX_REASON_CHARS: Final = 300
+_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
+_FAILED: Final = "X_FAILED="
+_PR_SET_PDEATHSIG: Final = 1
+_PR_SET_NAME: Final = 15
+
+
+class Stopped(Exception):
+    """A signal has asked the supervisor to stop. It ends the supervisor's block without an error."""
+
+
+@dataclass(eq=False)
+class Program:
+    """A program to keep running. `main` runs in the child and returns its exit code. Higher stages stop first."""
+
+    name: str
+    main: Callable[[], int]
+    stage: int = 0
+    prints: bool = False
+    """True if it shares the standard output of the supervisor."""
+    runs_once: bool = False
+    watchdog_s: float | None = None
+    """Once it has said that it is ready, it is killed if it shows no progress for this long."""
+    start_s: float = math.inf
+    """With a watchdog, the time that it has to get ready."""
+    pid: int | None = None
+    started: float = 0.0
+    pause_s: float = 0.0
+    due: float | None = None
+    """When to restart it."""
+    status: int | None = None
+    """How its last run ended: its exit code, or minus the number of a signal."""
+    restarts: int = 0
+    failure: str = ""
+    watch: _Watch | None = None
+
+    def process(self) -> Process:
+        """Describe it for the health report."""
+        return Process(self.pid or 0, self.started, self.restarts, self.failure, installed_version())
+
+
+class _Watch:
+    """The notifications of one run of a program."""
+
+    def __init__(self) -> None:
+        self.reader, self.writer = os.pipe()
+        os.set_blocking(self.reader, False)
+        os.set_blocking(self.writer, False)
+        self.is_ready = self.is_hung = False
+        self.reason = ""
+        self._stall: Stall | None = None
+
+    def read(self) -> None:
+        """Take what the program has sent."""
+        with suppress(BlockingIOError):
+            for line in os.read(self.reader, 1 << 16).decode(errors="replace").splitlines():
+                self._stall = None
+                self.is_ready |= line == "READY=1"
+                self.is_hung |= line == "WATCHDOG=trigger"
+                if line.startswith(_FAILED):
+                    self.reason = line.removeprefix(_FAILED)[:MAX_REASON_CHARS]
+
+    def look(self, pid: int, now: float, watchdog_s: float, start_s: float) -> None:
+        """Find out whether the program hangs."""
+        self.read()
+        if self._stall is None:
+            self._stall = Stall(FilePath(f"/proc/{pid}"), LOOK_S, now)
+        elif self.is_ready or start_s < math.inf:
+            self._stall.look(now)
+            self.is_hung |= self._stall.exceeds(watchdog_s if self.is_ready else start_s)
+
+
+def next_pause_s(last_s: float, ran_s: float) -> float:
+    """Return the pause before a program is restarted, given the last pause and how long it then ran."""
+    return FIRST_PAUSE_S if ran_s > LONGEST_PAUSE_S else min(max(last_s * 2, FIRST_PAUSE_S), LONGEST_PAUSE_S)
+
+
+def reporting(work: Callable[[], int | None]) -> int:
+    """Run a step in a child process, which reports errors as ``kv`` does."""
+    try:
+        return work() or Exit.OK
+    except Exception as error:
+        code, text = explain(unwrap(error))
+        complain(text)
+        ServiceManager().tell(_FAILED + text)
+        return code
+
+
+def kv(words: Sequence[str]) -> Callable[[], int]:
+    """Return the main function of a ``kv`` command."""
+    return partial(kv_main, list(words))
+
+
+def external(*words: str) -> Callable[[], int]:
+    """Return a main function that turns the child into another program."""
+    return lambda: os.execvp(words[0], words)  # noqa: S606  # without a shell
+
+
+class Supervisor:
+    """A context manager that handles signals, and stops its programs at the end of the block."""
+
+    def __init__(self) -> None:
+        self._programs: Final[list[Program]] = []
+        self._is_stopping = False
+        self._is_woken = False
+        self._woken, self._waker = socket.socketpair()
+        self._handlers: dict[int, Any] = {}
+        self._look_at = 0.0
+        self.on_change: Callable[[Sequence[Program]], None] = lambda programs: None
+        """Called after a program has been started, or has failed."""
+
+    def __enter__(self) -> Self:
+        self._waker.setblocking(False)
+        signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
+        heeded = [one for one in _SIGNALS if one != signal.SIGHUP or signal.getsignal(one) != signal.SIG_IGN]  # nohup
+        self._handlers = {number: signal.signal(number, self._on_signal) for number in heeded}
+        gc.collect()
+        gc.freeze()  # or the children's collectors would write to all shared pages
+        return self
+
+    def __exit__(self, sort: type[BaseException] | None, *_: object) -> bool:
+        self.stop(list(self._programs))
+        signal.set_wakeup_fd(-1)
+        for number, handler in self._handlers.items():
+            signal.signal(number, handler)
+        self._woken.close()
+        self._waker.close()
+        return sort is Stopped
+
+    def start(self, program: Program) -> Program:
+        """Start a program. Unless it `runs_once`, it is restarted whenever the caller waits."""
+        self._programs.append(program)
+        self._fork(program)
+        return program
+
+    def stop(self, programs: Sequence[Program]) -> None:
+        """Stop programs for good, the higher stages first."""
+        for stage in sorted({program.stage for program in programs}, reverse=True):
+            self._stop([program for program in programs if program.stage == stage])
+        for program in programs:
+            self._programs.remove(program)
+
+    def finish(self, program: Program) -> int:
+        """Wait for a program that is not to be restarted, and return its exit code. Raises Stopped."""
+        while program.pid is not None:
+            self._wait(None)
+        self._programs.remove(program)
+        status = program.status or 0
+        if status < 0:
+            complain(f"{program.name} was ended by signal {-status}")
+        return Exit.FAILED if status < 0 else status
+
+    def receive(self, line: socket.socket) -> bytes:
+        """Read a line from a child. It is empty if the child has ended. Raises Stopped."""
+        received = b""
+        while not received.endswith(b"\n"):
+            if not select.select([line], [], [], 0)[0]:
+                self._wait(None, line)
+            elif part := line.recv(1 << 16):
+                received += part
+            else:
+                return b""
+        return received
+
+    def wait_until(self, program: Program, is_ready: Callable[[], bool]) -> None:
+        """Wait for a program to be ready. Raises CliError if it ends first, or Stopped."""
+        while not is_ready():
+            self._wait(POLL_S)
+            if program.pid is None:
+                code = Exit.USAGE if program.status == Exit.USAGE else Exit.FAILED
+                raise CliError(f"the {program.name} cannot start; see the messages above", code)
+
+    def keep_running(self) -> None:
+        """Restart each program that ends, until SIGUSR1 asks for attention. Raises Stopped."""
+        while not self._is_woken:
+            self._wait(None)
+        self._is_woken = False
+
+    def _tend(self) -> float:
+        """Kill the programs that hang, and restart those that have ended. Return the time until this is due again."""
+        now = time.monotonic()
+        if now >= self._look_at:
+            self._look_at = now + LOOK_S
+            self._kill_hung(now)
+        for program in self._programs:
+            if program.pid is None and program.due is None and not program.runs_once:
+                self._schedule(program, now)
+            elif program.due is not None and program.due <= now:
+                program.restarts += 1
+                self._fork(program)
+        dues = [program.due for program in self._programs if program.due is not None]
+        return max(min([self._look_at, *dues]) - now, 0)
+
+    def _kill_hung(self, now: float) -> None:
+        for program in self._programs:
+            if program.pid is not None and program.watch is not None and program.watchdog_s is not None:
+                program.watch.look(program.pid, now, program.watchdog_s, program.start_s)
+                if program.watch.is_hung:
+                    os.kill(program.pid, signal.SIGKILL)
+
+    def _schedule(self, program: Program, now: float) -> None:
+        is_hung = program.failure == HUNG  # the watchdog has spaced these restarts already
+        program.pause_s = 0 if is_hung else next_pause_s(program.pause_s, now - program.started)
+        program.due = now + program.pause_s
+        if is_hung:
+            complain(f"{program.name} {HUNG}; restarting it")
+        else:
+            complain(f"{program.name} {ending(program.status or 0)}; restarting it in {program.pause_s:g} s")
+        self.on_change(self._programs)
+
+    def _on_signal(self, number: int, _: object) -> None:
+        self._is_woken |= number == signal.SIGUSR1
+        self._is_stopping |= number not in (signal.SIGCHLD, signal.SIGUSR1)
+
+    def _wait(self, timeout_s: float | None, *lines: socket.socket) -> None:
+        if not self._is_stopping:
+            due_s = self._tend()
+            self._reap(due_s if timeout_s is None else min(timeout_s, due_s), *lines)
+        if self._is_stopping:
+            raise Stopped
+
+    def _reap(self, timeout_s: float, *lines: socket.socket) -> None:
+        """Wait for a signal or a line, and note which children have ended. In a container, it collects orphans too."""
+        if self._woken in select.select([self._woken, *lines], [], [], timeout_s)[0]:
+            self._woken.recv(4096)
+        with suppress(ChildProcessError):
+            while (ended := os.waitpid(-1, os.WNOHANG))[0]:
+                for program in self._programs:
+                    if program.pid == ended[0]:
+                        _note_end(program, os.waitstatus_to_exitcode(ended[1]))
+
+    def _stop(self, programs: Sequence[Program]) -> None:
+        for number in (signal.SIGTERM, signal.SIGKILL):
+            for program in programs:
+                if program.pid is not None:
+                    os.kill(program.pid, number)
+                    os.kill(program.pid, signal.SIGCONT)
+            deadline = time.monotonic() + STOP_S
+            while any(program.pid for program in programs) and (left_s := deadline - time.monotonic()) > 0:
+                self._reap(left_s)
+
+    def _fork(self, program: Program) -> None:
+        sys.stdout.flush()
+        sys.stderr.flush()
+        program.started, program.due, parent = time.monotonic(), None, os.getpid()
+        signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)  # until the child has dropped the parent's handlers
+        try:
+            program.watch = None if program.watchdog_s is None else _Watch()
+            program.pid = os.fork()
+        except OSError as error:
+            complain(f"cannot start {program.name}: {error.strerror}")
+            _note_end(program, Exit.FAILED)
+        if program.pid == 0:
+            self._be_child(program, parent)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
+        self.on_change(self._programs)
+
+    def _be_child(self, program: Program, parent: int) -> NoReturn:
+        code: int = Exit.FAILED
+        try:
+            signal.set_wakeup_fd(-1)
+            for number in self._handlers:
+                signal.signal(number, signal.SIG_DFL)
+            self._woken.close()
+            self._waker.close()
+            self._hand_over_pipe(program)
+            os.setsid()
+            with open(os.devnull, "r+b") as nothing:  # standard output is for the parent's lines alone
+                os.dup2(nothing.fileno(), 0)
+                if not program.prints:
+                    os.dup2(nothing.fileno(), 1)
+            if sys.platform == "linux":
+                libc = ctypes.CDLL(None)
+                libc.prctl(_PR_SET_NAME, program.name.encode(), 0, 0, 0)
+                libc.prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM), 0, 0, 0)
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, _SIGNALS)
+            if os.getppid() == parent:
+                code = program.main()
+            sys.stderr.flush()
+        except BaseException:  # a child must never return into the parent's code
+            traceback.print_exc()
+        finally:
+            os._exit(code)
+
+    def _hand_over_pipe(self, program: Program) -> None:
+        """Leave a child with only the end of its own pipe, and name that in its environment."""
+        for other in self._programs:
+            if other.watch is not None:
+                os.close(other.watch.reader)
+                if other is not program:
+                    os.close(other.watch.writer)
+        if program.watch is not None and program.watchdog_s is not None:
+            os.environ[PIPE_VARIABLE] = str(program.watch.writer)
+            os.environ["WATCHDOG_USEC"] = str(int(program.watchdog_s * 1e6))
+            os.environ["WATCHDOG_PID"] = str(os.getpid())
+
+
+def _note_end(program: Program, status: int) -> None:
+    watch, program.watch = program.watch, None
+    program.pid, program.status, program.failure = None, status, ending(status)
+    if watch is not None:
+        watch.read()
+        program.failure = HUNG if watch.is_hung else ending(status, watch.reason)
+        os.close(watch.reader)
+        os.close(watch.writer)

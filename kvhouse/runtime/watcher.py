@@ -1,0 +1,68 @@
+"""Wakes the supervisor of a host when the configuration in the tree is no longer the one that it has acted on.
+
+The same program writes the host's health report.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import signal
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+import anyio
+import msgspec
+
+from kvagents.framework.running.server import Launch
+from kvagents.framework.toolbox.adoption import is_by_its_agent
+from kvhouse.host.lineup import WATCHER, Watched
+from kvhouse.upkeep.health import HealthReporter
+from kvnode.client import Change, Client, Reading, Uptodate, connect
+from kvnode.core.path import Path
+from kvnode.data.applied import RECORD
+
+QUIET_S: Final = 0.2
+"""Changes that come within this time wake the supervisor once."""
+RETRY_S: Final = 20.0
+
+
+def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:
+    """Identify the record of the last apply and the agents' entries that people have written."""
+    watched = (one for path, one in entries.items() if path == RECORD or path[0] == "agent")
+    dots = sorted(str(one.dot) for one in watched if not is_by_its_agent(one))
+    return hashlib.sha256(" ".join(dots).encode()).hexdigest()[:16]
+
+
+def launch(socket: str, seen: str, supervisor: int, watched: Mapping[str, Any]) -> Launch:
+    """Prepare the watcher. `seen` is the fingerprint that the process `supervisor` has acted on.
+
+    If that is empty, the supervisor waits for something else, and is woken now and then.
+    """
+    return Launch(WATCHER, "warning", partial(_serve, socket, seen, supervisor, msgspec.convert(watched, Watched)))
+
+
+async def _serve(socket: str, seen: str, supervisor: int, watched: Watched) -> None:
+    async with connect(f"unix:{socket}", author="kv up", patient=True) as client, anyio.create_task_group() as tasks:
+        tasks.start_soon(HealthReporter(client, socket, watched).run)
+        await _watch(client, seen, supervisor)
+
+
+async def _watch(client: Client, seen: str, supervisor: int) -> None:
+    while not seen:
+        await anyio.sleep(RETRY_S)
+        os.kill(supervisor, signal.SIGUSR1)
+    entries: dict[Path, Change] = {}
+    is_complete = False
+    async with client.follow(["agent.#", str(RECORD)]) as stream:
+        while True:
+            for item in await stream.take():
+                is_complete |= isinstance(item, Uptodate)
+                if isinstance(item, Change) and item.deleted:
+                    entries.pop(item.path, None)
+                elif isinstance(item, Change):
+                    entries[item.path] = item
+            if is_complete and fingerprint(entries) != seen:
+                await anyio.sleep(QUIET_S)
+                os.kill(supervisor, signal.SIGUSR1)

@@ -1,0 +1,165 @@
+"""Writes a host's health report, and keeps an open error for each of its problems."""
+
+from __future__ import annotations
+
+import logging
+import os
+import time
+from collections.abc import Mapping
+from typing import Final
+
+import anyio
+import msgspec
+
+from kvhouse.host.lineup import ADDRESS, BROKER, NODE, SHARED, Watched
+from kvhouse.upkeep import processes
+from kvhouse.upkeep.gateway_watch import GatewayWatch
+from kvhouse.upkeep.nightly import Backups
+from kvhouse.upkeep.processes import GUESTS, SETTLED_S, SUPERVISED, Process
+from kvhouse.upkeep.services import Services
+from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
+from kvnode.client import Client, Del, KvError, Put
+from kvnode.core.path import Path
+from kvnode.data._health import HEALTH, PROGRAM_FAILED, REPORT_EVERY_S, BackupHealth, HostHealth, ProgramHealth
+from kvnode.data.clock import SYSTEM, until_next
+from kvnode.data.errors import ErrorBook
+from kvnode.data.system.versions import version_on_disk
+
+LOOK_S: Final = 2.0
+LOOK_AT_SERVICES_S: Final = 1.0
+"""systemd shows why a service has failed only until it restarts it, two seconds later."""
+_BACKUP: Final = Path(("backup",))
+_SUBJECTS: Final = {
+    NODE: "the node",
+    BROKER: "the MQTT broker",
+    "web": "the web server",
+    ADDRESS: "the program that holds the house's address",
+    SHARED: "the process that the node shares with other programs",
+}
+
+log: Final = logging.getLogger("kvnode.house")
+
+
+def judge(
+    watched: Watched, running: Mapping[str, Process], guests: Mapping[str, Process], now: float
+) -> tuple[dict[str, ProgramHealth], dict[str, str]]:
+    """Return the health of each program, and the problem of each process or task that has one. Pure."""
+    programs, problems = {}, {}
+    for name, process_name in watched.processes.items():
+        process = running.get(process_name)
+        if process is None:
+            continue
+        task = guests.get(name, Process()) if name in watched.shared else Process()
+        culprit, trouble = process_name, process.trouble(now)
+        if not trouble:
+            culprit, trouble = name, task.trouble(now)
+        if trouble:
+            problems[culprit] = f"{_SUBJECTS.get(culprit, f'the agent {culprit}')} on {watched.host} {trouble}"
+        programs[name] = ProgramHealth(problems.get(culprit, ""), process.restarts + task.restarts, process.version)
+    return programs, problems
+
+
+class Relapses:
+    """Finds the programs that a restart has not cured. Pure."""
+
+    def __init__(self) -> None:
+        self._sound: Final[dict[str, tuple[int, float]]] = {}
+        """The restarts of each program when it was last seen without a problem, and that time."""
+
+    def mark(self, programs: Mapping[str, ProgramHealth], now: float) -> dict[str, ProgramHealth]:
+        """Return the programs, with `keeps_failing` set for those that have failed twice, or stay down."""
+        marked = dict(programs)
+        for name, program in programs.items():
+            if not program.problem:
+                self._sound[name] = program.restarts, now
+                continue
+            restarts, sound_at = self._sound.setdefault(name, (0, now))
+            if program.restarts >= restarts + 2 or now >= sound_at + 2 * SETTLED_S:
+                marked[name] = msgspec.structs.replace(program, keeps_failing=True)
+        return marked
+
+
+class HealthReporter:
+    """Reports on the host whose node has this `socket`."""
+
+    def __init__(self, client: Client, socket: str, watched: Watched) -> None:
+        self._client: Final = client
+        self._socket: Final = socket
+        self._watched: Final = watched
+        self._services: Final = Services(watched.systemctl, watched.units) if watched.units else None
+        self._book: Final = ErrorBook(Path(("host", watched.host)))
+        self._backups: Final = Backups(watched.host, socket, watched.nightly) if watched.nightly else None
+        self._gateways: Final = GatewayWatch(client, socket, watched.host, has_servers=watched.has_gateway_servers)
+        self._admin_key: Final = admin_folder() / "key.pem"
+        self._code: Final = admin_folder() / RECOVERY_FILE
+        self._written: HostHealth | None = None
+        self._due = 0.0
+        self._relapses: Final = Relapses()
+
+    async def run(self) -> None:
+        """Report, and make the nightly backups, until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            if self._backups is not None:
+                tasks.start_soon(self._backups.run)
+            if self._watched.is_one_of_several:
+                tasks.start_soon(self._gateways.run)
+            await self._keep_reporting()
+
+    async def _keep_reporting(self) -> None:
+        while True:
+            try:
+                await self._adopt_errors()
+                while True:
+                    await self._report()
+                    await anyio.sleep(until_next(LOOK_S if self._services is None else LOOK_AT_SERVICES_S))
+            except (KvError, OSError) as error:
+                log.debug("cannot report the health of this host: %s", error)
+                await anyio.sleep(LOOK_S)
+
+    async def _adopt_errors(self) -> None:
+        async with self._client.tree(self._book.top) as rows:
+            stored = {row.path: row.value async for row in rows}
+        for place, value in stored.items():
+            self._book.adopt(place, value)
+        self._book.compare(stored)
+
+    async def _report(self) -> None:
+        running = processes.load(self._socket, SUPERVISED) if self._services is None else await self._services.look()
+        now = time.monotonic()
+        programs, problems = judge(self._watched, running, processes.load(self._socket, GUESTS), now)
+        programs = self._relapses.mark(programs, now)
+        backup = None if self._backups is None else self._backups.health
+        found = self._describe(programs, backup)
+        if found == self._written and now < self._due:
+            return
+        report = msgspec.structs.replace(found, seen=SYSTEM.now().timestamp(), installed=version_on_disk())
+        errors = {Path(name.split("/")): message for name, message in problems.items()}
+        if backup is not None and backup.problem:
+            errors[_BACKUP] = backup.problem
+        self._keep_errors(errors)
+        changed = {self._book.place(path): value for path, value in self._book.take_changed().items()}
+        writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
+        writes.append(Put(HEALTH / (self._watched.host,), report.value()))
+        await self._client.batch(writes, ack="memory" if changed else "lazy", idempotent=True)
+        self._written, self._due = found, now + REPORT_EVERY_S
+
+    def _describe(self, programs: dict[str, ProgramHealth], backup: BackupHealth | None) -> HostHealth:
+        """Return the report without the fields that are filled in only when it is written."""
+        return HostHealth(
+            seen=0,
+            installed="",
+            programs=programs,
+            backup=backup,
+            gateways=self._gateways.gateways,
+            has_admin_key=os.path.exists(self._admin_key),
+            has_recovery_code=os.path.exists(self._code),
+        )
+
+    def _keep_errors(self, problems: Mapping[Path, str]) -> None:
+        now = SYSTEM.now()
+        still_open = {record.path for record in self._book.open()}
+        for path in still_open - problems.keys():
+            self._book.works(path, now)
+        for path, message in problems.items():
+            if path not in still_open or self._book[path].message != message:
+                self._book.fail(path, "backup_failed" if path == _BACKUP else PROGRAM_FAILED, message, now)
