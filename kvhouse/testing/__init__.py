@@ -4,11 +4,21 @@
 ``python -m kvhouse.testing`` checks the laws on random houses. docs/how-to/test-a-house.md has the details.
 """
 
-from .devices import Device
+from .devices import Device, SimulatedDevice
 from .house import House, run_house
 from .node import HouseNode
 from .programs import Program
 from .scenario import ScenarioError, play
 from .wiring import Channel
 
-__all__ = ["Channel", "Device", "House", "HouseNode", "Program", "ScenarioError", "play", "run_house"]
+__all__ = [
+    "Channel",
+    "Device",
+    "House",
+    "HouseNode",
+    "Program",
+    "ScenarioError",
+    "SimulatedDevice",
+    "play",
+    "run_house",
+]

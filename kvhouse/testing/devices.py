@@ -27,7 +27,7 @@ STALE_AFTER_S: Final = 15
 _AT_FIRST: Final = {"setpoint": 0, "sensor": 0, "counter": 0, "blind": 100, "tilt": 100, "door": 100}
 
 
-class Device(Program):
+class SimulatedDevice(Program):
     """A simulated device. A subclass serves its protocol in :meth:`main`, and says how its agent is configured.
 
     While it `refuses`, it carries out no writes. While it `garbles`, its sensors report nonsense.
@@ -95,7 +95,7 @@ class Device(Program):
                 self.record(channel, False, "power")
 
 
-class Gpio(Device):
+class Gpio(SimulatedDevice):
     """A GPIO chip. Its outputs have no wall switch."""
 
     kind = "gpio"
@@ -145,7 +145,7 @@ class Gpio(Device):
                 self._chip.pull(channel.number, level)
 
 
-class Modbus(Device):
+class Modbus(SimulatedDevice):
     """A Modbus TCP unit. A sensor is a float in two input registers, a setpoint a holding register, all else a coil."""
 
     kind = "modbus"
@@ -193,7 +193,7 @@ class Modbus(Device):
             self.record(channel, bool(value) if table.has_bits else value, "agent")
 
 
-class Knx(Device):
+class Knx(SimulatedDevice):
     """A KNX gateway and its bus. Channel N takes commands at 1/0/N, and reports at 1/1/N."""
 
     kind = "knx"
@@ -266,3 +266,6 @@ class Knx(Device):
         if channel.role != "sensor":
             return DPTBinary(int(channel.value))
         return DPTArray((0x7F, 0xFF)) if self.garbles else DPTTemperature.to_knx(channel.value)  # "invalid data"
+
+
+Device = SimulatedDevice  # its former name

@@ -27,7 +27,7 @@ from kvnode.data.about import ABOUT
 from kvnode.store.base import StoreFull
 
 from .address import AddressProgram, Interface
-from .devices import Device, Gpio, Knx, Modbus
+from .devices import Gpio, Knx, Modbus, SimulatedDevice
 from .files import checked_house, derived_rights, installed
 from .loop import VirtualLoop
 from .mqtt import Mqtt
@@ -44,7 +44,7 @@ T = TypeVar("T")
 NOON: Final = datetime(2027, 3, 1, 12, tzinfo=UTC)
 """The default time at which a house starts. It is a Monday."""
 USER: Final = OWNER
-DEVICES: Final[dict[str, type[Device]]] = {one.kind: one for one in (Gpio, Modbus, Knx, Mqtt, Wallbox, Phone)}
+DEVICES: Final[dict[str, type[SimulatedDevice]]] = {one.kind: one for one in (Gpio, Modbus, Knx, Mqtt, Wallbox, Phone)}
 
 
 def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: datetime = NOON) -> T:
@@ -105,7 +105,7 @@ class House:
         self.places: Final[dict[str, Place]] = {}
         self.programs: Final[dict[str, Program]] = {}
         self.nodes: Final[dict[str, NodeProgram]] = {}
-        self.devices: Final[dict[str, Device]] = {}
+        self.devices: Final[dict[str, SimulatedDevice]] = {}
         self.channels: Final[dict[str, Channel]] = {}
         """By the path of their point."""
         self.host_of: Final[dict[str, str]] = {}
@@ -201,8 +201,8 @@ class House:
         return agent
 
     async def add_device(
-        self, name: str, kind: str | type[Device], host: str, agent: Callable[[], AgentKind[Any]] | None = None
-    ) -> Device:
+        self, name: str, kind: str | type[SimulatedDevice], host: str, agent: Callable[[], AgentKind[Any]] | None = None
+    ) -> SimulatedDevice:
         """Add a device, and an agent of the same name for it on `host`. `agent` is for a kind that is not installed."""
         make = _find(DEVICES, kind, "kind of device") if isinstance(kind, str) else kind
         self.devices[name] = device = make(self._add_place(name))
@@ -299,7 +299,7 @@ class House:
         """Return what is wired to a point."""
         return _find(self.channels, path, "wired point")
 
-    def device(self, name: str) -> Device:
+    def device(self, name: str) -> SimulatedDevice:
         """Return a device."""
         return _find(self.devices, name, "device")
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import anyio
 
-from .devices import Device
+from .devices import SimulatedDevice
 from .wiring import Cause, Channel, Role
 
 ROLES: Final[tuple[Role, ...]] = ("blind", "tilt", "door", "pulse", "group")
@@ -28,7 +28,7 @@ class Mechanisms:
     is on if any of them is.
     """
 
-    def __init__(self, device: Device, report: Callable[[Channel, Any], None]) -> None:
+    def __init__(self, device: SimulatedDevice, report: Callable[[Channel, Any], None]) -> None:
         self._device: Final = device
         self._report: Final = report
         self._runs: Final[dict[Channel, object]] = {}

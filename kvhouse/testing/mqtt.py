@@ -12,7 +12,7 @@ import anyio
 from kvnode.transport.address import parse_address
 
 from . import mechanisms
-from .devices import POLL_S, STALE_AFTER_S, Device
+from .devices import POLL_S, STALE_AFTER_S, SimulatedDevice
 from .network import HOST
 from .programs import Place, Program
 from .wiring import Channel, Move, Role
@@ -42,7 +42,7 @@ class BrokerProgram(Program):
         await serve.serve(serve.Options(places, [self.place.address], insecure=True, name=self._broker_name))
 
 
-class Mqtt(Device):
+class Mqtt(SimulatedDevice):
     """Like a Tasmota plug: channel N retains its state at ``NAME/N``, and takes commands at ``NAME/N/set``.
 
     The device's will says that it is offline, and its session keeps commands meanwhile. It has a broker of its own, on

@@ -6,12 +6,12 @@ from typing import Any
 
 import anyio
 
-from .devices import Device
+from .devices import SimulatedDevice
 from .network import HOST
 from .wiring import Channel
 
 
-class Phone(Device):
+class Phone(SimulatedDevice):
     """A webhook for each inbox. An inbox gets the events at its path, and each message counts as a write."""
 
     kind = "notify"

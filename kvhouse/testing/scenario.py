@@ -26,7 +26,7 @@ from kvnode.data.text.yaml_text import native_documents
 
 from . import cause_laws, device_laws, failover_laws, fitness_laws, mechanism_laws, merge_laws, people, silence_laws
 from .controller import Controller
-from .devices import Device
+from .devices import SimulatedDevice
 from .house import NOON, House, run_house
 from .journal import RESTORE, Command, Form, Journal, Rule
 from .laws import COMMAND_AGE_S, Broken, broken_laws
@@ -88,7 +88,9 @@ class _Unasked(_Unmet):
     """No question waits for an answer."""
 
 
-def play(text: str, *, seed: int = 0, kinds: Kinds | None = None, devices: Sequence[type[Device]] = ()) -> Journal:
+def play(
+    text: str, *, seed: int = 0, kinds: Kinds | None = None, devices: Sequence[type[SimulatedDevice]] = ()
+) -> Journal:
     """Run a scenario, and return its record. Raises ScenarioError.
 
     `kinds` adds agent kinds that are not installed, and `devices` adds kinds of devices.
@@ -161,7 +163,7 @@ class _Listener(Program):
 class _Player:
     """Takes the steps. If it `watches`, it looks at the house at intervals, for the laws."""
 
-    def __init__(self, house: House, kinds: Kinds, devices: Sequence[type[Device]], *, watches: bool) -> None:
+    def __init__(self, house: House, kinds: Kinds, devices: Sequence[type[SimulatedDevice]], *, watches: bool) -> None:
         self.journal: Final = Journal(house.channels)
         self.judged: Journal | None = None
         self._house: Final = house

@@ -10,7 +10,7 @@ import anyio
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 
-from .devices import POLL_S, Device
+from .devices import POLL_S, SimulatedDevice
 from .network import HOST
 from .programs import Place
 from .wiring import Channel, Role
@@ -19,7 +19,7 @@ LOOK_S: Final = 1.0
 _PASSWORD: Final = "of a simulated wallbox"
 
 
-class Wallbox(Device):
+class Wallbox(SimulatedDevice):
     """It has one setpoint, whose path ends in ``limit``. Each change of the current on offer counts as a write."""
 
     kind = "ocpp"

@@ -185,7 +185,7 @@ async def read_point(client: Entries, path: Path) -> PointState:
 def _awaits_its_agent(points: Points, path: Path, command: Reading, now: datetime) -> bool:
     """Return True for a command without an answer, which its absent agent may still carry out."""
     last = points.last(path)
-    if last is not None and last.answers(command):
+    if last is not None and last.dot == str(command.dot):
         return False
     agent = points.sources[path].agent
     return agent in points.statuses and points.statuses[agent].absence(agent, now) is not None

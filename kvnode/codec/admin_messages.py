@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import msgspec
 
-from kvnode.core.messages import KeyRange, Leaf, Part
+from kvnode.core.messages import KeyRange, Leaf, RangePrint
 from kvnode.core.ticks import Dot
 
 from .client_messages import Elements, Message, Ranges
@@ -77,7 +77,7 @@ class Told(msgspec.Struct, frozen=True, array_like=True):
     """The answer to Prints. `known` is the hash of the node's known ticks at that moment."""
 
     known: int
-    parts: tuple[Part, ...]
+    parts: tuple[RangePrint, ...]
     leaves: tuple[Leaf, ...]
 
 

@@ -148,7 +148,7 @@ class Ack(PeerMessage, frozen=True, array_like=True, tag=8):
 
 KeyRange = tuple[bytes, bytes]
 """Keys from the first up to, not including, the second."""
-Part = tuple[bytes, bytes, int]
+RangePrint = tuple[bytes, bytes, int]
 """A range with its fingerprint."""
 Leaf = tuple[bytes, bytes, tuple[tuple[bytes, int], ...]]
 """A range with its keys that hold a value, and the fingerprint of each."""
@@ -164,7 +164,7 @@ class PrintTell(PeerMessage, frozen=True, array_like=True, tag=10):
     """A reply with the fingerprint of each subrange or, for small ranges, of each path. `asked` echoes the query."""
 
     asked: tuple[KeyRange, ...]
-    parts: tuple[Part, ...]
+    parts: tuple[RangePrint, ...]
     leaves: tuple[Leaf, ...]
 
 

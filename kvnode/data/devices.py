@@ -22,7 +22,7 @@ from .points import Point
 
 
 @dataclass(frozen=True, slots=True)
-class Device:
+class TypedDevice:
     """A device, with the points that it has by the name of their part."""
 
     path: Path
@@ -35,7 +35,7 @@ class Device:
         return self.parts.get(self.type.main)
 
 
-def devices_of(points: Mapping[Path, Point]) -> dict[Path, Device]:
+def devices_of(points: Mapping[Path, Point]) -> dict[Path, TypedDevice]:
     """Find the lights, covers, thermostats, fans, meters and chargers among these points, by path."""
     below: dict[Path, list[Point]] = {}
     for path, point in points.items():
@@ -43,4 +43,7 @@ def devices_of(points: Mapping[Path, Point]) -> dict[Path, Device]:
         if path:
             below.setdefault(path.parent, []).append(point)
     typed = typed_paths(points.values(), {})
-    return {path: Device(path, type, named_parts(type, path, below.get(path, ()))) for path, type in typed.items()}
+    return {path: TypedDevice(path, type, named_parts(type, path, below.get(path, ()))) for path, type in typed.items()}
+
+
+Device = TypedDevice  # its former name

@@ -147,10 +147,12 @@ def record_of(source: Source) -> Path | None:
 
 def result_of(source: Source, command: Command, last: Last | None, verdict: Verdict) -> Result:
     """Return what has become of a command so far. `verdict` is the present quality of its point."""
+    if last is not None and last.dot == str(command.dot):
+        return last.result
+    if verdict.quality is Quality.LOST:  # the outcome of an earlier lease then says nothing about this one
+        return Result(Outcome.FAILED, verdict.reason)
     if last is not None and last.answers(command):
         return last.result
-    if verdict.quality is Quality.LOST:
-        return Result(Outcome.FAILED, verdict.reason)
     if source.accepts is None:
         return Result(Outcome.SENT, f"the agent {source.agent} is too old to report outcomes")
     return Result(Outcome.PENDING, f"the agent {source.agent} has not answered yet")

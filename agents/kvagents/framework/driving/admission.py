@@ -18,7 +18,7 @@ from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
 from kvagents.framework.driving.delivery import SENT
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import PartState
+from kvagents.framework.driving.parts import Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import STOP
 from kvnode.data._fencing import DEPOSED
@@ -120,7 +120,7 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
             target.value = last_value  # a person may have changed it since
         target.is_due = False
         part.slots.request = target
-        part.needs_restoring = True
+        part.lost_to = Loss.RESTART
     elif not was_executed and contest(part, command, device.sender):
         if not part.traits.is_ageless(command.value):
             target.expires = device.now + rules.command_age_s - max(age_s, 0.0)

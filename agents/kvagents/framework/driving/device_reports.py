@@ -26,7 +26,7 @@ from kvagents.framework.driving import (
 from kvagents.framework.driving.classification import Origin
 from kvagents.framework.driving.delivery import DONE, STOPPED
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import SETTLE_S, ExpectedChange, PartState, Phase
+from kvagents.framework.driving.parts import SETTLE_S, ExpectedChange, Loss, PartState, Phase
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import TILT
@@ -110,7 +110,7 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
     reports.sent = reports.value
     reports.expected = reports.value
     reports.travel = None
-    is_free = device.safety.ruling is None and not part.needs_restoring
+    is_free = device.safety.ruling is None and part.lost_to is None
     if origin is Origin.GROUP:
         group_events.follow_group(device, part)
     elif origin is Origin.OTHER_PART:
@@ -133,7 +133,7 @@ def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> 
     is_restoring = reconcile.restore(device, was_away=True)
     if part.is_left_on:
         part.slots.last_value.value = False
-        part.needs_restoring = True
+        part.lost_to = Loss.OUTAGE
     elif is_free and not is_restoring and not part.traits.is_restored:
         request_slot.leave_at(part, part.reports.value)
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from kvagents.framework.driving import classification, groups, request_slot, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Delivery, PartState, SharedWrite
+from kvagents.framework.driving.parts import Delivery, Loss, PartState, SharedWrite
 from kvagents.framework.driving.target import Cause, Target
 from kvnode.data.outcomes import Result, unmarked
 
@@ -97,6 +97,6 @@ def follow_group(device: DeviceState, part: PartState) -> None:
     """Accept the value that a group has given to a member, or undo it during a hand hold."""
     if device.choices.is_held:
         if not part.has(part.slots.own_value):
-            part.needs_restoring = True
+            part.lost_to = Loss.GROUP
     elif device.safety.ruling is None and not part.slots.has_standing_request and not part.is_leased:
         request_slot.keep_reported_value(part)

@@ -7,7 +7,7 @@ from typing import Any
 
 from kvagents.framework.driving import classification
 from kvagents.framework.driving.delivery import UNANSWERED, Sender
-from kvagents.framework.driving.parts import PartState, SharedWrite
+from kvagents.framework.driving.parts import Loss, PartState, SharedWrite
 from kvagents.framework.driving.target import PROTECTIVE, Cause
 from kvagents.framework.planning.habits import MAIN, STOP
 
@@ -84,4 +84,4 @@ def put_back(part: PartState) -> None:
     if part.slots.safety is not None:
         part.slots.safety.is_due = True
     elif not part.slots.is_locked:
-        part.needs_restoring = True
+        part.lost_to = Loss.GROUP

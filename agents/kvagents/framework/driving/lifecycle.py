@@ -17,7 +17,7 @@ from typing import Final
 from kvagents.framework.driving import admission, fail_safe, manual, reconcile, request_slot
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import SETTLE_S, PartState, Traits, Write
+from kvagents.framework.driving.parts import SETTLE_S, Loss, PartState, Traits, Write
 from kvagents.framework.driving.records import recalled_part
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.habits import MAIN
@@ -106,7 +106,7 @@ def caught_up(device: DeviceState, part: PartState) -> None:
     may_have_lost_value = traits.resumes or (traits.is_restored and not traits.is_read)
     has_target = part.slots.fail_safe is not None or part.slots.request is not None
     if may_have_lost_value and has_target and part.delivery is None:
-        part.needs_restoring = True
+        part.lost_to = Loss.RESTART
 
 
 def _restore_choice(device: DeviceState, part: PartState) -> None:
@@ -117,10 +117,11 @@ def _restore_choice(device: DeviceState, part: PartState) -> None:
     choice = device.choices.current
     is_restored = traits.rules.restore and traits.is_restored
     if device.choices.is_held and choice.via == traits.src:
-        part.needs_restoring |= traits.is_set_at_start
+        if traits.is_set_at_start:
+            part.lost_to = Loss.RESTART
     elif is_restored and part.taken is None and choice.since:
         request_slot.keep_for_restore(part)
-        part.needs_restoring = True
+        part.lost_to = Loss.RESTART
 
 
 def _end_missing_lease(device: DeviceState, part: PartState, *, is_first_start: bool) -> None:

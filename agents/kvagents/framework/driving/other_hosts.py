@@ -15,7 +15,7 @@ from kvagents.framework.driving import request_slot, wishes
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.delivery import predates_power_cut
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import PartState
+from kvagents.framework.driving.parts import Loss, PartState
 from kvnode.data.holds import Decision
 from kvnode.data.outcomes import Outcome
 
@@ -52,7 +52,7 @@ def _take_back_wish(device: DeviceState, part: PartState, other: Decision) -> No
     part.outdated = part.wish.dot
     request_slot.end_standing(device, part)
     request_slot.leave_at(part, other.goal)
-    part.needs_restoring = True
+    part.lost_to = Loss.OLD_WISH
 
 
 def _adopt_choice(device: DeviceState, part: PartState, other: Decision) -> None:

@@ -58,6 +58,19 @@ class Traits:
         return self.forgets or self.is_restored or self.rules.repeat_s is not None
 
 
+class Loss(Enum):
+    """The reason why a device no longer has the value that it should have."""
+
+    SAFETY_HOLD = auto()
+    FAIL_SAFE = auto()
+    OUTAGE = auto()
+    RESTART = auto()
+    """Of its agent or its binding."""
+    GROUP = auto()
+    OLD_WISH = auto()
+    """A host that started alone has repeated a wish which another host had replaced."""
+
+
 class Phase(Enum):
     """The state of a delivery."""
 
@@ -196,8 +209,8 @@ class PartState:
     applied: Delivery | None = None
     tried_at: float = -math.inf
     repeat_at: float = math.inf
-    needs_restoring: bool = False
-    """True if the device has lost its value, as to a safety hold or a power cut, and is to get it back."""
+    lost_to: Loss | None = None
+    """Set from when the device loses its value until it is sent again."""
     error: str | None = None
 
     @property

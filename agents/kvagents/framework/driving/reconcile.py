@@ -1,11 +1,11 @@
 """Starts and ends deliveries so that each part gets its desired value. Pure.
 
-Events do not send anything themselves. They change a part's slots, or set ``needs_restoring`` if the slots are right
+Events do not send anything themselves. They change a part's slots, or set ``lost_to`` if the slots are right
 and the device is wrong. :func:`pursue_targets` runs after each event and draws the consequences.
 
 For example, a rule wishes a valve open, and a leak puts a safety hold on it. The hold fills the safety slot and sets
-``needs_restoring``. The new target is due, so "closed" is delivered. When the hold ends, the wish is the target again.
-It is not due, because it has been delivered before, but ``needs_restoring`` has it delivered once more.
+``lost_to``. The new target is due, so "closed" is delivered. When the hold ends, the wish is the target again.
+It is not due, because it has been delivered before, but ``lost_to`` has it delivered once more.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import math
 
 from kvagents.framework.driving import fail_safe, manual, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Delivery, PartState
+from kvagents.framework.driving.parts import Delivery, Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import TILT
 
@@ -37,7 +37,7 @@ def pursue_targets(device: DeviceState) -> None:
             device.sender.give_up(part)
             part.delivery = None
         may_restore = part.is_caught_up and device.safety.ruling is None
-        if part.needs_restoring and may_restore and target is not None:
+        if part.lost_to is not None and may_restore and target is not None:
             _deliver_again(device, part, target)
         if part.delivery is not None and part.traits.habits.name == TILT:
             device.sender.postpone_tilt(part, part.delivery)
@@ -45,7 +45,7 @@ def pursue_targets(device: DeviceState) -> None:
 
 def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None:
     """Give a part the value that it has lost. A device that is to be off gets nothing that switches it on."""
-    part.needs_restoring = False
+    part.lost_to = None
     if part.delivery is not None or part.traits.rules.is_action:
         return
     if target.cause is Cause.FAIL_SAFE:
@@ -85,5 +85,6 @@ def restore(device: DeviceState, *, was_away: bool) -> bool:
         restores_command = was_away and traits.is_restored and slots.request is not None
         if device.choices.is_held or slots.has_standing_request or restores_command:
             is_restoring = True
-            part.needs_restoring |= part.is_caught_up or not traits.resumes  # or a newer command may yet object
+            if part.is_caught_up or not traits.resumes:  # or a newer command may yet object
+                part.lost_to = Loss.OUTAGE
     return is_restoring

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kvagents.framework.driving.commands import Record
-from kvagents.framework.driving.parts import PartState, Phase, Traits
+from kvagents.framework.driving.parts import Loss, PartState, Phase, Traits
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
 from kvnode.data.holds import Decision, SafetyHold
@@ -20,7 +20,8 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     part.reports.expected = saved.sent
     part.reports.value = saved.found
     part.outdated = saved.outdated
-    part.needs_restoring = saved.safety is not None
+    if saved.safety is not None:
+        part.lost_to = Loss.SAFETY_HOLD
     part.may_hold_lease = record.time is not None
     return part
 

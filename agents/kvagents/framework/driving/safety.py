@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
-from kvagents.framework.driving.parts import Delivery, PartState
+from kvagents.framework.driving.parts import Delivery, Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import STOP
 from kvnode.core.path import Path
@@ -106,11 +106,11 @@ def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
     part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=is_due, hold=hold)
     switch = part.main if habits.power(hold.value) is not None else None
     for changed in (part, switch):
-        if changed is not None and not changed.needs_restoring:
+        if changed is not None and changed.lost_to is None:
             restore_after_hold(changed)
 
 
 def restore_after_hold(part: PartState) -> None:
     """Give a part its own value back when the safety hold has ended."""
     part.note_last_value()
-    part.needs_restoring = True
+    part.lost_to = Loss.SAFETY_HOLD

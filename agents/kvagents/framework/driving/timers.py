@@ -10,7 +10,7 @@ import math
 
 from kvagents.framework.driving import fail_safe, manual, reconcile
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Ask, PartState, Write
+from kvagents.framework.driving.parts import Ask, Loss, PartState, Write
 
 
 def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
@@ -30,7 +30,7 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
         fail_safe.fall_back(part)
     elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
         part.slots.fail_safe = None
-        part.needs_restoring = True
+        part.lost_to = Loss.FAIL_SAFE
     if now >= part.renew_by and not device.choices.is_held:
         part.renew_by = math.inf
         fail_safe.abandon(part)

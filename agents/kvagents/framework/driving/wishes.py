@@ -20,7 +20,7 @@ from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
 from kvagents.framework.driving.delivery import SENT
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import PartState, Phase
+from kvagents.framework.driving.parts import Loss, PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
 from kvnode.data.holds import DEVICE
 from kvnode.data.outcomes import Outcome, Result
@@ -62,12 +62,13 @@ def end(device: DeviceState, part: PartState, notice: Command) -> None:
             delivery.cause = Cause.COMMAND
             delivery.command = notice
             delivery.expires = device.now
-        elif delivery is not None or slots.fail_safe is not None or part.needs_restoring:
+        elif delivery is not None or slots.fail_safe is not None or part.lost_to is not None:
             device.sender.give_up(part)
             slots.request = None
     if part.traits.rules.restore and not device.choices.is_held:
         request_slot.keep_for_restore(part)
-        part.needs_restoring |= not part.is_caught_up
+        if not part.is_caught_up:
+            part.lost_to = Loss.RESTART
 
 
 def judge(device: DeviceState) -> None:
@@ -129,7 +130,7 @@ def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
         if other.slots.request is not None and part.contradicts(wish.value, other, other.slots.request.value):
             request_slot.drop(other)
         if part.contradicts(wish.value, other, other.slots.own_value):
-            other.needs_restoring = False
+            other.lost_to = None
     request_slot.fill_standing(device, part, target)
 
 
