@@ -34,6 +34,8 @@ The rules, which the methods cite by number:
 9. A host whose own link is lossy, or that has just got its address back, expects silences. It waits
    :data:`UNCONFIRMED_S`.
 10. A host sends no heartbeats until it learns of its first standby. So a new rival gets time to answer.
+
+Start reading at :meth:`Election.step`. docs/internals/election.md has more examples, and the limits.
 """
 
 from __future__ import annotations

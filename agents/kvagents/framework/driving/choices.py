@@ -32,6 +32,7 @@ class Choices:
         self.hold_due = math.inf
         """The time at which the hand hold must be counted next."""
         self.counted_at = 0.0
+        """The time at which ``current.hold``, the seconds that are left, was last updated."""
         self._times = StoredTimes(FIRST_DATE)
         self._known: Final[deque[str]] = deque(maxlen=MOST_KNOWN)
         """The IDs of earlier choices. Another host may not have heard that they have ended."""
@@ -43,7 +44,7 @@ class Choices:
 
     @property
     def refusal(self) -> str | None:
-        """The reason why a program's command is not carried out, if there is one."""
+        """The message with which a hand hold refuses a program's command, or None without a hold."""
         return None if self.current.hold is None else f"it is held by {self.current.by or 'hand'}"
 
     def recall(self, saved: Decision, src: Path, now: float, wall: datetime) -> None:

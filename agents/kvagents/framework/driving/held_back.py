@@ -1,4 +1,4 @@
-"""An output during a trial. It has no state machine and no way to its device, and answers each command with that.
+"""An output during a trial. It has no state machine and no way to its device, so it refuses every command.
 
 So there is no fail-safe value, no safety hold, and no change by the old controller that could count as a choice.
 """

@@ -96,9 +96,11 @@ class Outputs:
         self._manual: Final[set[Path]] = set()
         self.drivers: Final[dict[Path, DeviceListener]] = {}
         self.inputs: Final[dict[Path, Input]] = {}
+        """The input that reads each output."""
         self.readings: Final[dict[Path, Any]] = {}
+        """The last reading of each output."""
         self.absent: Final[dict[Path, str]] = {}
-        """The inputs of outputs, their last readings, and the reasons why devices are known to be away."""
+        """The reasons why devices are known to be away."""
         self.cached: Final[set[Path]] = set()
         """The outputs whose last reading did not come from the device itself."""
         self.moving_doors: Final[set[Path]] = set()

@@ -65,7 +65,7 @@ class Loss(Enum):
     FAIL_SAFE = auto()
     OUTAGE = auto()
     RESTART = auto()
-    """Of its agent or its binding."""
+    """Its agent or its binding has restarted."""
     GROUP = auto()
     OLD_WISH = auto()
     """A host that started alone has repeated a wish which another host had replaced."""
@@ -210,7 +210,7 @@ class PartState:
     tried_at: float = -math.inf
     repeat_at: float = math.inf
     lost_to: Loss | None = None
-    """Set from when the device loses its value until it is sent again."""
+    """Why the device has lost its value. It stays set until the value is sent again."""
     error: str | None = None
 
     @property

@@ -6,6 +6,8 @@ and the device is wrong. :func:`pursue_targets` runs after each event and draws 
 For example, a rule wishes a valve open, and a leak puts a safety hold on it. The hold fills the safety slot and sets
 ``lost_to``. The new target is due, so "closed" is delivered. When the hold ends, the wish is the target again.
 It is not due, because it has been delivered before, but ``lost_to`` has it delivered once more.
+
+``target`` defines the slots, and ``parts`` has ``lost_to``. docs/internals/outputs.md has the terms.
 """
 
 from __future__ import annotations
@@ -85,6 +87,6 @@ def restore(device: DeviceState, *, was_away: bool) -> bool:
         restores_command = was_away and traits.is_restored and slots.request is not None
         if device.choices.is_held or slots.has_standing_request or restores_command:
             is_restoring = True
-            if part.is_caught_up or not traits.resumes:  # or a newer command may yet object
+            if part.is_caught_up or not traits.resumes:  # otherwise, a newer command may yet object
                 part.lost_to = Loss.OUTAGE
     return is_restoring

@@ -20,7 +20,7 @@ class Safety:
         self._parts: Final = parts
         self._sender: Final = sender
         self.ruling: SafetyHold | None = None
-        """The hold that rules the device."""
+        """The hold that prevails at the device."""
 
     def enforce(self) -> None:
         """Fill the safety slots. The hold of the highest rank rules, and those that contradict it wait."""

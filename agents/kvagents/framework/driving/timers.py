@@ -14,7 +14,7 @@ from kvagents.framework.driving.parts import Ask, Loss, PartState, Write
 
 
 def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
-    """Do what is due, and return the next task of a free binding."""
+    """Do what is due, and return the next task for the part's driver, if there is one."""
     now = device.now
     reports = part.reports
     if device.choices.current.hold is not None and device.choices.is_count_due(now, device.wall):

@@ -26,7 +26,7 @@ from kvnode.data.holds import DEVICE
 from kvnode.data.outcomes import Outcome, Result
 
 BRIEF_READ_S: Final = 0.5
-"""After a start, an urgent wish waits this long for the device's state. Other wishes wait for :data:`SETTLE_S`."""
+"""After a start, an urgent wish waits this long for the device's state. Other wishes wait for ``parts.SETTLE_S``."""
 URGENT_FOR: Final = timedelta(seconds=10)
 """This covers a wish that was made during a takeover."""
 LATE: Final = timedelta(seconds=1)

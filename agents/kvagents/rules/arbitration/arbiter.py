@@ -1,11 +1,12 @@
 """Computes which rules prevail at one device. Pure.
 
 A *bid* is the value that a rule last wanted for one part of the device. Two bids *conflict* if they are for the same
-part, or if one undoes the other, as "off" does with "60 %". There are three sorts:
+part, or if one undoes the other, as "off" does with "60 %". There are three sorts of bid:
 
-* A *claim* is the bid of an active state rule. It holds back weaker bids for as long as the rule is active.
+* A *claim* is the bid of an active state rule, one with ``while`` or ``during``. It holds back weaker bids for as long
+  as the rule is active.
 * A *loan* is the bid of a rule that has yet to ``restore`` the value.
-* Any other bid acts once: an ``else``, or a step of a rule with ``when`` or ``at``.
+* A *single* bid is any other. It acts once: an ``else``, or a step of a rule with ``when`` or ``at``.
 
 Claims and single bids are settled as if there were no loans. A loan then *covers* the result, which becomes the value
 that ``restore`` gives back. For example, with a window rule that borrows the setpoint::
@@ -15,7 +16,8 @@ that ``restore`` gives back. For example, with a window rule that borrows the se
     the night begins        17                  8
     the window closes       17                  17
 
-An :class:`Arbiter` is a view of the rules' present states, and keeps nothing of its own.
+An :class:`Arbiter` is a view of the rules' present states, and keeps nothing of its own. ``Running.precedence`` ranks
+claims and loans. ``Want.held`` means that a bid waits for its turn, and is unrelated to hand holds and safety holds.
 """
 
 from __future__ import annotations
@@ -186,7 +188,7 @@ class Arbiter:
 
 
 def winners(due: Sequence[Bid]) -> list[Bid]:
-    """Choose among bids that are due together. One that has waited rightly comes before an ``else``."""
+    """Choose among bids that are due together. One that `can_wait` goes first, and then the newest."""
     loans = [bid for bid in due if bid.is_loan]
     others = [bid for bid in due if bid not in loans]
     chosen = _strongest(others, lambda bid: (bid.can_wait, bid.want.time), _are_rivals)

@@ -21,7 +21,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import loop_time
 
 HEAD_START_S: Final = 0.05
-"""The longest wait for a device's agent to report on a leading command, before its rule's state is saved."""
+"""The longest wait for a device's agent to report on a command, before its rule's state is saved."""
 
 
 class Bookkeeper:
