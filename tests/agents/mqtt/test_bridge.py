@@ -124,6 +124,7 @@ def bridge_with(
     """Return a bridge with these topics and payloads queued, and its link."""
     link = Mock(path=ENTRY, wall=wall, policy=RetryPolicy())
     stored = {"id": "cluster", "seen": seen}
+    link.in_trial.return_value = False
     link.kv = AsyncMock()
     link.kv.get.return_value = Mock(value=stored)
     link.tell.side_effect = lambda _, value: stored.update(value)
