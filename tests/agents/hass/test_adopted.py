@@ -332,14 +332,15 @@ async def test_only_entities_that_report_over_a_radio_are_called_again(node: Nod
 
 @pytest.mark.anyio
 @pytest.mark.integration
-async def test_a_held_member_of_a_group_is_put_back(node: NodeProcess, tmp_path: FilePath):
+async def test_a_held_member_of_a_group_is_left_out(node: NodeProcess, tmp_path: FilePath):
     api = FakeApi()
     api.add("light.cot", "off")
-    api.add("light.upstairs", "off", entity_id=["light.cot"])
+    api.add("light.hall", "off")
+    api.add("light.upstairs", "off", entity_id=["light.cot", "light.hall"])
     async with following(api, node, "group", tmp_path, TOKEN) as kv:
         await has_quality(kv, "group.upstairs", Quality.FRESH)
         await kv.hold("group.cot", False, 3600)
+        await has_quality(kv, "group.hall", Quality.FRESH)
         await kv.set("group.upstairs.set", True)
-        await eventually(lambda: len(api.calls) > 2)
-        called = [(service, data["entity_id"]) for service, data in api.calls[1:3]]
-        assert called == [("light.turn_on", "light.upstairs"), ("light.turn_off", "light.cot")]
+        await eventually(lambda: any(service == "light.turn_on" for service, _ in api.calls))
+        assert {data["entity_id"] for service, data in api.calls if service == "light.turn_on"} == {"light.hall"}

@@ -229,6 +229,7 @@ def test_a_grant_on_the_house_is_enough_for_quality_and_outcomes(secured, chip):
     for mode in ("read", "write"):
         secured.kv("grant", "guest", mode, "home.#")
     secured.wait_for("home.door")
+    secured.wait_for("@.sources.home.lamp")
     assert secured.kv("set", "home.lamp", "true", user="guest").out == "home.lamp = true  (done)\n"
     secured.kv("set", "set.valve", "40")
     assert secured.wait_for("home.valve", lambda value: value == 40), "an agent that may not write src still obeys it"

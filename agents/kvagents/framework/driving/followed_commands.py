@@ -18,14 +18,14 @@ from kvnode.client import Change, Uptodate
 from kvnode.data.holds import HOLDS, Mark, SafetyHold, is_automatic
 
 if TYPE_CHECKING:
-    from kvagents.framework.driving.driver import OutputDriver
+    from kvagents.framework.driving.driver_interface import DriverInterface
     from kvagents.framework.link import Link
 
 
 class FollowedCommands:
     """The subscriptions of one output."""
 
-    def __init__(self, link: Link, output: Output, driver: OutputDriver) -> None:
+    def __init__(self, link: Link, output: Output, driver: DriverInterface) -> None:
         self._link: Final = link
         self._output: Final = output
         self._driver: Final = driver

@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final, NamedTuple
 
-from kvagents.framework.driving.group_reading import GroupWiring
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.planning.habits import MAY_OPEN, opens_a_way
@@ -29,6 +28,13 @@ from kvnode.data.sources import SOURCES, Source
 MAX_NEIGHBOURS: Final = 16
 """Hardware with more outputs is a board of channels, each of which is described on its own."""
 _NO_ABOUT: Final = About()
+
+
+class GroupWiring(NamedTuple):
+    """The points from which the reading of a group follows."""
+
+    members: tuple[Path, ...]
+    is_cover: bool
 
 
 class Relatives(NamedTuple):

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from statistics import fmean
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final
 
+from kvagents.framework.driving.followed_devices import GroupWiring
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.readings.feed import Feed
 from kvnode.core.path import Path
@@ -19,13 +20,6 @@ if TYPE_CHECKING:
     from kvagents.framework.link import Link
 
 _MEMBERS: Final = "members"
-
-
-class GroupWiring(NamedTuple):
-    """The points from which the reading of a group follows."""
-
-    members: tuple[Path, ...]
-    is_cover: bool
 
 
 def position_of(positions: Sequence[float]) -> int:

@@ -3,28 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from kvagents.framework.driving import groups
+from kvagents.framework.driving.driver_interface import DriverInterface
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import SharedWrite
 from kvagents.framework.errors import Failed
 from kvnode.core.path import Path
 from kvnode.data.outcomes import Outcome, Result
 
-if TYPE_CHECKING:
-    from kvagents.framework.driving.driver import OutputDriver
+Driver = TypeVar("Driver", bound=DriverInterface)
 
 
-class Split(NamedTuple):
+class Split(NamedTuple, Generic[Driver]):
     """A write to a group, as single `messages` to the members that are not `held`."""
 
-    held: list[OutputDriver]
-    messages: list[tuple[OutputDriver, Any]]
+    held: list[Driver]
+    messages: list[tuple[Driver, Any]]
     result: Result
 
 
-def announce(driver: OutputDriver) -> list[tuple[OutputDriver, SharedWrite]]:
+def announce(driver: Driver) -> list[tuple[Driver, SharedWrite]]:
     """Announce a write to the output's groups. Returns its members, each with the write."""
     relatives = driver.link.outputs.devices.relatives(driver.output.path)
     delivery = driver.part.writing
@@ -36,7 +36,7 @@ def announce(driver: OutputDriver) -> list[tuple[OutputDriver, SharedWrite]]:
     return [(member, write) for member in _one_for_each_device(driver, relatives.members)]
 
 
-def split(driver: OutputDriver, shared: list[tuple[OutputDriver, SharedWrite]]) -> Split | None:
+def split(driver: Driver, shared: list[tuple[Driver, SharedWrite]]) -> Split[Driver] | None:
     """Return the messages that spare a group's held members. With None, the write goes to the group itself."""
     held = list(dict.fromkeys(member for member, write in shared if member.machine.resists(write)))
     singles = driver.link.outputs.devices.single_members(driver.output.path) if held else None
@@ -59,7 +59,7 @@ def split(driver: OutputDriver, shared: list[tuple[OutputDriver, SharedWrite]]) 
     return Split([driver.drivers[entry] for entry in spared], messages, result)
 
 
-async def send_to_members(messages: Iterable[tuple[OutputDriver, Any]]) -> None:
+async def send_to_members(messages: Iterable[tuple[Driver, Any]]) -> None:
     """Send all messages, and then raise the first failure. As on the bus, a member that is away misses out."""
     failures = []
     for member, value in messages:
@@ -72,7 +72,7 @@ async def send_to_members(messages: Iterable[tuple[OutputDriver, Any]]) -> None:
         raise failures[0]
 
 
-def _one_for_each_device(driver: OutputDriver, entries: Iterable[Path]) -> list[OutputDriver]:
+def _one_for_each_device(driver: Driver, entries: Iterable[Path]) -> list[Driver]:
     """Return a running driver for each device among the entries, except the device of `driver`."""
     by_machine = {}
     for entry in sorted(driver.drivers.keys() & entries, key=lambda entry: entry.key):

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import anyio
 
-from kvagents.framework.driving.group_reading import GroupWiring, follow_members
+from kvagents.framework.driving.followed_devices import GroupWiring
+from kvagents.framework.driving.group_reading import follow_members
 from kvagents.framework.driving.relay_door import RelayDoor
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import Output

@@ -70,7 +70,7 @@ class AnnotatedDevices:
     def _of_wiring(self, entry: Path, device: Path) -> Iterator[Use]:
         if (about := self._abouts.get(device)) is not None:
             for path in (*about.contacts, *about.members):
-                if path[0] not in ("@", "agent"):
+                if path[0] not in {"@", "agent"}:
                     yield Use(entry, READS, Pattern.below(path), annotation=ABOUT / device)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any, Final, Self
@@ -17,6 +18,7 @@ from kvnode.client import ABSENT, Change, KvError
 from kvnode.core.path import Path
 
 CLOSE_S: Final = 2.0
+MOST_VERSIONS: Final = 32
 
 
 class BindingState:
@@ -34,7 +36,8 @@ class BindingState:
         """Called with the merged value, if another host has known a fact that this one has not."""
         self.on_deposed: Callable[[Any], None] = lambda value: None
         """Called with the state of a deposed instance, before this one's is written over it."""
-        self._overruled: list[Any] = []
+        self._overruled: Final[deque[Any]] = deque(maxlen=MOST_VERSIONS)
+        """The versions that were written over since the last save."""
         self._is_loading = True
         self._loaded: Final = value
 
@@ -53,9 +56,9 @@ class BindingState:
         self._is_loading = False
         if not others or self.value is None:
             return
-        if others == self._overruled:  # two leads that are about to meet must not take turns
+        if all(other in self._overruled for other in others):  # leads that are about to meet must not take turns
             return
-        self._overruled = others
+        self._overruled.extend([other for other in others if other not in self._overruled])
         for other in others:
             self.on_deposed(other)
             merged = self.value if self._memory is None else self._memory.merged(self.value, other)
@@ -78,6 +81,7 @@ class BindingState:
         if self._memory is not None and value is not ABSENT:
             self._memory.check(value)
         self.value = value
+        self._overruled.clear()
         self._link.tell(self.path, value)
 
     async def commit(self, value: Any) -> None:

@@ -12,6 +12,7 @@ from kvagents.framework.past import Past
 from kvagents.rules.parsing.catalogue import declarations
 from kvagents.rules.simulation.replay import Replay
 from kvnode.client import Client
+from kvnode.data._weeks import WEEK
 from kvnode.data.points import Points
 
 
@@ -21,6 +22,7 @@ async def feed_past(
     """Feed the changes up to `end`, and report the progress to `reached`. Raises KvError.
 
     The last write of a value without a history counts only if it is a state that has not changed since the beginning.
+    A week is known from its last edit on.
     """
     patterns = sorted({pattern for replay in replays for pattern in replay.patterns})
     if not patterns:
@@ -34,7 +36,9 @@ async def feed_past(
     async with aclosing(past.changes(patterns, begins, end)) as changes:
         async for change in changes:
             point = points.point(change.path)
-            is_known = change.path not in unrecorded or (change.time <= begins and not point.is_event)
+            is_unchanged = change.time <= begins and not point.is_event
+            is_week = point.kind is not None and point.kind.name == WEEK
+            is_known = change.path not in unrecorded or is_unchanged or is_week
             if is_known:
                 unrecorded.discard(change.path)
                 for replay in replays:
