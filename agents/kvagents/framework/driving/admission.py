@@ -107,7 +107,7 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
     if not was_executed and age_s > rules.command_age_s and manual.is_waiting_hold(device, part, command, age_s):
         manual.hold_unreached(device, part, command, command.mark.hold_s - age_s)
         return
-    if not was_executed and _is_untimely(device, part, command, age_s):
+    if not was_executed and (_is_untimely(device, part, command, age_s) or _has_expired(part, command)):
         return
     part.may_hold_lease = command.lease_s is not None
     part.renew_by = request_slot.renewal_deadline(device, part)
@@ -125,6 +125,12 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
         if not part.traits.is_ageless(command.value):
             target.expires = device.now + rules.command_age_s - max(age_s, 0.0)
         request_slot.fill(device, part, target)
+
+
+def _has_expired(part: PartState, command: Command) -> bool:
+    """Return True if an earlier run has reported a command as expired. That stands, whatever this host's clock says."""
+    last = part.earlier.last
+    return last is not None and last.dot == command.dot and last.result.outcome is Outcome.EXPIRED
 
 
 def _is_untimely(device: DeviceState, part: PartState, command: Command, age_s: float) -> bool:
