@@ -180,7 +180,7 @@ class _Cycle:
 
     def _save(self, now: float) -> None:
         fitted = sorted(self._wiring.fitted)
-        sources = [(one.state, one.errors) for one in self._controller.sources]
+        sources = [(source.state, source.errors) for source in self._controller.sources]
         by_hand = [manual.is_active for manual in manuals(self._controller)]
         triggers = now // SAVE_EVERY_S, fitted, sources, by_hand
         if triggers != self._saved_for:

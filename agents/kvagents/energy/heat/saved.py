@@ -99,11 +99,11 @@ def count_outage(controller: HeatController, saved: object, started: float, step
     outage_s = max(step_s - _behind_s(_map(saved), local_at_start), 0)
     if controller.water and controller.water.disinfected < local_at_start:
         controller.water.disinfected -= outage_s
-    for one in controller.sources:
-        if one.stopped < started:
-            one.stopped -= outage_s
-        if one.failed < started:
-            one.failed -= outage_s
+    for sequencer in controller.sources:
+        if sequencer.stopped < started:
+            sequencer.stopped -= outage_s
+        if sequencer.failed < started:
+            sequencer.failed -= outage_s
     for manual in manuals(controller):
         if manual.until <= started + LEAVE_S:
             manual.until -= outage_s
@@ -118,18 +118,18 @@ def take_facts(controller: HeatController, merged: object) -> None:
         water.disinfected = clamp(_number(merged, "disinfected", water.disinfected), water.disinfected, local)
     for circuit in controller.circuits:
         _leave_alone(circuit.manual, _map(_map(merged.get("circuits")).get(circuit.circuit.name)), now, local)
-    for one in controller.sources:
-        kept = _map(_map(merged.get("sources")).get(one.source.name))
-        one.errors = max(0, int(_number(kept, "errors", one.errors)))
-        one.error = str(kept.get("error")) if one.errors else ""
-        one.stopped = clamp(now + _number(kept, "stopped", -math.inf) - local, one.stopped, now)
-        one.failed = clamp(now + _number(kept, "failed", -math.inf) - local, one.failed, now)
-        _leave_alone(one.manual, kept, now, local)
+    for sequencer in controller.sources:
+        kept = _map(_map(merged.get("sources")).get(sequencer.source.name))
+        sequencer.errors = max(0, int(_number(kept, "errors", sequencer.errors)))
+        sequencer.error = str(kept.get("error")) if sequencer.errors else ""
+        sequencer.stopped = clamp(now + _number(kept, "stopped", -math.inf) - local, sequencer.stopped, now)
+        sequencer.failed = clamp(now + _number(kept, "failed", -math.inf) - local, sequencer.failed, now)
+        _leave_alone(sequencer.manual, kept, now, local)
 
 
 def manuals(controller: HeatController) -> list[Manual]:
     """Return the switches that a person can take over."""
-    return [one.manual for one in controller.sources] + [one.manual for one in controller.circuits]
+    return [sequencer.manual for sequencer in controller.sources] + [circuit.manual for circuit in controller.circuits]
 
 
 def _leave_alone(manual: Manual, kept: Mapping[str, Any], now: float, local: float) -> None:
