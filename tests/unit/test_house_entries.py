@@ -15,14 +15,19 @@ from kvagents.energy.ems.accounts import Accounts
 from kvagents.energy.ems.tables import TABLES
 from kvagents.energy.heat.agent import Heat
 from kvagents.energy.simulated.scenario import home_site
+from kvagents.framework import Failed, Machine
 from kvagents.framework.planning.config import Config
+from kvagents.framework.running.start_options import apply_options
+from kvagents.framework.running.survey import survey
 from kvagents.hass.adopted import config as hass
 from kvagents.modbus.descriptions import describe, read_yaml
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.config import AdoptionRequest, requests_in
 from kvagents.mqtt.shared_topics import SharedTopics
 from kvagents.mqtt.tree.large import LargeMessages, is_head
+from kvagents.notify.access import Access
 from kvagents.notify.agent import Notify
+from kvagents.notify.config import Webhook
 from kvagents.notify.outbox import Outbox
 from kvagents.rules.engine.state import PendingSteps, State, Want
 from kvagents.web.remembered import Remembered
@@ -39,8 +44,10 @@ from kvnode.data.points import Points
 from kvnode.data.sources import PartOf, Quality, Source
 from kvnode.data.text.value_text import parse_json
 from kvnode.testing.processes import NodeProcess
+from kvnode.testing.served import served_client
 from tests.agents.rules.house import House
 from tests.support.adopted import points_of
+from tests.support.live_agent import secured_node
 
 P = Path.parse
 FOLDER = FilePath(__file__).parents[1] / "fixtures" / "house-entries"
@@ -320,3 +327,40 @@ def test_a_door_of_a_relay_and_a_contact() -> None:
     about = found.abouts[P("home.gate")]
     assert (about.contacts, about.travel) == ((P("home.gate.contact"),), 20)
     assert found.sources[P("home.gate.position")].relay == P("home.gate.relay")
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
+async def test_allowed_servers_stay_allowed(tmp_path: FilePath) -> None:
+    with secured_node(tmp_path, "notify/house", ("write", "@.allowed.#")) as (node, address):
+        async with connect(node.address) as admin, connect(address) as agent:
+            for path, value in values_in("notify-allowed.jsonl").items():
+                await admin.set(path, value)
+            link = SimpleNamespace(kv=agent, machine=Machine(tmp_path))
+            await Access(Webhook("https://chat.invalid/house"), link).check()
+            await Access(Webhook("https://ntfy.invalid:8080/house"), link).check()
+            with pytest.raises(Failed, match="not allowed"):
+                await Access(Webhook("https://ntfy.invalid/house"), link).check()
+
+
+def test_a_helper_of_home_assistant_stays_mirrored() -> None:
+    plan = hass.read_plan(Config(P("agent.hass.house.adopted"), values_in("hass-helpers.jsonl")))
+    (services,) = plan.bindings.values()
+    assert services.helpers == {"input_boolean.guests": P("home.input_boolean.guests")}
+
+
+def test_esphome_entities_of_one_name_keep_their_paths() -> None:
+    found = survey(values_in("esphome-domain.jsonl"))
+    assert found.problems == []
+    kinds = {str(path): source.kind for path, source in found.points.items()}
+    assert kinds == {"home.power": "power", "home.lamp": "switch"}
+
+
+@pytest.mark.anyio
+async def test_an_unchanged_option_does_not_undo_an_edit() -> None:
+    root = P("agent.onewire.house")
+    async with served_client() as (_, kv):
+        for path, value in values_in("agent-options.jsonl").items():
+            await kv.set(path, value)
+        await apply_options(kv, root, {"server": "old"})
+        assert (await kv.get(root)).value == {"server": "edited"}

@@ -125,8 +125,9 @@ async def test_another_rule_can_take_the_answer_as_its_cause():
         assert tree.at(STATE)["runs"][0]["inputs"]["answer"]["author"] == "Eva"
 
 
-async def test_a_stored_run_takes_its_stored_answer():
-    rows = {row["path"]: row["value"] for row in map(parse_json, FIXTURE.read_text().splitlines())}
+@pytest.mark.parametrize("name", ["questions.jsonl", "twin-question.jsonl"])
+async def test_a_stored_run_takes_its_stored_answer(name: str):
+    rows = {row["path"]: row["value"] for row in map(parse_json, FIXTURE.with_name(name).read_text().splitlines())}
     tree = VirtualNode({RULE: garage(), "home.open": True, **rows})
     async with running(Rules(), tree):
         assert tree.written("home.result") == ["closed"]
