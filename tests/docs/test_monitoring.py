@@ -12,12 +12,15 @@ import promql_parser
 import pytest
 import yaml
 
+from kvnode.node.diagnosis.metrics import metrics_of_house
+
 FOLDER = Path(__file__).parents[2] / "docs" / "monitoring"
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "metrics.md"
 RULES = yaml.safe_load((FOLDER / "kvnode.rules.yml").read_text(encoding="utf-8"))
 BOARD = json.loads((FOLDER / "kvnode.dashboard.json").read_text(encoding="utf-8"))
 ALERTS = [rule for group in RULES["groups"] for rule in group["rules"]]
-TARGETS = [target for panel in BOARD["panels"] for target in panel["targets"]]
+CHARTS = [panel for panel in BOARD["panels"] if panel["type"] != "row"]
+TARGETS = [target for panel in CHARTS for target in panel["targets"]]
 
 
 def documented() -> dict[str, set[str]]:
@@ -85,6 +88,30 @@ def test_alerts_have_names_of_their_own() -> None:
     assert len({rule["alert"] for rule in ALERTS}) == len(ALERTS)
 
 
+def house_metrics() -> dict[str, Any]:
+    status = {"node": "attic", "hosts": {}, "software": "1.0.0"}
+    return {metric.name: metric for metric in metrics_of_house(status, [], {})}
+
+
+def test_the_dashboard_shows_the_metrics_of_a_house() -> None:
+    shown = {selector.name for target in TARGETS for selector in selectors(target["expr"])}
+    assert house_metrics().keys() - shown == {"kvnode_version_info"}
+
+
+@pytest.mark.parametrize(("metric", "label"), [("kvnode_open_errors", "severity"), ("kvnode_values", "quality")])
+def test_expressions_select_label_values_that_are_exported(metric: str, label: str) -> None:
+    exported = {dict(labels)[label] for labels in house_metrics()[metric].samples}
+    patterns = re.findall(rf'{label}=~?"(.*?)"', " ".join(EXPRESSIONS))
+    assert set("|".join(patterns).split("|")) <= exported
+
+
+def test_legends_name_labels_of_their_metrics() -> None:
+    metrics = documented()
+    for target in TARGETS:
+        labels = {label for selector in selectors(target["expr"]) for label in metrics[selector.name]}
+        assert set(re.findall(r"{{(\w+)}}", target["legendFormat"])) <= labels | {"instance"}
+
+
 def test_the_dashboard_is_whole() -> None:
     panels = BOARD["panels"]
     assert len({panel["id"] for panel in panels}) == len(panels)
@@ -92,7 +119,7 @@ def test_the_dashboard_is_whole() -> None:
     cells = [(x, y) for p in places for x in range(p["x"], p["x"] + p["w"]) for y in range(p["y"], p["y"] + p["h"])]
     assert len(set(cells)) == len(cells)
     assert max(x for x, _ in cells) < 24
-    for panel in panels:
+    for panel in CHARTS:
         assert panel["title"]
         assert panel["description"]
         assert {t["refId"] for t in panel["targets"]} == set("ABCDEF"[: len(panel["targets"])])
