@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncGenerator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from typing import Any, Final, Protocol
 
 import anyio
-import anyio.lowlevel
 from pymodbus.constants import ExcCodes
 from pymodbus.server import ModbusBaseServer, ModbusTcpServer
 from pymodbus.simulator import DataType, SimData, SimDevice
 
 from kvagents.framework import Failed
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
+from kvnode.data.system._listeners import stop_accepting
 
-_ACCEPT_TURNS: Final = 3
 _ECHOES: Final = (5, 6)
 """Functions whose answer repeats what was written."""
 
@@ -112,23 +110,8 @@ async def listening(host: str, port: int) -> AsyncGenerator[Port]:
 
 
 async def shut_down(server: ModbusBaseServer) -> None:
-    """Stop a server and close all its connections, including those that are just being accepted.
-
-    Accepting takes several turns of the event loop. In the first, asyncio loses the socket if the listener is closed.
-    In the next, pymodbus has no transport to close yet, and would go on serving it.
-    """
-    listener: object = server.transport
+    """Stop a server and close all its connections, including those that are just being accepted."""
     with anyio.CancelScope(shield=True):
-        if isinstance(listener, asyncio.Server):  # uvloop has its own class, and no such first turn
-            for one in listener.sockets:
-                asyncio.get_running_loop().remove_reader(one.fileno())
-            await _finish_accepting()
         if server.transport is not None:
-            server.transport.close()
-        await _finish_accepting()
+            await stop_accepting(server.transport)
         await server.shutdown()  # type: ignore[no-untyped-call]  # untyped in pymodbus
-
-
-async def _finish_accepting() -> None:
-    for _ in range(_ACCEPT_TURNS):
-        await anyio.lowlevel.checkpoint()
