@@ -27,6 +27,7 @@ from kvagents.homekit.tile import Tile
 from kvagents.homekit.writes import NO_RESPONSE, write
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.system._listeners import stop_accepting
 
 IDENTITIES: Final = Path(("@", "homekit"))
 ANNOUNCE_S: Final = 2.0
@@ -111,7 +112,17 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
                     yield
                     tasks.cancel_scope.cancel()
         finally:
-            self.http_server.async_stop()
+            await self._stop_serving()
+
+    async def _stop_serving(self) -> None:
+        """Hang up on all phones. The library's own stop ends at the first one that has reset its connection."""
+        await stop_accepting(self.http_server.server)
+        for connection in list(self.http_server.connections.values()):
+            try:
+                connection.close()
+            except OSError:
+                connection.transport.abort()
+        self.http_server.async_stop()
 
     async def _setup(self, _: Question) -> AsyncIterator[dict[str, str]]:
         if self.state.paired:

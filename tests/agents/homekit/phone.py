@@ -103,10 +103,26 @@ class Phone:
             self.portal.call(asyncio.sleep, 0)  # its socket closes in the next turn of the loop
 
 
+class _ClosingLoop(asyncio.SelectorEventLoop):
+    """Closes its sockets at the end. aiohomekit forgets one that a stopping bridge resets right after it connects."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._dialled = ExitStack()
+
+    async def sock_connect(self, sock: socket.socket, address: Any) -> None:
+        self._dialled.enter_context(sock)
+        await super().sock_connect(sock, address)
+
+    def close(self) -> None:
+        super().close()
+        self._dialled.close()
+
+
 @contextmanager
 def phone() -> Iterator[Phone]:
     with ExitStack() as stack:
-        made = Phone(stack.enter_context(start_blocking_portal()))
+        made = Phone(stack.enter_context(start_blocking_portal(backend_options={"loop_factory": _ClosingLoop})))
         stack.callback(made.close)
         yield made
 

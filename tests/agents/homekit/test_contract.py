@@ -55,7 +55,7 @@ class HomeKitBench(AgentBench):
         with phone() as iphone:
             while not is_over.wait(0.1):
                 if iphone.dial(keys) and "Lamp" in iphone.numbers:
-                    with suppress(HomeKitException):
+                    with suppress(OSError, HomeKitException):
                         iphone.write("Lamp", BRIGHTNESS=self._level)
 
     def change(self) -> int:
