@@ -1,4 +1,4 @@
-"""Two hosts that the Debian package of release 0.4.6 has installed are upgraded as upgrade.md says."""
+"""Two hosts that the Debian package of release 0.5.0 has installed are upgraded as upgrade.md says."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from tests.package.test_deb import later_package, native
 
 pytestmark = PROOF
 
-RELEASED = "c6f218d5cecfa53eb230e2ae9202492806456a58"
+RELEASED = "3d27d48e8dd9428bf7b48d7bce6cdfb18bb62405"
 
 
 def released_package(folder: Path) -> Path:
-    """Build the package of 0.4.6 with that release's own code and scripts."""
+    """Build the package of 0.5.0 with that release's own code and scripts."""
     folder.mkdir()
     run("git", "archive", "--output", folder / "source.tar", RELEASED)
     run("tar", "--extract", "--file", "source.tar", cwd=folder)
     build = (sys.executable, "-m", "distribution.dist", "--debian", "12", "--arch", native().arch)
     run(*build, cwd=folder, SOURCE_DATE_EPOCH=source_date(ROOT))
-    return next(folder.glob("dist/kvnode_0.4.6-*.deb"))
+    return next(folder.glob("dist/kvnode_0.5.0-*.deb"))
 
 
 def test_a_house_of_the_last_release_is_upgraded(new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
@@ -42,6 +42,7 @@ def test_a_house_of_the_last_release_is_upgraded(new_host: Callable[[str], Host]
 
     for host, other in ((cellar, attic), (attic, cellar)):
         units, pids = host.units(), host.pids()
+        host("kv status | grep -x 'version 0.5.0'")
         assert "the house restarts" in host("apt-get install -y /mnt/later.deb")
         eventually(host, "kv status | grep -x 'version 99.0.0'")
         eventually(host, f"kv status | grep '{other.name}.*linked'")
