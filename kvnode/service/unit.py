@@ -208,6 +208,7 @@ def steward_text(name: str, command: Sequence[str], environment: Mapping[str, ob
         "[Unit]",
         f"Description=kvnode steward of {name}",
         f"After=kvnode-{name}.service",
+        *(_while_installed(command) if user else ()),
         "StartLimitIntervalSec=0",
         "",
         "[Service]",
@@ -224,6 +225,13 @@ def steward_text(name: str, command: Sequence[str], environment: Mapping[str, ob
         f"WantedBy={'default.target' if user else 'multi-user.target'}",
     ]
     return "\n".join(text) + "\n"
+
+
+def _while_installed(command: Sequence[str]) -> tuple[str, ...]:
+    """Return the lines that skip a user's service once the Debian package, which cannot disable it, is removed."""
+    if not command[0].startswith("/opt/kvnode/"):
+        return ()
+    return ("ConditionPathExists=/opt/kvnode/bin/python",)
 
 
 def _agent_slice(*, user: bool) -> str:
@@ -258,7 +266,7 @@ def _text(
         f"# systemctl {'--user ' if unit.user else ''}edit {unit.file_name}",
         "[Unit]",
         f"Description={title}",
-        *(() if unit.user else (f"Wants={needs}", f"After={needs}")),
+        *(_while_installed(unit.command) if unit.user else (f"Wants={needs}", f"After={needs}")),
         *order,
         "StartLimitIntervalSec=0",
         "",
