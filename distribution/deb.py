@@ -46,6 +46,7 @@ def build_deb(wheel: Path, target: Target, out: Path, epoch: str) -> Path:
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         _environment(root / "opt/kvnode", wheel, target)
+        _write(root / "opt/kvnode/libexec/user-services", (TEMPLATES / "user-services").read_text(), 0o755)
         _write(root / "usr/share/doc/kvnode/copyright", (ROOT / "LICENSE").read_text())
         (root / "usr/bin").mkdir()
         (root / "usr/bin/kv").symlink_to("/opt/kvnode/bin/kv")

@@ -260,29 +260,68 @@ ExecStart=/lib/systemd/systemd --user
 """
 
 
-def test_a_user_installs_a_house_without_root(new_host: Callable[[str], Host], tmp_path: Path) -> None:
-    (tmp_path / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
-    attic = new_host("attic")
-    (tmp_path / "eva.service").write_text(USER_MANAGER)
-    attic("useradd --create-home --uid 1500 eva; cp -r /mnt/house /home/eva; chown -R eva /home/eva")
-    attic("cp /mnt/eva.service /etc/systemd/system; systemctl start eva")
+def log_in_eva(host: Host, shared: Path) -> Callable[[str], str]:
+    """Add a user with a service manager and a copy of the house, and return her shell."""
+    (shared / "house/hosts.yaml").write_text("hosts: {attic: {}}\n")
+    (shared / "user@1500.service").write_text(USER_MANAGER)
+    host("useradd --create-home --uid 1500 eva; cp -r /mnt/house /home/eva; chown -R eva /home/eva")
+    host("cp /mnt/user@1500.service /etc/systemd/system; systemctl start user@1500")
 
     def eva(script: str) -> str:
-        return attic(f"runuser -u eva -- env XDG_RUNTIME_DIR=/run/user/1500 sh -ec {shlex.quote(f'cd; {script}')}")
+        return host(f"runuser -u eva -- env XDG_RUNTIME_DIR=/run/user/1500 sh -ec {shlex.quote(f'cd; {script}')}")
 
-    def check_rule_of_eva() -> None:
-        for value in ("true", "false"):
-            eventually(eva, f"kv set home.wet {value}; test $(kv get home.contact) = {value}", timeout_s=60)
+    return eva
 
+
+def check_rule_of(user: Callable[[str], str]) -> None:
+    for value in ("true", "false"):
+        eventually(user, f"kv set home.wet {value}; test $(kv get home.contact) = {value}", timeout_s=60)
+
+
+def test_a_user_installs_a_house_without_root(new_host: Callable[[str], Host], tmp_path: Path) -> None:
+    attic = new_host("attic")
+    eva = log_in_eva(attic, tmp_path)
     assert "kvnode attic up" in eva("kv up house --install")
-    check_rule_of_eva()
+    check_rule_of(eva)
     assert "started series/house" in eva("echo 'agents: {series: {}}' > house/more.yaml; kv apply house --yes 2>&1")
-    attic("systemctl stop eva; touch /run/stopped; systemctl start eva")
-    check_rule_of_eva()
+    attic("systemctl stop user@1500; touch /run/stopped; systemctl start user@1500")
+    check_rule_of(eva)
     stopped_at = float(attic("stat --format=%Y /run/stopped"))
     wait_for(lambda: json.loads(eva("kv get @.house.health.attic"))["seen"] > stopped_at + 1, "a new health report")
     eva("systemctl --user is-active kvagent-series-house")
 
     attic.freeze("kvagent-rules-house", "runuser -u eva -- env XDG_RUNTIME_DIR=/run/user/1500 systemctl --user")
     eventually(eva, "kv errors >&2; kv errors | grep 'host.attic.rules.house .*made no progress'", timeout_s=20)
-    check_rule_of_eva()
+    check_rule_of(eva)
+
+
+def test_a_users_services_follow_the_package(new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
+    """An upgrade, a removal, a login without the package, and a new installation."""
+    copy_packages(dist, tmp_path)
+    attic = new_host("attic")
+    eva = log_in_eva(attic, tmp_path)
+    eva("kv up house --install; kv set home.note kept")
+
+    def running() -> set[str]:
+        rows = eva("systemctl --user list-units --plain --no-legend --state=active,activating,failed 'kv*'")
+        return {row.split()[0] for row in rows.splitlines()}
+
+    units = running()
+    assert "the house of eva restarts" in attic("apt-get install -y /mnt/later.deb")
+    eventually(eva, "kv status | grep -x 'version 99.0.0'")
+    eventually(eva, "kv get @.house.health.attic --format json | grep -o 99.0.0 | wc -l | grep -x 5")
+    check_rule_of(eva)
+
+    eva("systemd-run --user --unit=kvnode-from-pip sleep infinity")
+    attic.pulse(7)
+    attic("apt-get remove -y kvnode; test ! -e /opt/kvnode")
+    assert running() == {"kvnode-from-pip.service"}
+    attic("systemctl restart user@1500")
+    eventually(eva, "systemctl --user is-active default.target")
+    assert running() == set()
+
+    attic("apt-get install -y /mnt/later.deb")
+    check_rule_of(eva)
+    assert running() == units
+    assert eva("kv get home.note") == "kept"
+    assert eva("kv get home.pulses") == "7"
