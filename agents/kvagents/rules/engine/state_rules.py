@@ -72,7 +72,8 @@ class StateRules:
             running.timers.delay_ends_at = ends_at
         elif self._guard.may_run(running, now):
             late_by = self._lateness(running, ends_at - state.waits, now)
-            self.set_active(running, wanted, running.cause, now, late_by=late_by)
+            why = running.cause if wanted else running.reason
+            self.set_active(running, wanted, why, now, late_by=late_by)
 
     def set_active(
         self,
@@ -195,7 +196,7 @@ class StateRules:
             return
         self._outputs.end(running, rule.devices.keys() - given_up)
         if any(_waits_for_inputs(state, act) for step in rule.otherwise for act in step.acts):
-            self._steps.start(running, "else", running.cause, now, {}, only=partial(_waits_for_inputs, state))
+            self._steps.start(running, "else", running.reason, now, {}, only=partial(_waits_for_inputs, state))
 
     def _given_up(self, rule: Rule) -> set[Path]:
         """Return the devices that a rule gives up with its inputs: those that its ``else`` or another rule sets."""
