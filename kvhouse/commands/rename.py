@@ -6,7 +6,7 @@ from pathlib import Path as FilePath
 
 import asyncclick as click
 
-from kvhouse.commands.shared import FOLDER, ask_first, warn, yes_option
+from kvhouse.commands.shared import ask_first, folder_option, warn, yes_option
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
@@ -21,7 +21,7 @@ from kvnode.core.path import Path
 )
 @click.argument("old", type=PATH)
 @click.argument("new", type=PATH)
-@click.option("--dir", "folder", type=FOLDER, default=".", metavar="DIR", help="The folder of the house (default: .).")
+@folder_option
 @yes_option
 async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: bool) -> None:
     """Rename the value OLD, and everything below it, to NEW.

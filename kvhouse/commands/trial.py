@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
-from kvhouse.commands.shared import folder_argument, yes_option
+from kvhouse.commands.shared import folder_option, yes_option
 from kvnode.cli.command import KvGroup
 from kvnode.cli.console import Console
 
@@ -39,9 +39,11 @@ async def _report(console: Console) -> None:
     console.answer(report.value(), "\n".join(report.lines(zone)))
 
 
-@trial.subcommand("hand-over", examples=("kv trial hand-over hall house", "kv trial hand-over home.hall.lamp --yes"))
+@trial.subcommand(
+    "hand-over", examples=("kv trial hand-over hall --dir house", "kv trial hand-over home.hall.lamp --yes")
+)
 @_subject_argument
-@folder_argument
+@folder_option
 @_leave_option
 @yes_option
 async def _hand_over(console: Console, subject: str, folder: FilePath, leave_automations: bool, yes: bool) -> None:
@@ -56,9 +58,11 @@ async def _hand_over(console: Console, subject: str, folder: FilePath, leave_aut
         _show(console, "handed over", await running.hand_over(subject, yes=yes))
 
 
-@trial.subcommand("take-back", examples=("kv trial take-back hall house", "kv trial take-back home.hall.lamp --yes"))
+@trial.subcommand(
+    "take-back", examples=("kv trial take-back hall --dir house", "kv trial take-back home.hall.lamp --yes")
+)
 @_subject_argument
-@folder_argument
+@folder_option
 @_leave_option
 @yes_option
 async def _take_back(console: Console, subject: str, folder: FilePath, leave_automations: bool, yes: bool) -> None:

@@ -144,7 +144,7 @@ class Gaps:
             f"  kv up {self._folder}\n"
             "After some days, see where the rules differ, and hand them over one at a time:\n"
             "  kv trial report\n"
-            f"  kv trial hand-over RULE {self._folder}\n"
+            f"  kv trial hand-over RULE --dir {self._folder}\n"
             "Turn off each automation then, if the command does not. At the end, remove trial from house.yaml."
         ]
         if self.command is None and self._rules.rules:

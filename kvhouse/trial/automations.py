@@ -27,7 +27,7 @@ def login_of(entries: Mapping[Path, Any], folder: FilePath) -> Login | None:
         try:
             return find_login(entry["url"].rstrip("/"), str(path[2]), None, folder)
         except Failed as error:
-            raise Failed(error.code, f"{error.message}, or name the house's folder") from None
+            raise Failed(error.code, f"{error.message}, or name the house's folder with --dir") from None
     return None
 
 

@@ -63,11 +63,11 @@ def test_a_plan_names_what_cannot_be_shared_and_a_second_trial_starts_afresh(
         assert "agent.ocpp.house: a wallbox talks OCPP to only one server" in said
         assert kv("status").out.startswith("this is a trial")
         assert "did you mean" in kv("trial", "hand-over", "pumpe", "--yes").err
-        handed = kv("trial", "hand-over", "pump", "--yes")
+        handed = kv("trial", "hand-over", "pump", "--dir", tmp_path, "--yes")
         assert handed.out.splitlines() == ["handed over house.pump", "handed over house.leave"]
         assert "warning: this starts 2 entries below agent.modbus.house" in handed.err
         assert "house.leave: handed over; untested" in kv("trial", "report").out
-        assert kv("trial", "take-back", "home.pump", "--yes").out.count("took back") == 2
+        assert kv("trial", "take-back", "home.pump", "--dir", tmp_path, "--yes").out.count("took back") == 2
         kv("trial", "hand-over", "home.pump", "--yes")
         assert "this ends the trial" in apply(UNSHARED.replace("trial: yes", "trial: no"))
         assert "RS-485" in apply(UNSHARED)
