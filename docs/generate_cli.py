@@ -70,6 +70,7 @@ RULES: Final = """\
 3. The socket of a running node in `$XDG_RUNTIME_DIR/kvnode` or `/run/kvnode`. If there are several, `kv` lists them
    and exits.
 4. `127.0.0.1:27590`.
+5. If nothing listens there and `XDG_RUNTIME_DIR` is not set, the house that you have started with `kv up`.
 
 ### Global options
 

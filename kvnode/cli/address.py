@@ -11,6 +11,7 @@ from typing import Final
 from kvnode.data.text.host_port import split_host
 
 from .errors import CliError, Exit, usage
+from .house_sockets import house_socket_dirs
 
 DEFAULT_ADDRESS: Final = "127.0.0.1:27590"
 SERVICE_DIR: Final = "/run/kvnode"
@@ -66,6 +67,10 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
     found = [path for path in served if os.access(path, os.W_OK)]
     if served and not found and not _answers(DEFAULT_ADDRESS):
         raise CliError(_other_user_hint(served[0]), Exit.UNREACHABLE)
+    if not served:
+        houses = local_sockets(house_socket_dirs(environ))
+        if houses and not _answers(DEFAULT_ADDRESS):
+            found = houses
     if len(found) > 1:
         names = ", ".join(f"unix:{path}" for path in found)
         raise usage(f"several nodes run here; choose one with --node or KV_NODE: {names}")

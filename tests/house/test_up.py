@@ -16,6 +16,8 @@ from pathlib import Path
 
 import pytest
 
+from kvnode.cli.address import local_sockets
+from kvnode.cli.house_sockets import house_socket_dirs
 from kvnode.cli.ports import free_port
 from kvnode.client import KvError, sync
 from kvnode.security.identity import enclosures_of
@@ -123,7 +125,10 @@ def test_a_lamp_takes_the_words_of_a_house_file_and_refuses_a_typo(root: Path) -
     machine, house = Machine(root / "a", "attic"), root / "house"
     house.mkdir()
     shutil.copy(FIXTURE / "house.yaml", house)
+    del machine.env["XDG_RUNTIME_DIR"]  # as in a container, where kv must find the simulation too
     with machine.up(house, "--simulate"):
+        (socket,) = local_sockets(house_socket_dirs(machine.env))
+        machine.env["KV_NODE"] = f"unix:{socket}"
         machine.until("home.hall.lamp", "false")
         machine.kv("set", "home.hall.lamp", "on")
         assert machine.kv("get", "home.hall.lamp.set") == "true"

@@ -34,7 +34,9 @@ async def simulate(stage: Stage, file: Path) -> None:
     folder = anyio.Path(stage.folder, "house")
     await folder.mkdir()
     await (folder / "house.yaml").write_text(house, encoding="utf-8")
-    up = await stage.stack.enter_async_context(running(Child("up", [*KV, "up", "house", "--simulate"], stage.folder)))
+    # With a state folder of its own, other commands do not take the demo for the user's house.
+    command = ["env", f"XDG_STATE_HOME={stage.folder}", *KV, "up", "house", "--simulate"]
+    up = await stage.stack.enter_async_context(running(Child("up", command, stage.folder)))
     ready = _READY.fullmatch(await up.start(first_line=True))
     if ready is None:
         raise DemoError(f"the house did not start: {up.last_words()}")
