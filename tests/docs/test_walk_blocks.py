@@ -80,7 +80,7 @@ SETTINGS = {
             """kv set agent.rules.house.hall '{"when": "home.motion", "do": {"home.lamp": true}}'""",
             "mkdir house",
         ),
-        {"hall house": "hall house --yes"},
+        {"--dir house": "--dir house --yes"},
     ),
     "agents/gpio": Setting(
         (GPIO,),
