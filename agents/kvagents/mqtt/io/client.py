@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Final, TypeVar
 
 import anyio
@@ -195,6 +195,11 @@ class MqttClient:
                 event.set()
             self.messages.end()
 
+    async def aclose(self) -> None:
+        """Close the stream of messages, whether or not the broker has accepted the connection."""
+        self.messages.end()
+        await self.messages.aclose()
+
     async def _take(self, packet: Packet) -> None:
         if isinstance(packet, Publish):
             await self._deliver(packet)
@@ -244,13 +249,12 @@ class MqttClient:
 async def connected(address: Address, packet: Connect, tls: ssl.SSLContext | None = None) -> AsyncIterator[MqttClient]:
     """Connect to the broker at `address` and yield the client. Raises ClientError."""
     try:
-        async with _dialled(address, tls) as wire:
-            client = MqttClient(wire, packet.level)
+        async with _dialled(address, tls) as wire, aclosing(MqttClient(wire, packet.level)) as client:
             with anyio.move_on_after(CONNECT_S) as scope:
                 await client.greet(packet)
             if scope.cancelled_caught:
                 raise ClientError(f"{address}: the broker does not answer")
-            async with client.messages, background_tasks() as tasks:
+            async with background_tasks() as tasks:
                 tasks.start_soon(client.run)
                 tasks.start_soon(client.keep_alive)
                 yield client
