@@ -64,8 +64,7 @@ def _of_groups(member: Demands) -> Iterator[Cause]:
 
 def _expiring(route: Route, time: float, age_s: float) -> float:
     """Return the last moment for something that has an age limit."""
-    deadline = route.deadline(time)
-    return deadline if route.has_wrong_clock(time) else min(deadline, time + age_s + REACTION_S)
+    return min(route.deadline(time), time + age_s + REACTION_S)
 
 
 def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
@@ -81,9 +80,7 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
         age_s = COMMAND_AGE_S + (command.seconds if waits else 0)
         until = _expiring(route, command.time, age_s)
         has_failed = output.moves_door(command.value) and (command, "failed") in output.journal.answers
-        if has_failed and all(
-            fault.kind not in ("radio", "slow") for fault in output.route.between(command.time, until)
-        ):
+        if has_failed and not _may_lag(output, command.time, until):
             until = min(until, output.journal.answered_at.get(command.time, math.inf))
         if is_confirmed(output, command) or has_failed:
             until = min(until, command.time + ANSWER_S)
@@ -93,6 +90,12 @@ def _of_command(output: Demands, command: Command) -> Iterator[Cause]:
         yield Cause("end of a hold", begin, output.hold_is_over_by(command), WANTED)
     elif command.form == "lease":
         yield Cause("end of a lease", end - 1, route.deadline(end), output.channel.attributes.get("fail_safe"))
+
+
+def _may_lag(output: Demands, begin: float, end: float) -> bool:
+    """Return True if a write can be on its way for long, because the radio is bad or the link is narrow."""
+    faults = output.route.between(begin, end)
+    return any(fault.kind in ("radio", "slow") and fault.end >= begin for fault in faults)
 
 
 def _overtaken_at(output: Demands, command: Command) -> float:
@@ -148,15 +151,51 @@ def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:
 def _of_state_rule(output: Demands, wired: Wired, edge: Move) -> Iterator[Cause]:
     value = wired.value if edge.value else wired.otherwise
     deadline = wired.route.deadline(edge.time)
-    if output.moves_door(value):  # the house learns of an edge when it can read the sensor again
-        read_at = Route.to_device(output.journal, wired.sensor.device).without_retries().deadline(edge.time)
+    if output.moves_door(value):
         route = wired.route.without_retries()
-        until = min(route.deadline(edge.time) + POLL_S, _expiring(route, read_at, COMMAND_AGE_S))
+        until = min(route.deadline(edge.time), _read_by(output, wired, edge) + COMMAND_AGE_S) + POLL_S
+        until = min(until, _withdrawn_by(output, wired, edge), _held_from(output, edge.time, until))
         has_turn = any(value in output.wished(time) and not _is_held(output, time) for time in (edge.time, until))
         if has_turn or route.between(edge.time, until):
             yield Cause("rule", edge.time, until, value)
     else:
         yield Cause("rule", edge.time, deadline, WANTED if wired.rule.form == "sets" else value)
+
+
+def _read_by(output: Demands, wired: Wired, edge: Move) -> float:
+    """Return when the house knew of an edge: a person has seen it in the tree, or the sensor could be read again."""
+    sensor = wired.sensor
+    route = Route.to_device(output.journal, sensor.device).without_retries()
+    if route.is_clear(edge.time):
+        return edge.time
+    deadline = route.deadline(edge.time)
+    for look in output.journal.looks:
+        is_shown = sensor.path in look.fresh and look.values.get(sensor.path) == edge.value
+        if is_shown and edge.time < look.time < deadline:
+            return look.time
+    return deadline
+
+
+def _withdrawn_by(output: Demands, wired: Wired, edge: Move) -> float:
+    """Return when the house has reacted to the next edge, which ends this one's occasion."""
+    for later in wired.edges():
+        if later.time > edge.time:
+            return _read_by(output, wired, later) + REACTION_S
+    return math.inf
+
+
+def _held_from(output: Demands, begin: float, end: float) -> float:
+    """Return when a confirmed hold began to keep the rules away until `end`. No host may have failed since."""
+    commands = [command for command in output.commands if begin < command.time < end]
+    if not commands:
+        return math.inf
+    hold = commands[-1]
+    if hold.form != "hold" or hold.time + hold.seconds < end or not is_confirmed(output, hold):
+        return math.inf
+    faults = [fault for fault in output.route.between(hold.time, end) if fault.end > hold.time]
+    if any(fault.places != {output.channel.device} for fault in faults):
+        return math.inf
+    return hold.time + POLL_S
 
 
 def _is_held(output: Demands, time: float) -> bool:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
+from .demands import Demands
 from .journal import Journal
 from .laws import COMMAND_AGE_S, REACTION_S, _channels, broken_laws
 from .scenario import MORE_LAWS
@@ -78,14 +79,24 @@ def _wrong_switchings(journal: Journal, relay: Channel, rng: random.Random) -> I
 
 
 def _is_asked_for(journal: Journal, door: Channel, time: float, value: Any) -> bool:
-    """Return True if a person's command of the last minute has yet to reach a door. A write would then not be wrong."""
-    for command in journal.commands:
-        is_recent = (command.path, command.value) == (door.path, value) and 0 <= time - command.time <= COMMAND_AGE_S
-        if is_recent and (command, "failed") not in journal.answers:
-            writes = (*door.writes, *door.ignored)
-            if not any(0 <= write.time - command.time <= REACTION_S for write in writes):
-                return True
+    """Return True if a request of the last minute has yet to reach a door. A write would then not be wrong."""
+    writes = [write.time for write in (*door.writes, *door.ignored) if write.value == value]
+    for asked_at in _requests(journal, door, time, value):
+        has_arrived = any(0 <= written_at - asked_at <= REACTION_S for written_at in writes)
+        if 0 <= time - asked_at <= COMMAND_AGE_S and not has_arrived:
+            return True
     return False
+
+
+def _requests(journal: Journal, door: Channel, time: float, value: Any) -> Iterator[float]:
+    """Yield when a person asked for a value, or when a rule that still wants it became active during a fault."""
+    for command in journal.commands:
+        if (command.path, command.value) == (door.path, value) and (command, "failed") not in journal.answers:
+            yield command.time
+    for wired in Demands(journal, door).states:
+        edges = wired.edges(time)
+        if wired.value == value and edges and edges[-1].value and not wired.route.is_clear(edges[-1].time):
+            yield edges[-1].time
 
 
 def _times(journal: Journal, rng: random.Random) -> list[float]:

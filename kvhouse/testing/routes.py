@@ -70,7 +70,7 @@ class Route:
         return deadline
 
     def has_wrong_clock(self, time: float) -> bool:
-        """Return True if the age of something cannot be judged on its way."""
+        """Return True if a clock on the way is wrong at this time."""
         return any(fault.kind == "clock" for fault in self.between(time, self.deadline(time)))
 
 
