@@ -163,11 +163,19 @@ class Rules(Generic[R]):
     The pattern with the most fixed elements wins, with ties broken by its text. If none matches, `default` applies.
     """
 
-    __slots__ = ("_default", "_rules")
+    __slots__ = ("_default", "_rules", "_rules_by_top")
 
     def __init__(self, default: R, rules: Iterable[tuple[Pattern, R]] = ()) -> None:
         self._default = default
         self._rules = sorted(rules, key=lambda r: (-r[0].fixed, r[0].text, str(r[1])))
+        self._rules_by_top: dict[tuple[str | int, ...], list[tuple[Pattern, R]]] = {(): []}
+        """The rules that can match, by a path's first element. The empty key stands for every other element."""
+        for pattern, _ in self._rules:
+            self._rules_by_top[pattern.prefix[:1]] = []
+        for pattern, rule in self._rules:
+            tops = [pattern.prefix[:1]] if pattern.prefix else list(self._rules_by_top)
+            for top in tops:
+                self._rules_by_top[top].append((pattern, rule))
 
     def __bool__(self) -> bool:
         return bool(self._rules)
@@ -178,7 +186,10 @@ class Rules(Generic[R]):
 
     def of(self, path: tuple[str | int, ...]) -> R:
         """Return the rule that applies to a path."""
-        return next((rule for pattern, rule in self._rules if pattern.matches(path)), self._default)
+        for pattern, rule in self._rules_by_top.get(path[:1]) or self._rules_by_top[()]:
+            if pattern.matches(path):
+                return rule
+        return self._default
 
     def of_system(self, path: tuple[str | int, ...]) -> R:
         """Like :meth:`of`, among the patterns that begin with ``@``."""

@@ -149,8 +149,10 @@ class Logbook:
                     self._asked(_Command(self._commanded[hold.src], hold.value, "", hold.holder, item.time), item)
             elif item.path in self._commanded:
                 self._asked(_Command(self._commanded[item.path], item.value, item.author, _by(item), item.time), item)
-            elif self._is_logged(point := self._catalogue.points.point(item.path), item):
-                self._changed(point, item)
+            elif not self._is_measurement(item):
+                point = self._catalogue.points.point(item.path)
+                if self._is_logged(point, item):
+                    self._changed(point, item)
         found, self._batch = self._batch, ({}, [])
         return found
 
@@ -158,8 +160,13 @@ class Logbook:
         rule = self._catalogue.rule_of(path)
         return rule is not None and rule.record is not False
 
+    def _is_measurement(self, item: Change) -> bool:
+        """Return True for a sensor's number, which has a plot instead."""
+        source = self._catalogue.sources.get(item.path)
+        return source is not None and source.set is None and not isinstance(item.value, (bool, str))
+
     def _is_logged(self, point: Point, item: Change) -> bool:
-        """Measurements have plots, and the intermediate results of programs interest nobody."""
+        """The intermediate results of programs interest nobody."""
         is_state = isinstance(item.value, (bool, str)) and not point.is_release(item.value)
         if point.is_event and self._has_own_key(point, item.value):
             return False
