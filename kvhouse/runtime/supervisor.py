@@ -28,9 +28,10 @@ from typing import Any, Final, NoReturn, Self
 from kvhouse.upkeep.processes import HUNG, Process, ending
 from kvnode.cli.errors import CliError, Exit, complain, explain, unwrap
 from kvnode.cli.main import main as kv_main
+from kvnode.data.clock import until_next
 from kvnode.data.system.versions import installed_version
 from kvnode.service.manager import PIPE_VARIABLE, ServiceManager
-from kvnode.service.watchdog import Stall
+from kvnode.service.watchdog import BEATS, Stall
 
 FIRST_PAUSE_S: Final = 1.0
 LONGEST_PAUSE_S: Final = 30.0
@@ -38,6 +39,8 @@ LONGEST_PAUSE_S: Final = 30.0
 STOP_S: Final = 30.0
 POLL_S: Final = 0.05
 LOOK_S: Final = 2.0
+AFTER_BEAT_S: Final = 0.005
+"""The supervisor looks this long after its programs have sent their keep-alives."""
 MAX_REASON_CHARS: Final = 300
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1)
 _FAILED: Final = "X_FAILED="
@@ -90,21 +93,25 @@ class _Watch:
         self.reason = ""
         self._stall: Stall | None = None
 
-    def read(self) -> None:
-        """Take what the program has sent."""
-        with suppress(BlockingIOError):
-            for line in os.read(self.reader, 1 << 16).decode(errors="replace").splitlines():
-                self._stall = None
-                self.is_ready |= line == "READY=1"
-                self.is_hung |= line == "WATCHDOG=trigger"
-                if line.startswith(_FAILED):
-                    self.reason = line.removeprefix(_FAILED)[:MAX_REASON_CHARS]
+    def read(self) -> bool:
+        """Take what the program has sent. Return False if it has been silent."""
+        try:
+            sent = os.read(self.reader, 1 << 16)
+        except BlockingIOError:
+            return False
+        for line in sent.decode(errors="replace").splitlines():
+            self.is_ready |= line == "READY=1"
+            self.is_hung |= line == "WATCHDOG=trigger"
+            if line.startswith(_FAILED):
+                self.reason = line.removeprefix(_FAILED)[:MAX_REASON_CHARS]
+        return True
 
     def look(self, pid: int, now: float, watchdog_s: float, start_s: float) -> None:
         """Find out whether the program hangs."""
-        self.read()
         if self._stall is None:
-            self._stall = Stall(FilePath(f"/proc/{pid}"), LOOK_S, now)
+            self._stall = Stall(FilePath(f"/proc/{pid}"), LOOK_S, now, watchdog_s / BEATS)
+        if self.read():
+            self._stall.reset(now)
         elif self.is_ready or start_s < math.inf:
             self._stall.look(now)
             self.is_hung |= self._stall.exceeds(watchdog_s if self.is_ready else start_s)
@@ -220,7 +227,7 @@ class Supervisor:
         """Kill the programs that hang, and restart those that have ended. Return the time until this is due again."""
         now = time.monotonic()
         if now >= self._look_at:
-            self._look_at = now + LOOK_S
+            self._look_at = now + until_next(LOOK_S, now - AFTER_BEAT_S)
             self._kill_hung(now)
         for program in self._programs:
             if program.pid is None and program.due is None and not program.runs_once:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import cache
 from pathlib import Path as FilePath
 from typing import Final
 
@@ -36,6 +37,9 @@ class Process(msgspec.Struct, frozen=True):
         return f"{self.failure}, and was restarted" if self.pid else f"{self.failure}, and is not running"
 
 
+_DECODER: Final = msgspec.json.Decoder(dict[str, Process])
+
+
 def ending(status: int, reason: str = "") -> str:
     """Describe an exit code, or minus the number of a signal. `reason` is what the program itself has said."""
     if reason:
@@ -45,7 +49,7 @@ def ending(status: int, reason: str = "") -> str:
 
 def save(socket: str, suffix: str, processes: Mapping[str, Process]) -> None:
     """Replace a file. It is not synced, and a full disk is left for the node to report."""
-    file = FilePath(socket).with_suffix(suffix)
+    file = _file(socket, suffix)
     new = file.with_suffix(".new")
     with suppress(OSError):
         new.write_bytes(msgspec.json.encode(processes))
@@ -55,6 +59,11 @@ def save(socket: str, suffix: str, processes: Mapping[str, Process]) -> None:
 def load(socket: str, suffix: str) -> dict[str, Process]:
     """Read a file. The result is empty if there is none."""
     try:
-        return msgspec.json.decode(FilePath(socket).with_suffix(suffix).read_bytes(), type=dict[str, Process])
+        return _DECODER.decode(_file(socket, suffix).read_bytes())
     except (OSError, msgspec.DecodeError):
         return {}
+
+
+@cache
+def _file(socket: str, suffix: str) -> FilePath:
+    return FilePath(socket).with_suffix(suffix)

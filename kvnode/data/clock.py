@@ -55,13 +55,16 @@ def loop_time() -> float:
         return anyio.current_time()
 
 
-def until_next(period_s: float) -> float:
+def until_next(period_s: float, now: float | None = None) -> float:
     """Return the time until the event loop's clock next shows a multiple of `period_s`, between 0.01 and 1.01 of it.
 
     A regular check waits for this long, so that all such checks on a machine share one wakeup of its processor.
+    A caller without an event loop passes the monotonic time as `now`.
     """
+    if now is None:
+        now = loop_time()
     early_s = period_s / 100  # a timer may fire a little early
-    return period_s - (loop_time() + early_s) % period_s + early_s
+    return period_s - (now + early_s) % period_s + early_s
 
 
 def _system_wall() -> float:

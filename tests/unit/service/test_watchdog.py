@@ -68,7 +68,7 @@ def test_only_the_time_that_a_program_has_had_counts(
     tmp_path: Path, state: str, running: float, queued: float, step_s: int, is_starting: bool, seconds: int
 ) -> None:
     (tmp_path / "stat").write_text(f"7 (a) b) {state} 1 7")
-    stall, now = Stall(tmp_path, 2, 0), 0
+    stall, now = Stall(tmp_path, 2, 0, 2), 0
     while not stall.exceeds(8, is_starting=is_starting):
         now += step_s
         (tmp_path / "schedstat").write_text(f"{now * running * 1e9:.0f} {now * queued * 1e9:.0f} 5\n")
@@ -78,9 +78,24 @@ def test_only_the_time_that_a_program_has_had_counts(
 
 @pytest.mark.parametrize(("running", "seconds"), [(0, 6), (1, 8)])
 def test_computing_may_be_given_longer_than_waiting(tmp_path: Path, running: int, seconds: int) -> None:
-    stall, now = Stall(tmp_path, 1, 0), 0
+    stall, now = Stall(tmp_path, 1, 0, 1), 0
     while not stall.exceeds(6, computing_s=8):
         now += 1
         (tmp_path / "schedstat").write_text(f"{now * running * 10**9} 0 5\n")
         stall.look(now)
     assert now == seconds
+
+
+def test_the_scheduler_is_asked_only_once_a_beat_is_missed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    read_at = []
+    stall, now = Stall(tmp_path, 2, 0, 7.5), 0
+
+    def read_bytes(_: Path) -> bytes:
+        read_at.append(now)
+        return b"0 0 5"
+
+    monkeypatch.setattr(Path, "read_bytes", read_bytes)
+    while not stall.exceeds(30):
+        now += 2
+        stall.look(now)
+    assert (read_at[0], now) == (8, 30)
