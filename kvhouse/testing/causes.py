@@ -115,13 +115,13 @@ def is_confirmed(output: Demands, command: Command) -> bool:
     has_new_card = any(
         host == command.host and time <= command.time <= output.route.deadline(time) for time, host in journal.cards
     )
-    return (
-        is_done and not has_new_card and command.path == output.channel.path and "src" not in output.channel.attributes
-    )
+    is_direct = command.path == output.channel.path and "src" not in output.channel.attributes
+    return is_done and is_direct and not has_new_card
 
 
 def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:
-    form, route = wired.rule.form, wired.route
+    form = wired.rule.form
+    route = wired.route
     if form == "unlocks":  # it may wait for a node, and then for its device
         yield Cause(
             "time", wired.rule.seconds, _expiring(route, wired.rule.seconds + REACTION_S, 2 * COMMAND_AGE_S), False
@@ -247,13 +247,16 @@ def _hides_wall_switch(output: Demands, fault: Fault) -> bool:
     """Return True if a device seems to be offline, its host seems to have lost its power, or a write is unconfirmed."""
     if fault.kind in ("off", "killed", "radio", "disk") or len(output.hosts) > 1:
         return True
-    kind = output.journal.kinds[output.channel.device]
-    return fault.kind not in ("clock", "refuses") and (kind == "mqtt" or (kind == "modbus" and not fault.program))
+    if fault.kind in ("clock", "refuses"):
+        return False
+    bus = output.journal.kinds[output.channel.device]
+    return bus == "mqtt" or (bus == "modbus" and not fault.program)
 
 
 def _of_fail_safe(output: Demands) -> Iterator[Cause]:
     """An output falls back when it starts, and when it may have lost its writer. Afterwards it goes on."""
-    attributes, journal = output.channel.attributes, output.journal
+    attributes = output.channel.attributes
+    journal = output.journal
     if "fail_safe" not in attributes:
         return
     of_hosts = [

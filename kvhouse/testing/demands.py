@@ -144,8 +144,9 @@ class Demands:
 
     def touched_until(self, time: float, but: Command | None = None) -> float:
         """Return when the rules have surely heard of all choices up to a time, and of all that looks like one."""
-        times = [self.route_of(one).deadline(one.time) for one in self.commands if one.time <= time and one is not but]
-        times += [self.deadline(one.time) for one in self.commands if one.time <= time and one is not but]
+        commands = [command for command in self.commands if command.time <= time and command is not but]
+        times = [self.route_of(command).deadline(command.time) for command in commands]
+        times += [self.deadline(command.time) for command in commands]
         times += [
             self.deadline(move.time) for move in self.main.moves[1:] if move.time <= time and self._is_choice(move)
         ]

@@ -39,7 +39,8 @@ class Share(NamedTuple):
 
 def shares(journals: Iterable[Journal], rng: random.Random) -> dict[str, Share]:
     """Return the share that is caught for each kind of wrong thing. The `journals` must keep all laws."""
-    tried, caught = Counter[str](), Counter[str]()
+    tried = Counter[str]()
+    caught = Counter[str]()
     for journal in journals:
         for kind, wrong in wrong_records(journal, rng):
             tried[kind] += 1
@@ -95,7 +96,8 @@ def _requests(journal: Journal, door: Channel, time: float, value: Any) -> Itera
             yield command.time
     for wired in Demands(journal, door).states:
         edges = wired.edges(time)
-        if wired.value == value and edges and edges[-1].value and not wired.route.is_clear(edges[-1].time):
+        is_active = bool(edges) and edges[-1].value
+        if wired.value == value and is_active and not wired.route.is_clear(edges[-1].time):
             yield edges[-1].time
 
 
@@ -119,7 +121,8 @@ def _without(journal: Journal, channel: Channel, write: Move) -> Journal:
 
 def _with_moves(journal: Journal, channel: Channel, moves: list[Move]) -> Journal:
     """People see what the device then does. Otherwise the law on readings would catch everything."""
-    changed, path = replace(channel, moves=moves), channel.path
+    changed = replace(channel, moves=moves)
+    path = channel.path
     looks = [
         look._replace(values=look.values | {path: changed.at(look.time)}) if path in look.values else look
         for look in journal.looks

@@ -74,7 +74,8 @@ class Stall:
         self._unmeasured_s += elapsed_s
         if elapsed_s <= 0 or self._total_s < self._beat_s - self._interval_s / 2:
             return
-        before, self._usage = self._usage, self._read_usage()
+        before = self._usage
+        self._usage = self._read_usage()
         if before is None:
             return
         computing_share = min((self._usage.ran_s - before.ran_s) / elapsed_s, 1.0)

@@ -357,7 +357,9 @@ class Tour:
             report(f"passed {walk.__name__}")
         report(f"one message after {statistics.median(self.time_to_message() for _ in range(runs)):.0f} s")
         assert not json.loads(self.lead().kv("conflicts", "list", "--format", "json")), "conflicts are left"
-        report(f"a standby at rest uses {statistics.median(self.rest(runs)):.2%} of a core")
+        shares = self.rest(max(runs, 3))  # the standby has only just started
+        samples = ", ".join(f"{share:.2%}" for share in shares)
+        report(f"a standby at rest uses {statistics.median(shares):.2%} of a core (samples: {samples})")
 
 
 @contextmanager

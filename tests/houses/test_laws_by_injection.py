@@ -9,6 +9,9 @@ import pytest
 
 from kvhouse.testing import injection, play
 from kvhouse.testing.__main__ import generate_any
+from kvhouse.testing.cause_laws import writes_have_causes
+from kvhouse.testing.journal import Command, Fault, Journal, Rule
+from kvhouse.testing.wiring import Channel, Move
 from kvnode.testing.console import say, seed_range
 
 HOUSE = """
@@ -34,6 +37,33 @@ def test_nothing_wrong_passes_in_a_sound_house() -> None:
     shares = injection.shares([play(HOUSE)], random.Random(1))
     assert shares.keys() == {injection.FLIP, injection.UNDONE, injection.OPENED, injection.REPEATED, injection.MISSING}
     assert [kind for kind, share in shares.items() if share.caught < share.tried] == []
+
+
+@pytest.mark.parametrize(
+    ("car", "held_at", "opened_at", "has_cause"),
+    [
+        pytest.param({100: True}, None, 150, True, id="within the minute"),
+        pytest.param({100: True}, None, 180, False, id="after the minute"),
+        pytest.param({100: True, 110: False}, None, 150, False, id="after the rule has ended"),
+        pytest.param({100: True}, 130, 150, False, id="during a hold"),
+    ],
+)
+def test_faults_give_a_door_at_most_a_minute(car, held_at, opened_at, has_cause) -> None:
+    edges = [Move(time, value, "hand") for time, value in car.items()]
+    sensor = Channel("car", "contact", "box", 0, {}, [Move(0, False, "power"), *edges])
+    door = Channel("garage", "door", "bus", 0, {}, [Move(0, 0, "power"), Move(opened_at, 100, "agent")])
+    holds = [] if held_at is None else [Command(held_at, "hold", "garage", 0, 600, "attic")]
+    journal = Journal(
+        {"car": sensor, "garage": door},
+        kinds={"box": "gpio", "bus": "mqtt"},
+        hosts_of={"box": ("cellar",), "bus": ("attic",)},
+        rule_hosts=("attic",),
+        rules=[Rule("sets", "garage", "car", value=100)],
+        commands=holds,
+        acknowledged_holds=holds,
+        faults=[Fault("clock", frozenset(["attic"]), 10, 120)],
+    )
+    assert any(writes_have_causes(journal)) != has_cause
 
 
 @pytest.mark.proof

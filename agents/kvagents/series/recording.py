@@ -194,7 +194,9 @@ class Recording:
 
 def _stays_fresh(found: _Recorded, before: Change, item: Change) -> bool:
     """Return True if a change cannot begin a gap or an interval, or bring the next one closer."""
-    return not (found.is_gap or found.rule.interval or item.lease or item.deleted) and item.stamp >= before.stamp
+    if found.is_gap or found.rule.interval:
+        return False
+    return not (item.lease or item.deleted) and item.stamp >= before.stamp
 
 
 def _sampler(rule: Rule, last: TimedValue | None) -> Sampler:
