@@ -185,12 +185,15 @@ def _withdrawn_by(output: Demands, wired: Wired, edge: Move) -> float:
 
 
 def _held_from(output: Demands, begin: float, end: float) -> float:
-    """Return when a confirmed hold began to keep the rules away until `end`. No host may have failed since."""
+    """Return when a hold reached the door, if it keeps the rules away until `end` and no host has failed since."""
     commands = [command for command in output.commands if begin < command.time < end]
     if not commands:
         return math.inf
     hold = commands[-1]
-    if hold.form != "hold" or hold.time + hold.seconds < end or not is_confirmed(output, hold):
+    if hold.form != "hold" or hold.time + hold.seconds < end:
+        return math.inf
+    prompt_writes = [write.value for write in output.channel.writes if 0 <= write.time - hold.time <= POLL_S]
+    if hold.value not in prompt_writes and not is_confirmed(output, hold):
         return math.inf
     faults = [fault for fault in output.route.between(hold.time, end) if fault.end > hold.time]
     if any(fault.places != {output.channel.device} for fault in faults):
