@@ -1,7 +1,8 @@
 # Everything here runs in a virtual environment that make builds itself: only Python 3.11 or newer and its venv are needed.
 # PYTHON=python3.13 make test   takes another interpreter.
 
-PYTHON ?= python3
+# The system's Python comes first if it will do: pyenv's is built without optimisation, and takes a third longer.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; assert sys.version_info >= (3, 11); print(sys.executable)' 2>/dev/null || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip install --disable-pip-version-check --progress-bar off
@@ -9,6 +10,9 @@ PIP := $(BIN)/python -m pip install --disable-pip-version-check --progress-bar o
 pip_install = { $(PIP) --editable '.[$(1)]' || echo failed; } | while read -r word what rest; do case $$word in \
 	Collecting) echo "  fetching $$what";; Installing) [ $$what != collected ] || echo "  installing them";; failed) exit 1;; esac; done
 COMMA := ,
+# Large parts of the libraries that the tests do not import, or that are native code already.
+NOT_IMPORTED := /site-packages/(.*/(tests|_tests|SelfTest)|mypyc?|pygments/lexers|playwright/async_api)/
+EMPTY := $(VENV)/.empty
 RUN := $(VENV)/.run
 DEV := $(VENV)/.dev
 BENCH := $(VENV)/.bench
@@ -28,20 +32,28 @@ install: $(RUN) ## build .venv, a virtual environment with kv and the agents
 
 dev: $(DEV) ## the same, plus the tools for tests, checks and documentation
 
-$(RUN): pyproject.toml
+$(EMPTY):
 	@command -v $(PYTHON) >/dev/null || { echo "make: $(PYTHON) is missing; on Debian: apt-get install python3 python3-venv" >&2; exit 1; }
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "make: $$($(PYTHON) --version) is too old, 3.11 or newer is needed: make PYTHON=python3.11" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { echo "make: Python's venv is missing; on Debian: apt-get install python3-venv" >&2; exit 1; }
 	@echo "make: building $(VENV); this takes a minute or two, once"
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
+	@touch $@
+
+$(RUN): pyproject.toml | $(EMPTY)
 	@$(call pip_install,all)
 	@$(BIN)/python -m compileall -q -j0 kvnode kvhouse agents
 	@touch $@
 
-$(DEV): $(RUN)
+# Collecting the tests compiles them, which each of pytest's workers would otherwise do at the same time.
+# A test that cannot be collected is reported when the tests run.
+$(DEV): pyproject.toml | $(EMPTY)
 	@echo "make: installing the development tools; this takes a minute"
-	@$(call pip_install,all$(COMMA)dev)
-	@touch $@
+	@$(BIN)/python .ci/install.py --editable '.[all,dev]' || { echo "make: using pip instead"; $(call pip_install,all$(COMMA)dev); }
+	@echo "make: compiling the libraries and the tests"
+	@$(BIN)/pytest -n0 --collect-only >/dev/null 2>&1 & \
+	$(BIN)/python -W ignore -m compileall -qq -x '$(NOT_IMPORTED)' kvnode kvhouse agents $(VENV)/lib; wait
+	@touch $(RUN) $@
 
 $(BENCH): $(RUN)
 	@echo "make: installing the clients of the other systems"
