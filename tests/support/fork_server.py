@@ -200,11 +200,15 @@ def _end_quickly(code: int) -> None:
     os._exit(code)
 
 
-def main() -> None:
+def preload() -> None:
     for name in PRELOADED:
         import_module(name)
     for group in (AGENTS, COMMANDS):
         installed(group)
+
+
+def main() -> None:
+    preload()
     gc.freeze()
     with socket.socket(fileno=int(sys.argv[1])) as line:
         request, files = _serve(line)
