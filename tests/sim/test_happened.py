@@ -11,7 +11,7 @@ from kvnode.testing.sim import __main__ as command
 from kvnode.testing.sim.happened import ALL
 
 LARGE = {"more than twelve nodes", "link between partial replicas"}
-TRY_FIRST = {3, 4, 6, 10, 12, 13, 22, 24, 35}
+TRY_FIRST = {5, 16, 18, 23, 27, 31, 36, 39, 40, 43, 52}
 """Seeds that are known to show all other effects. This only saves time: if they miss one, the other seeds follow."""
 
 
