@@ -49,6 +49,7 @@ def one_node(monkeypatch: pytest.MonkeyPatch) -> OneNode:
     return made
 
 
+@pytest.mark.slow
 def test_measures_and_leaves_nothing_behind(one_node: OneNode, capsys: pytest.CaptureFixture[str]) -> None:
     code = main(["bench", "--quick", "--node", "a:1", "--far", "b:1", "--ack", "memory", "--format", "json"])
     rows = json.loads(capsys.readouterr().out)
@@ -59,6 +60,7 @@ def test_measures_and_leaves_nothing_behind(one_node: OneNode, capsys: pytest.Ca
     assert one_node.left == 0
 
 
+@pytest.mark.slow
 def test_people_get_a_table_that_says_where_it_was_measured(
     one_node: OneNode, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -10,6 +10,7 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -188,6 +189,6 @@ class Agreement(RuleBasedStateMachine):
             shutil.rmtree(self.base)
 
 
-TestAgreement = Agreement.TestCase
+TestAgreement = pytest.mark.slow(Agreement.TestCase)
 # Every step opens files: fewer of them than the profile says, in proportion to it.
 TestAgreement.settings = settings(max_examples=settings().max_examples // 2, stateful_step_count=12)

@@ -19,6 +19,8 @@ from kvhouse.testing import HouseNode
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 
+SLOW_CHECKS = ("of_two_agents_on_one_bus_one_drives", "survives_a_restart_of_its_node")
+
 
 @contextmanager
 def house_node() -> Iterator[HouseNode]:
@@ -92,6 +94,11 @@ class AgentBench(ABC):
     def restore_bus(self) -> None: ...
 
 
+def _marked(check: Check) -> Any:
+    speed = pytest.mark.slow if check.__name__ in SLOW_CHECKS else pytest.mark.smoke
+    return pytest.param(check, id=check.__name__, marks=speed)
+
+
 @pytest.mark.anyio
 @pytest.mark.integration
 class AgentContract:
@@ -105,7 +112,7 @@ class AgentContract:
 
     def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
         if "check" in metafunc.fixturenames:
-            metafunc.parametrize("check", self.checks, ids=[check.__name__ for check in self.checks])
+            metafunc.parametrize("check", [_marked(check) for check in self.checks])
 
     @pytest.fixture
     def anyio_backend(self) -> tuple[str, dict[str, Any]]:
@@ -130,6 +137,5 @@ class AgentContract:
         lines = [record.getMessage() for record in caplog.get_records("call")]
         assert [line for line in lines if "you may not" in line or "grants are missing" in line] == []
 
-    @pytest.mark.smoke
     async def test_contract(self, bench: AgentBench, check: Check) -> None:
         await check(bench)
