@@ -350,7 +350,7 @@ class House:
             self.wake(place.name)
             if place.name in self.network.off:
                 self.network.off.remove(place.name)
-                place.boots += 1
+                place.boot()
                 for program in [program for program in self.programs.values() if program.place is place]:
                     await program.start(self._tasks)
 

@@ -20,7 +20,7 @@ from kvagents.framework.kind import AgentKind
 from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import serve
 from kvnode.core.replica import Replica
-from kvnode.data.clock import Clock, running_on
+from kvnode.data.clock import SERVER_WAIT_S, Clock, running_on
 from kvnode.data.system.private_files import write_private
 from kvnode.node.clock import NodeClock
 from kvnode.node.config.model import NodeConfig
@@ -46,8 +46,21 @@ class Place:
         self.clock_error_s = 0.0
         """How far its clock is ahead."""
         self.boots = 0
+        self._booted_at = 0.0
+        self._error_at_boot_s = 0.0
         self._epoch_s: Final = epoch_s
         self._loop: Final = loop
+
+    def boot(self) -> None:
+        """Note that its power is back."""
+        self.boots += 1
+        self._booted_at = self._loop.now
+        self._error_at_boot_s = self.clock_error_s
+
+    def _awaits_time_server(self) -> bool:
+        """Return True if it has just booted with a wrong clock, which nothing has set since."""
+        is_untouched = self.clock_error_s == self._error_at_boot_s
+        return is_untouched and self.clock_error_s != 0 and self._loop.now < self._booted_at + SERVER_WAIT_S
 
     @contextmanager
     def running(self, name: str) -> Iterator[Owner]:
@@ -55,7 +68,10 @@ class Place:
         owner = Owner(name, self.name, self.network)
         loop = self._loop
         clock = Clock(
-            lambda: self._epoch_s + loop.now + self.clock_error_s, partial(loop.slept_s, self.name), lambda: loop.now
+            lambda: self._epoch_s + loop.now + self.clock_error_s,
+            partial(loop.slept_s, self.name),
+            lambda: loop.now,
+            self._awaits_time_server,
         )
         token = OWNER.set(owner)
         try:

@@ -18,6 +18,7 @@ All times are in seconds.
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -39,6 +40,8 @@ SETTLE_S: Final = 3_600.0
 """How long the wall clock must run without a step before it is trusted again."""
 GAP_S: Final = 86_400.0
 """The longest pause between two runs of a program that is believed at once."""
+SERVER_WAIT_S: Final = 300.0
+"""For this long after a boot, a time server may still be expected to answer. A router takes minutes to start."""
 LOOK_S: Final = 1.0
 """The interval for reading the clocks during a wait. The event loop's timers notice neither steps nor suspension."""
 SLOW_LOOK_S: Final = 10.0
@@ -78,6 +81,18 @@ def _system_uptime() -> float:
 def _system_suspended() -> float:
     """Measure the time that this machine has slept. A delay between the two readings makes the result too small."""
     return time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
+
+
+def timesyncd_is_waiting(uptime_s: float, folder: str = "/run/systemd/timesync") -> bool:
+    """Return True if systemd-timesyncd has had no answer since a recent boot.
+
+    The kernel knows this for any time service, but a sandboxed program may not ask it.
+    """
+    return uptime_s < SERVER_WAIT_S and os.path.isdir(folder) and not os.path.exists(f"{folder}/synchronized")
+
+
+def _system_awaits_server() -> bool:
+    return timesyncd_is_waiting(_system_uptime())
 
 
 def suspension_meter(measure: Callable[[], float]) -> Callable[[], float]:
@@ -174,12 +189,14 @@ class Clock:
 
     `wall` returns the time since 1970 UTC, and `suspended` the total time that the machine has slept. The steady clock
     adds that to the event loop's clock, so it follows a loop that runs in virtual time. `uptime` is a steady clock
-    that needs no event loop, for finding steps in any thread.
+    that needs no event loop, for finding steps in any thread. While `awaits_server` returns True, the wall clock may
+    still show the time of a power cut.
     """
 
     wall: Callable[[], float]
     suspended: Callable[[], float] = lambda: 0.0
     uptime: Callable[[], float] | None = None
+    awaits_server: Callable[[], bool] = lambda: False
     _steps: list[StepDetector] = field(default_factory=list, init=False, repr=False, compare=False)
     _lookouts: WeakKeyDictionary[object, dict[float, _Lookout]] = field(
         default_factory=WeakKeyDictionary, init=False, repr=False, compare=False
@@ -284,14 +301,18 @@ class _Current(Clock):
 
 
 _HARDWARE: Final = (
-    Clock(_system_wall, suspension_meter(_system_suspended), _system_uptime)
+    Clock(_system_wall, suspension_meter(_system_suspended), _system_uptime, _system_awaits_server)
     if hasattr(time, "CLOCK_BOOTTIME")
     else Clock(_system_wall, uptime=time.monotonic)
 )
 _HARDWARE.stepped()  # steps count from the start of the process
 _current: Final = ContextVar("clock", default=_HARDWARE)
 
-SYSTEM: Final[Clock] = _Current(lambda: _current.get().wall(), lambda: _current.get().suspended())
+SYSTEM: Final[Clock] = _Current(
+    lambda: _current.get().wall(),
+    lambda: _current.get().suspended(),
+    awaits_server=lambda: _current.get().awaits_server(),
+)
 """The clocks of this machine. Without ``CLOCK_BOOTTIME``, a suspension looks like a step of the wall clock."""
 
 

@@ -20,6 +20,8 @@ class CurrentRun:
     """The remaining steps."""
     step_at: datetime | None = None
     """When the first of them is due."""
+    awaits_time_server: bool = False
+    """True if that time is from before a boot, and may have passed long ago."""
     given: Mapping[str, Any] = field(default_factory=dict)
     """The run's variables, such as ``value`` and ``answer``."""
     done_elsewhere: frozenset[Path] = frozenset()
@@ -42,4 +44,5 @@ class CurrentRun:
         self.done_elsewhere = done
         self.before = {}
         self.is_delayed = False
+        self.awaits_time_server = False
         self.step_at = now + timedelta(seconds=steps[0].wait_s) if steps else None

@@ -106,6 +106,8 @@ class Facts:
         """The computed values that have no result for an :class:`Explained` cause."""
         self.first_date = datetime.fromtimestamp(SET_SINCE_S, UTC)
         """A clock that shows an earlier time was never set, so the time of day is unknown."""
+        self.awaits_time_server = False
+        """True after a boot, while the clock may still show the time of the power cut."""
 
     def take(self, path: Path, fact: Fact, now: datetime) -> None:
         """Record the current value of a path."""

@@ -130,10 +130,11 @@ class Steps:
         run = running.run
         self._questions.receive(running)
         while run.steps and run.step_at is not None:
-            if run.step_at > now:
+            if run.step_at > now or run.awaits_time_server:
                 if not self._ends_early(running, run.steps[0], run.step_at, now):
                     return
                 run.step_at = now
+                run.awaits_time_server = False
                 run.late_by = timedelta()  # what it has waited for is a cause of its own
             step = run.steps.popleft()
             since = run.step_at
