@@ -19,7 +19,12 @@ from kvhouse.testing import HouseNode
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 
-SLOW_CHECKS = ("of_two_agents_on_one_bus_one_drives", "survives_a_restart_of_its_node")
+SLOW_CHECKS = (
+    "ends_in_order_on_sigterm",
+    "survives_a_loss_of_its_bus",
+    "of_two_agents_on_one_bus_one_drives",
+    "survives_a_restart_of_its_node",
+)
 
 
 @contextmanager
