@@ -102,6 +102,8 @@ def twin_houses(bus: str) -> dict[str, Story]:
     houses: dict[str, Story] = {}
     for name in sorted(stories, key=lambda name: (not _date(stories[name]), -_length_s(stories[name]))):
         story = stories[name]
+        if bus != "mqtt" and any(line.startswith("door ") for line in story.building):
+            continue  # only the simulated MQTT device has motors
         costs = {
             names: _length_s(house.beside(story)) - _length_s(house)
             for names, house in houses.items()

@@ -48,8 +48,7 @@ def test_a_fault_changes_nothing(recipe: str, bus: str, fault: str) -> None:
 
 @pytest.mark.proof
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("bus", ["mqtt", "modbus"])
-@pytest.mark.parametrize("names", houses("mqtt"))
+@pytest.mark.parametrize(("names", "bus"), [(names, bus) for bus in ("mqtt", "modbus") for names in houses(bus)])
 def test_no_fault_changes_anything(names: str, bus: str) -> None:
     assert list(twin.findings(houses(bus)[names])) == []
 

@@ -102,7 +102,7 @@ class Story(NamedTuple):
             gaps = [gap for gap in gaps if not any(map(self._is_press, self.beats[gap].lines))]
         if fault.is_blind:
             gaps = [gap for gap in gaps if not self.beats[gap].replaced]
-        faulty = self._inputs(times, gaps, self._named(fault.desk))
+        faulty = self._inputs(times, gaps, self._named(fault.desk), heals_s + SETTLE_S if fault.is_deaf else 0.0)
         periods = []
         for gap, next_gap in zip_longest(gaps, gaps[1:]):
             faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
@@ -119,12 +119,28 @@ class Story(NamedTuple):
         begins_with_input = len(self.beats) > 1 and self.beats[0].gap_s <= CHECK_S
         return list(range(1 if begins_with_input else 0, len(self.beats)))
 
-    def _inputs(self, times: list[float], gaps: Collection[int], desk: str) -> list[tuple[float, str]]:
+    def _inputs(
+        self, times: list[float], gaps: Collection[int], desk: str, deaf_s: float = 0.0
+    ) -> list[tuple[float, str]]:
+        """Return the inputs with their times. In these gaps, people are at `desk`, and devices away for `deaf_s`.
+
+        A split may drop a door's command, or a value that is replaced at once. The story would then be another. So
+        both are given at the lead, and the door's command only once its device is back.
+        """
         inputs = []
         for number, beat in enumerate(self.beats):
             for line in beat.lines:
-                host = desk if number in gaps and self._outlasts_split(line, beat) else self.lead
-                inputs.append((times[number], f"meanwhile {line} on {host}" if line.startswith(_PEOPLE) else line))
+                time = times[number]
+                if not line.startswith(_PEOPLE):
+                    inputs.append((time, line))
+                    continue
+                path = line.split()[1]
+                host = self.lead
+                if number in gaps and self._is_door(path):
+                    time += deaf_s
+                elif number in gaps and path not in beat.replaced:
+                    host = desk
+                inputs.append((time, f"meanwhile {line} on {host}"))
         return inputs
 
     def _is_press(self, line: str) -> bool:
@@ -134,11 +150,9 @@ class Story(NamedTuple):
         is_button = any(f"{path} " in step and "kind: button" in step for step in self.building)
         return verb == "press" or is_wall_switch or is_button
 
-    def _outlasts_split(self, line: str, beat: Beat) -> bool:
-        """A split may drop a door's command, or a value that is replaced at once. The story would then be another."""
-        path = line.split()[1]
+    def _is_door(self, path: str) -> bool:
         door = re.compile(rf"(action|door|pulse) {re.escape(path)} |{re.escape(path)} .*type: door")
-        return path not in beat.replaced and not any(map(door.search, self.building))
+        return any(map(door.search, self.building))
 
     def _named(self, line: str) -> str:
         name, kind = next(filter(None, map(_DEVICE.fullmatch, self.building))).groups()
