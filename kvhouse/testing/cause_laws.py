@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from .causes import ANSWER_S, WANTED, Cause, causes_of, is_confirmed
 from .demands import Demands
-from .journal import Journal
+from .journal import Command, Journal
 from .laws import POLL_S, REACTION_S, _channels, _clear_edges, _edges, _is_allowed
 from .mechanism_laws import ARRIVED, TRAVEL_S
 from .wiring import Channel, Move
@@ -125,7 +125,8 @@ def _ignored_requests(output: Demands) -> Iterator[str]:
     channel = output.channel
     for command in output.commands:
         values = channel.between(command.time, command.time + ANSWER_S)
-        if is_confirmed(output, command) and channel.role != "blind" and command.value not in values:
+        is_reached = command.value in values or _had_it_until_power_cut(output, command)
+        if is_confirmed(output, command) and channel.role != "blind" and not is_reached:
             yield f"{channel.path} was not set to {command.value} at {command.time:.1f} s, although that was done"
     for time, value in _requests(output):
         end = time + REACTION_S
@@ -138,6 +139,15 @@ def _ignored_requests(output: Demands) -> Iterator[str]:
             has_it = all(value in member.between(time, end) for member in members)
         if not (is_written or has_it or _is_reported(output, end)):
             yield f"{channel.path} was not set to {value} at {time:.1f} s, and no error names it"
+
+
+def _had_it_until_power_cut(output: Demands, command: Command) -> bool:
+    """Return True if a device has only just lost its power and the value. Its silence looks like agreement."""
+    for fault in output.route.faults:
+        is_off = fault.kind == "off" and output.channel.device in fault.places and command.time < fault.end
+        if is_off and 0 <= command.time - fault.begin <= REACTION_S:
+            return bool(output.channel.at(fault.begin - 0.01) == command.value)
+    return False
 
 
 def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
