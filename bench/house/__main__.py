@@ -48,7 +48,7 @@ def main() -> int:
     parser.add_argument("--systems", nargs="+", choices=SYSTEMS, metavar="SYSTEM", help=", ".join(SYSTEMS))
     parser.add_argument("--seconds", type=float, default=180, help="the length of the readings (default 180)")
     parser.add_argument("--times", type=int, default=1, help="multiply the devices and the messages by this")
-    parser.add_argument("--baseline", metavar="COMMIT", help="also run kvnode as it was at this commit")
+    parser.add_argument("--baseline", nargs="+", default=[], metavar="COMMIT", help="also run kvnode as it was then")
     options = parser.parse_args()
     if not RELEASE.is_installed:
         parser.error("kvnode runs on Home Assistant's Python: run python -m tests.agents.hass.proof.install first")
@@ -69,13 +69,13 @@ def main() -> int:
     return 0
 
 
-def _installed(names: Sequence[str], baseline: str | None) -> dict[str, Callable[[Job, Path], System]]:
+def _installed(names: Sequence[str], baselines: Sequence[str]) -> dict[str, Callable[[Job, Path], System]]:
     """Install kvnode, and return the constructors of the systems."""
     _say("installing kvnode")
     python = install_working_tree()
     systems = {name: partial(OURS[name], python=python) if name in OURS else OTHERS[name] for name in names}
-    if baseline is not None:
-        systems["baseline"] = partial(Kv, python=install_commit(baseline))
+    for place, commit in enumerate(baselines):
+        systems[commit] = partial(Kv, python=install_commit(commit, f"kvnode-baseline-{place}"))
     return systems
 
 

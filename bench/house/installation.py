@@ -27,12 +27,12 @@ def install_working_tree() -> Path:
     return _install(ROOT, "kvnode")
 
 
-def install_commit(commit: str) -> Path:
-    """Install kvnode as it was at a commit. Returns the interpreter of its environment."""
+def install_commit(commit: str, name: str) -> Path:
+    """Install kvnode as it was at a commit. Returns the interpreter of the environment `name`."""
     archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
     with tempfile.TemporaryDirectory() as source, tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(source)
-        return _install(Path(source), "kvnode-baseline")
+        return _install(Path(source), name)
 
 
 def _install(source: Path, name: str) -> Path:
