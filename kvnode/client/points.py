@@ -284,6 +284,10 @@ class _Waiting:
     def final_result(self, path: Path) -> Result:
         """The result after the wait. A command that is neither answered nor withdrawn may still be carried out."""
         result = self.result(path)
+        last = self._points.last(path)
+        is_of_earlier_lease = path not in self._answered and last is not None and last.dot != str(self._dots[path])
+        if result.outcome is Outcome.DONE and is_of_earlier_lease:  # this one may not have reached the agent
+            return Result(Outcome.SENT, "the renewal of a lease is not confirmed")
         if result.outcome is not Outcome.FAILED or path in self._answered or path in self.given_up():
             return result
         agent = self._sources[path].agent
