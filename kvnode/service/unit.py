@@ -229,7 +229,7 @@ def steward_text(name: str, command: Sequence[str], environment: Mapping[str, ob
 
 def _while_installed(command: Sequence[str]) -> tuple[str, ...]:
     """Return the lines that skip a user's service once the Debian package, which cannot disable it, is removed."""
-    if not command[0].startswith("/opt/kvnode/"):
+    if not command or not command[0].startswith("/opt/kvnode/"):
         return ()
     return ("ConditionPathExists=/opt/kvnode/bin/python",)
 
