@@ -39,24 +39,19 @@ def test_what_nobody_reads_is_dropped_and_counted() -> None:
     reader, end = os.pipe()
     writer = LineWriter(end, lambda count: f"{count} lost")
     writer.write(LONG)
+    first = os.read(reader, 1)  # the thread has taken that line, and is stuck in it
     for number in range(MAX_WAITING_LINES + 50):
         writer.write(f"line {number}")
     assert not writer.flush(0)
-    assert 49 <= writer.dropped <= 51, "the thread may have taken a line or two by now"
-    dropped = writer.dropped
-    first = os.read(reader, len(LONG))
+    assert writer.dropped == 50
     while len(first) < len(LONG) + 1:
         first += os.read(reader, len(LONG) + 1 - len(first))
     assert writer.flush(WAIT_S)
     writer.write("later")
     writer.close(WAIT_S)
     os.close(end)
-    rest = everything(reader)
-    assert rest == [
-        *(f"line {number}" for number in range(MAX_WAITING_LINES + 50 - dropped)),
-        f"{dropped} lost",
-        "later",
-    ]
+    kept = [f"line {number}" for number in range(MAX_WAITING_LINES)]
+    assert everything(reader) == [*kept, "50 lost", "later"]
 
 
 def test_the_end_does_not_wait_for_who_does_not_read() -> None:
