@@ -45,6 +45,8 @@ class _Selector(selectors.DefaultSelector):
         super().__init__()
         self._loop: Final = loop
         self._turns = 0
+        self._foreign_workers = _busy_workers()
+        """The threads that are still busy for another loop. All loops of a process may share one pool."""
 
     def select(self, timeout: float | None = None) -> _Ready:
         loop = self._loop
@@ -77,10 +79,17 @@ class _Selector(selectors.DefaultSelector):
         return ready
 
     def _thread_is_working(self) -> bool:
-        if threading.active_count() == 1:
-            return False
-        workers: list[Any] = [one for one in threading.enumerate() if getattr(one, "loop", None) is self._loop]
-        return any(worker.queue.unfinished_tasks for worker in workers)
+        busy = _busy_workers()
+        self._foreign_workers &= busy
+        return bool(busy - self._foreign_workers)
+
+
+def _busy_workers() -> set[threading.Thread]:
+    """Return the worker threads of anyio that have a job. anyio has no public way to ask."""
+    if threading.active_count() == 1:
+        return set()
+    workers: list[Any] = [thread for thread in threading.enumerate() if thread.name == "AnyIO worker thread"]
+    return {worker for worker in workers if worker.queue.unfinished_tasks}
 
 
 class _NumberedTask(asyncio.Task[Any]):
