@@ -18,7 +18,7 @@ from kvagents.framework.toolbox.followed_clock import FollowedClock
 from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.clock import CLOCK, SYSTEM
+from kvnode.data.clock import CLOCK, LOOK_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as DOUBT_S
 from kvnode.data.errors import Severity
 
@@ -82,7 +82,9 @@ class Runner:
                     await tree.wait(await self._publish(now, has_jumped))
 
     async def _wait_for_clock(self) -> None:
-        """Wait while the clock is not set, and for up to an hour while it is behind what the calendar has written."""
+        """Wait for the time server, for a set clock, and for up to an hour while that is behind the last write."""
+        while SYSTEM.is_set() and SYSTEM.awaits_server():  # usual after a boot, and so no error
+            await SYSTEM.wait(anyio.Event(), LOOK_S)
         top = self._calendar.dest
         give_up = SYSTEM.steady() + DOUBT_S
         times = [one.time for path, one in self._tree.entries.items() if path.is_below(top)]

@@ -173,6 +173,8 @@ class _Runner:
         if spec.at and not SYSTEM.is_set():
             due = record.due(replace(spec, at=()), now)
             waiting = "the times of at wait"
+        elif spec.at and SYSTEM.awaits_server():
+            due = record.due(replace(spec, at=()), now)
         elif SYSTEM.doubt_s() and checked is not None:
             if record.skip_missed(spec, now):
                 waiting = "the run that it skipped does not count as missed yet"

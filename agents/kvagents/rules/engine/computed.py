@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine.facts import Explained, Facts, Undecided, Unknown
+from kvagents.rules.engine.lateness import lateness
 from kvagents.rules.engine.running import Running, Trouble
 from kvnode.client import ABSENT
 from kvnode.data.literals import MISFIT, Misfit
@@ -39,5 +40,6 @@ def compute(running: Running, facts: Facts, outputs: Outputs, now: datetime) -> 
         previous = running.computed.get(write.path, ABSENT if in_tree is None else in_tree)
         if value != previous:
             running.computed[write.path] = value
+            facts.own_writes.note_due(write.path, value, now - lateness(running, facts, timedelta(), now), now)
             outputs.write(running, write.path, value, running.rule.author)
             outputs.chains.note(write.path, (*running.chain, running.rule.name), now)

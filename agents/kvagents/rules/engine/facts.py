@@ -23,6 +23,7 @@ from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true
 from kvnode.data.sources import Quality
 
 NOT_SET: Final = "the clock has not been set"
+AWAITS_SERVER: Final = "the host has just booted, and waits for its time server"
 UNRECORDED: Final = "not recorded for the whole period yet"
 _OF_CAUSE: Final = ("value", "old")
 _TIME_VALUES: Final[Mapping[str, Callable[[Place, datetime], Any]]] = {
@@ -183,15 +184,25 @@ class Facts:
         names = () if rule.only_if is None else rule.only_if.used
         return any(fact.trouble == UNRECORDED for fact in self.of_names(rule, names, now).values())
 
+    def check_clock(self, rule: Rule, now: datetime) -> None:
+        """Raise Unknown unless the rule may go by the time of day. A lamp can be put right later, but a door cannot."""
+        if now < self.first_date:
+            raise Unknown(NOT_SET)
+        if self.awaits_time_server and rule.moves_doors and not rule.is_safety:
+            raise Undecided(AWAITS_SERVER)
+
     def week(self, rule: Rule, path: Path, now: datetime) -> tuple[Fact, InForce | None]:
         """Return what a week reads as, and its present slot if it has one."""
         fact = self[path]
         if fact.trouble:
             return fact, None
-        if now < self.first_date:
-            return Fact(trouble=Quality.FAULT, reason=NOT_SET), None
         try:
+            self.check_clock(rule, now)
             slot = in_force(checked_week(rule, path, fact.value), now, rule.place.zone)
+        except Undecided as error:
+            return Fact(trouble=Quality.UNKNOWN, reason=str(error)), None
+        except Unknown as error:
+            return Fact(trouble=Quality.FAULT, reason=str(error)), None
         except Misfit as error:
             return replace(fact, trouble=Quality.FAULT, reason=str(error)), None
         return replace(fact, value=slot.value, time=max(slot.since, fact.time or slot.since)), slot
@@ -244,8 +255,8 @@ class Facts:
             if expression.is_tolerant and any(fact.trouble == Quality.UNKNOWN for fact in facts.values()):
                 raise Undecided(str(doubt))  # an agent that is starting has not lost its devices
             facts = {name: fact for name, fact in facts.items() if not fact.trouble}
-        if now < self.first_date and TIME_NAMES.intersection(expression.used) - rule.inputs.keys():
-            raise Unknown(NOT_SET)
+        if not TIME_NAMES.isdisjoint(expression.used - rule.inputs.keys()):
+            self.check_clock(rule, now)
         values: dict[str, Any] = {**CONSTANTS, **UNANSWERED, **given}
         if (source := rule.source(given)) is not None and source in rule.domains:
             domain = rule.domains[source]

@@ -24,6 +24,12 @@ class OwnWrite(NamedTuple):
     author: str
 
 
+class _Overdue(NamedTuple):
+    value: Any
+    time: datetime
+    late_by: timedelta
+
+
 class OwnWrites:
     """A rule sees its writes from its next step on. Other rules see them from the next trigger on.
 
@@ -33,6 +39,7 @@ class OwnWrites:
     def __init__(self) -> None:
         self._private: Final[dict[Path, dict[Path, OwnWrite]]] = {}
         self._shared: Final[OrderedDict[Path, OwnWrite]] = OrderedDict()
+        self._overdue: Final[dict[Path, _Overdue]] = {}
 
     def __contains__(self, path: Path) -> bool:
         return path in self._shared
@@ -52,6 +59,20 @@ class OwnWrites:
             self._shared.pop(path, None)
             if value is not ABSENT:
                 self._shared[path] = OwnWrite(value, now, rule.author)
+
+    def note_due(self, path: Path, value: Any, due: datetime, now: datetime) -> None:
+        """Record when a value or an event was `due`, so that it does not pass for a new cause in the next rule."""
+        if now - due > KEPT_FOR:
+            self._overdue[path] = _Overdue(value, now, now - due)
+        else:
+            self._overdue.pop(path, None)
+
+    def late_by(self, path: Path, value: Any, time: datetime) -> timedelta:
+        """Return how late a rule was with the value that a path got at `time`."""
+        overdue = self._overdue.get(path)
+        if overdue is None or overdue.value != value or abs(time - overdue.time) > KEPT_FOR:
+            return timedelta()
+        return overdue.late_by
 
     def on_change(self, path: Path, author: str) -> None:
         """Note a new write in the tree. One by these rules may be older than their last."""

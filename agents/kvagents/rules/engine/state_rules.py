@@ -21,7 +21,8 @@ from functools import partial
 from typing import Final
 
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.engine.facts import INPUT_CODES, NOT_SET, Facts, Undecided, Unknown
+from kvagents.rules.engine.facts import INPUT_CODES, Facts, Undecided, Unknown
+from kvagents.rules.engine.lateness import LOOK_BACK, lateness
 from kvagents.rules.engine.loop_guard import LoopGuard
 from kvagents.rules.engine.repeats import Repeats
 from kvagents.rules.engine.running import UNKNOWN_FOR, Running, Trouble
@@ -29,9 +30,6 @@ from kvagents.rules.engine.state import State
 from kvagents.rules.engine.steps import Steps
 from kvagents.rules.parsing.rule import Earlier, Rule, Send, Write
 from kvnode.core.path import Path
-
-LOOK_BACK: Final = timedelta(minutes=2)
-"""An edge that is this old is too old for any door."""
 
 
 class StateRules:
@@ -71,7 +69,7 @@ class StateRules:
         if now < ends_at:
             running.timers.delay_ends_at = ends_at
         elif self._guard.may_run(running, now):
-            late_by = self._lateness(running, ends_at - state.waits, now)
+            late_by = lateness(running, self._facts, ends_at - state.waits, now)
             why = running.cause if wanted else running.reason
             self.set_active(running, wanted, why, now, late_by=late_by)
 
@@ -133,32 +131,10 @@ class StateRules:
 
     def _is_during(self, running: Running, now: datetime) -> bool:
         """Return True inside a span of ``during``, and set the timer for the next start or end. Raises Unknown."""
-        if now < self._facts.first_date:
-            raise Unknown(NOT_SET)
+        self._facts.check_clock(running.rule, now)
         spans = [span.look(now, running.rule.place) for span in running.rule.during]
         running.timers.schedule_at = min((edge for _, edge in spans if edge is not None), default=None)
         return any(is_inside for is_inside, _ in spans)
-
-    def _lateness(self, running: Running, delay: timedelta, now: datetime) -> timedelta:
-        """Return at least how long ago a rule that moves doors should have begun or ended, as after an outage."""
-        rule = running.rule
-        has_never_acted = running.is_new and running.state.since is None
-        if running.unsure_until is not None and (unknown_age := running.unknown_age(now - delay)):
-            return unknown_age
-        if not rule.moves_doors or has_never_acted:
-            return timedelta()
-        follows_clock = running.timers.clock_at is not None or bool(rule.recent)
-        if follows_clock and not running.was_away:
-            return timedelta()
-        horizon = now - delay - LOOK_BACK
-        changes = [fact.time for fact in self._facts.of_names(rule, running.names(), now).values()]
-        for span in rule.during:
-            edge = span.look(horizon, rule.place)[1]
-            while edge is not None and edge <= now:
-                changes.append(edge)
-                edge = span.look(edge, rule.place)[1]
-        changed_at = max(filter(None, (horizon, rule.written, *changes)))
-        return max(now - delay - changed_at, timedelta())
 
     def _on_inputs_lost(self, running: Running, error: Unknown, now: datetime) -> None:
         """Let ``for`` and ``linger`` run on, but start nothing. An active rule lapses if its inputs stay away."""

@@ -24,6 +24,7 @@ from kvagents.rules.engine.acts import Act, Acts
 from kvagents.rules.engine.branches import certain_steps, choose_case
 from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.facts import Facts, Unknown
+from kvagents.rules.engine.lateness import lateness_of_until
 from kvagents.rules.engine.running import Running, Trouble
 from kvagents.rules.engine.state import MAX_RUNS, PendingSteps
 from kvagents.rules.engine.tracing import trace
@@ -131,11 +132,12 @@ class Steps:
         self._questions.receive(running)
         while run.steps and run.step_at is not None:
             if run.step_at > now or run.awaits_time_server:
-                if not self._ends_early(running, run.steps[0], run.step_at, now):
+                late_by = self._reached_ago(running, run.steps[0], run.step_at, now)
+                if late_by is None:
                     return
                 run.step_at = now
                 run.awaits_time_server = False
-                run.late_by = timedelta()  # what it has waited for is a cause of its own
+                run.late_by = late_by  # what it has waited for is a cause of its own
             step = run.steps.popleft()
             since = run.step_at
             run.is_delayed |= step.wait_s > 0
@@ -192,15 +194,16 @@ class Steps:
         ]
         self.undo(running, now, except_for=doors)
 
-    def _ends_early(self, running: Running, step: Step, due: datetime, now: datetime) -> bool:
-        """Return True if a step's ``until`` ends its wait early."""
+    def _reached_ago(self, running: Running, step: Step, due: datetime, now: datetime) -> timedelta | None:
+        """Return how long ago a step's ``until`` has ended its wait, or None if the wait goes on."""
         if step.until is None:
-            return False
+            return None
         since = due - timedelta(seconds=step.wait_s) if running.run.is_delayed else running.began_at(now)
         try:
-            return self._facts.is_reached(running.rule, step.until, since, now, running.run.given)
+            is_reached = self._facts.is_reached(running.rule, step.until, since, now, running.run.given)
         except Unknown:
-            return False
+            return None
+        return lateness_of_until(running, self._facts, step, since, now) if is_reached else None
 
     def save_progress(self, running: Running, now: datetime) -> None:
         """Record the remaining steps in the rule's state, with the values that would undo the run."""

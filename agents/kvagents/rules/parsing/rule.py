@@ -347,6 +347,12 @@ class Rule:
         return any(write.habits.opens_a_way or write.habits.kind == "lock" for write in self.writes)
 
     @cached_property
+    def may_lead_to_doors(self) -> bool:
+        """True if it moves doors, or sends an event or sets a plain value for which another rule might."""
+        acts = (act for step in (*self.do, *self.otherwise) for act in step.acts)
+        return self.moves_doors or any(isinstance(act, Send) or act.command == act.path for act in acts)
+
+    @cached_property
     def asks_at(self) -> tuple[Path, ...]:
         """The paths to which it sends messages with buttons."""
         sends = (act for step in (*self.do, *self.otherwise) for act in step.acts if isinstance(act, Send))
