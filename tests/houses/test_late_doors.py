@@ -30,19 +30,21 @@ RULES = [
 ]
 
 
-def house_with_rule(rule: str) -> str:
+def house_with_rule(rule: str, hosts: tuple[str, ...] = ("pi",)) -> str:
+    """The rules run on the first host, and the car's sensor is on the last."""
     return f"""
-        hosts pi
+        hosts {" ".join(hosts)}
         device bus mqtt on pi
         door home.garage on bus
-        contact home.car on bus
+        device box modbus on {hosts[-1]}
+        contact home.car on box
         entry home.go false
         entry agent.rules.house.arrival {{in: home, compute: {{arrived: car and go}}}}
         entry home.flag false
         entry agent.rules.house.tell {{in: home, while: arrived, do: {{flag: true, event: {{home.news: here}}}}}}
         entry agent.rules.house.open {{in: home, zone: UTC, {rule}}}
         agent rules house on pi
-        run 9 s
+        run 16 s
         set home.go true
         run 2 s
     """
@@ -72,4 +74,19 @@ def test_an_arrival_after_a_restart_opens_the_door(rule: str) -> None:
         turn home.car true
         run 10 s
         expect 1 writes to home.garage
+    """)
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_an_old_arrival_beyond_a_split_opens_no_door(rule: str) -> None:
+    play(f"""
+        {house_with_rule(rule, ("pi", "shed"))}
+        split off shed box
+        run 1 s
+        turn home.car true
+        run 100 s
+        heal
+        run 15 s
+        expect home.car = true on pi
+        expect 0 writes to home.garage
     """)

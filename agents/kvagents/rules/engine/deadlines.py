@@ -52,7 +52,7 @@ def shift(running: Running, step: ClockStep) -> None:
         if isinstance(mark, datetime):
             state.edges[key] = step.deadline(mark)
     if step.is_first_setting and running.phase is Phase.STEADY:
-        running.phase = Phase.CATCHING_UP
+        running.phase = Phase.CLOCK_SET
     running.foreign_runs.clear()
     if state.done is not None and running.done_ahead is not None and running.done_ahead <= now:
         state.done = max(state.done, running.done_ahead)

@@ -7,11 +7,12 @@ That also applies if one rule tells another of the car, by a value or an event.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
-from kvagents.rules.engine.facts import Facts
-from kvagents.rules.engine.running import Running
+from kvagents.rules.engine.facts import Fact, Facts, Unknown, time_values
+from kvagents.rules.engine.running import Phase, Running
 from kvagents.rules.parsing.rule import CONSTANTS, Edge, Rule, Step
 from kvnode.core.path import Path
 
@@ -22,13 +23,14 @@ LOOK_BACK: Final = timedelta(minutes=2)
 def lateness(running: Running, facts: Facts, delay: timedelta, now: datetime) -> timedelta:
     """Return at least how long ago a rule should have acted. `delay` is its ``for`` or ``linger``."""
     rule = running.rule
-    has_never_acted = rule.is_state and running.is_new and running.state.since is None
+    is_first_look = running.is_new and running.phase is Phase.STARTING
     if running.unsure_until is not None and (unknown_age := running.unknown_age(now - delay)):
         return unknown_age
-    if not rule.may_lead_to_doors or has_never_acted:
+    if not rule.may_lead_to_doors or is_first_look:
         return timedelta()
-    follows_clock = running.timers.clock_at is not None or bool(rule.recent)
-    if follows_clock and not running.was_away:
+    if rule.recent and not running.was_away:  # a mean changes with time alone
+        return timedelta()
+    if rule.clock_conditions and _is_changed_by_clock(rule, facts, now - delay, now):
         return timedelta()
     horizon = now - delay - LOOK_BACK
     changes = _change_times(rule, running.names(), facts, now)
@@ -58,6 +60,22 @@ def lateness_of_until(running: Running, facts: Facts, step: Step, since: datetim
         return timedelta()
     changed_at = max(_change_times(rule, step.until.used, facts, now), default=now)
     return max(now - max(changed_at, since), timedelta())
+
+
+def _is_changed_by_clock(rule: Rule, facts: Facts, since: datetime, now: datetime) -> bool:
+    """Return True if the present inputs would have given another result at the last check before `since`.
+
+    The clock is checked at each full minute.
+    """
+    last_check = since.replace(second=0, microsecond=0) - timedelta(minutes=1)
+    for condition in rule.clock_conditions:
+        then = time_values(rule.place, condition.used - rule.inputs.keys(), last_check)
+        earlier_clock = {name: Fact(value) for name, value in then.items()}
+        with suppress(Unknown):
+            earlier = facts.evaluate(rule, condition, now, {}, instead=earlier_clock)
+            if earlier != facts.evaluate(rule, condition, now, {}):
+                return True
+    return False
 
 
 def _change_times(rule: Rule, names: Iterable[str], facts: Facts, now: datetime) -> list[datetime]:

@@ -172,7 +172,9 @@ class StateRules:
             return
         self._outputs.end(running, rule.devices.keys() - given_up)
         if any(_waits_for_inputs(state, act) for step in rule.otherwise for act in step.acts):
-            self._steps.start(running, "else", running.reason, now, {}, only=partial(_waits_for_inputs, state))
+            late_by = lateness(running, self._facts, timedelta(seconds=rule.linger_s), now)
+            only = partial(_waits_for_inputs, state)
+            self._steps.start(running, "else", running.reason, now, {}, only=only, late_by=late_by)
 
     def _given_up(self, rule: Rule) -> set[Path]:
         """Return the devices that a rule gives up with its inputs: those that its ``else`` or another rule sets."""

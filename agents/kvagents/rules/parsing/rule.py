@@ -377,6 +377,14 @@ class Rule:
         return tuple(expressions_in([self.condition, self.until, self.only_if, *self.waits, *self.branches, *values]))
 
     @cached_property
+    def clock_conditions(self) -> tuple[Expression, ...]:
+        """The conditions and computed values that use the clock or the sun."""
+        own = self.expressions if self.computes else (self.condition, self.until, self.only_if)
+        conditions = (*own, *(edge.condition for edge in self.edges))
+        time_names = TIME_NAMES - self.inputs.keys()
+        return tuple(condition for condition in conditions if condition is not None and condition.used & time_names)
+
+    @cached_property
     def waits(self) -> tuple[Expression, ...]:
         """The conditions that its steps wait for."""
         return tuple(step.until for step in (*self.do, *self.otherwise) if step.until is not None)
