@@ -72,7 +72,7 @@ class Unknown(Exception):
 
 
 class Undecided(Unknown):
-    """The quality of the inputs is not known yet, which is not an error."""
+    """The quality of the inputs or the time of day is not known yet, which is not an error."""
 
     code = "undecided"
 

@@ -1,4 +1,4 @@
-"""Lets rules read their own writes before the node has confirmed them. Pure."""
+"""Lets rules read their own writes before the node has confirmed them, and learn which came late. Pure."""
 
 from __future__ import annotations
 
