@@ -18,7 +18,6 @@ All times are in seconds.
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -30,6 +29,7 @@ from weakref import WeakKeyDictionary
 
 import anyio
 
+from kvnode.data.system.time_source import TimeSource, kernel_max_error_us, time_source
 from kvnode.data.system.wakeup import Wakeup
 
 SET_SINCE_S: Final = 1_735_689_600
@@ -47,6 +47,7 @@ LOOK_S: Final = 1.0
 SLOW_LOOK_S: Final = 10.0
 CLOCK: Final = "clock"
 """The error code for work that waits for the clock."""
+AWAITS_SERVER: Final = "the host has just booted, and waits for its time server"
 _NOISE_S: Final = 0.1
 
 
@@ -83,16 +84,15 @@ def _system_suspended() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
 
 
-def timesyncd_is_waiting(uptime_s: float, folder: str = "/run/systemd/timesync") -> bool:
-    """Return True if systemd-timesyncd has had no answer since a recent boot.
-
-    The kernel knows this for any time service, but a sandboxed program may not ask it.
-    """
-    return uptime_s < SERVER_WAIT_S and os.path.isdir(folder) and not os.path.exists(f"{folder}/synchronized")
+def system_time_source() -> TimeSource:
+    """Return the reason to believe this machine's wall clock."""
+    return time_source(_system_wall(), kernel_max_error_us())
 
 
 def _system_awaits_server() -> bool:
-    return timesyncd_is_waiting(_system_uptime())
+    if _system_uptime() >= SERVER_WAIT_S:
+        return False
+    return system_time_source() is TimeSource.NONE
 
 
 def suspension_meter(measure: Callable[[], float]) -> Callable[[], float]:

@@ -19,7 +19,6 @@ from kvnode.data.clock import (
     StepDetector,
     running_on,
     suspension_meter,
-    timesyncd_is_waiting,
 )
 from tests.support.clocks import DAY_S, START_S, YEAR_S, Machine
 from tests.support.loops import anyio_backend
@@ -153,11 +152,3 @@ async def test_waiting_tasks_share_one_look_at_the_clock(monkeypatch: pytest.Mon
         await enough.wait()
         tasks.cancel_scope.cancel()
     assert sum(task is not None for task in readings) == 101
-
-
-def test_a_time_server_is_awaited_only_while_timesyncd_has_had_no_answer(tmp_path) -> None:
-    assert not timesyncd_is_waiting(30, str(tmp_path / "not running"))
-    assert timesyncd_is_waiting(30, str(tmp_path))
-    assert not timesyncd_is_waiting(301, str(tmp_path))
-    (tmp_path / "synchronized").touch()
-    assert not timesyncd_is_waiting(30, str(tmp_path))

@@ -17,13 +17,12 @@ from kvagents.rules.parsing.rule import CAUSE, CONSTANTS, FIELD, TIME_NAMES, UNA
 from kvagents.rules.parsing.weeks import checked_week
 from kvnode.core.path import Path
 from kvnode.data._weeks import InForce, in_force
-from kvnode.data.clock import SET_SINCE_S
+from kvnode.data.clock import AWAITS_SERVER, SET_SINCE_S
 from kvnode.data.kinds import weighted_mean
 from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true
 from kvnode.data.sources import Quality
 
 NOT_SET: Final = "the clock has not been set"
-AWAITS_SERVER: Final = "the host has just booted, and waits for its time server"
 UNRECORDED: Final = "not recorded for the whole period yet"
 _OF_CAUSE: Final = ("value", "old")
 _TIME_VALUES: Final[Mapping[str, Callable[[Place, datetime], Any]]] = {
