@@ -46,6 +46,7 @@ class SimulatedDevice(Program):
         """The content of its agent's secrets file."""
         self.refuses = False
         self.garbles = False
+        self.sleeps = False
         self.habit = ""
         """An MQTT device `loses` every other command, `lags` behind them, `stutters` its old state first, or
         `jams` its doors.
@@ -88,6 +89,10 @@ class SimulatedDevice(Program):
         """Change an input, or operate the wall switch of an output. Raises ValueError."""
         if self.is_running or channel.role not in ("relay", "action", "setpoint"):
             self.record(channel, value, "hand")
+
+    def wake(self) -> None:
+        """Stop sleeping."""
+        self.sleeps = False
 
     def _keep_state(self) -> None:
         for channel in self.channels:

@@ -379,10 +379,12 @@ class House:
         for device in self.devices.values():
             device.refuses = device.garbles = False
             device.habit = ""
+            device.wake()
         for host in self.nodes:
             self.fill_disk(host, is_full=False)
         for place in self.places.values():
             place.clock_error_s = 0.0
+            place.has_time_server = True
             await self.power_on(place.name)
         for name in self.programs:
             await self.start(name)

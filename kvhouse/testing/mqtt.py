@@ -50,6 +50,8 @@ class Mqtt(SimulatedDevice):
 
     A relay of the kind ``lock`` is slow. A setpoint of the kind ``brightness`` switches on the relay above it, and is
     reported one step off. An alarm sends each change once, without retaining it, and not at all while it is offline.
+    While the device `sleeps`, it sends only the changes of its contacts and doors, as a battery sensor does. It does
+    not repeat them when it reconnects.
     """
 
     kind = "mqtt"
@@ -168,6 +170,14 @@ class Mqtt(SimulatedDevice):
             self._report(one)
             self._mechanisms.update_groups(one)
 
+    def wake(self) -> None:
+        """Stop sleeping, and publish the states that it has kept back."""
+        if self.sleeps:
+            for channel in self.channels:
+                if channel.role in ("contact", "door"):
+                    self._report(channel)
+        super().wake()
+
     def _report(self, channel: Channel, value: Any = None) -> None:
         self._unsent.append((channel, value))
         self._news.set()
@@ -187,7 +197,8 @@ class Mqtt(SimulatedDevice):
         with suppress(ClientError):
             await client.subscribe([Subscription(f"{self.name}/+/set", qos=1)])
             self._unsent = []
-            await publish([(channel, None) for channel in self.channels if channel.role != "alarm"])
+            silent = ("alarm", "contact", "door") if self.sleeps else ("alarm",)
+            await publish([(channel, None) for channel in self.channels if channel.role not in silent])
             await client.publish(Publish(self._online, b"online", retain=True))
             while True:
                 with anyio.move_on_after(POLL_S):

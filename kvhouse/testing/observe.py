@@ -41,6 +41,8 @@ def faults_of(house: House) -> set[tuple[str, frozenset[str], str]]:
         "disk": [name for name, node in house.nodes.items() if node.disk.failure is not None],
         "refuses": [name for name, device in house.devices.items() if device.refuses],
         "radio": [name for name, device in house.devices.items() if device.habit],
+        "sleeps": [name for name, device in house.devices.items() if device.sleeps],
+        "no time server": [name for name, place in house.places.items() if not place.has_time_server],
         "garbles": [name for name, device in house.devices.items() if device.garbles],
     }
     cuts = {("loud cut" if network.is_loud(pair) else "cut", pair, "") for pair in network.cuts}

@@ -34,6 +34,9 @@ from . import trust
 from .loop import VirtualLoop
 from .network import HOST, OWNER, Owner, Surroundings
 
+FIRST_ANSWER_S: Final = 5.0
+"""The time from a boot until a time server within reach has answered."""
+
 
 class Place:
     """A host or a device. `epoch_s` is the true time at which the event loop's clock shows 0."""
@@ -45,8 +48,11 @@ class Place:
         self.address: Final = f"{HOST}:{self.port}"
         self.clock_error_s = 0.0
         """How far its clock is ahead."""
+        self.has_time_server = True
+        """False while its time server cannot be reached. A wrong clock implies that too."""
         self.boots = 0
-        self._booted_at = 0.0
+        self._booted_at: float | None = None
+        """The time of its last boot, until its time server has answered."""
         self._error_at_boot_s = 0.0
         self._epoch_s: Final = epoch_s
         self._loop: Final = loop
@@ -58,9 +64,14 @@ class Place:
         self._error_at_boot_s = self.clock_error_s
 
     def _awaits_time_server(self) -> bool:
-        """Return True if it has just booted with a wrong clock, which nothing has set since."""
-        is_untouched = self.clock_error_s == self._error_at_boot_s
-        return is_untouched and self.clock_error_s != 0 and self._loop.now < self._booted_at + SERVER_WAIT_S
+        """Return True if it has just booted, and nothing has set its clock since. It cannot know if that is right."""
+        if self._booted_at is None:
+            return False
+        uptime_s = self._loop.now - self._booted_at
+        is_confirmed = self.has_time_server and not self.clock_error_s and uptime_s >= FIRST_ANSWER_S
+        if is_confirmed or self.clock_error_s != self._error_at_boot_s or uptime_s >= SERVER_WAIT_S:
+            self._booted_at = None
+        return self._booted_at is not None
 
     @contextmanager
     def running(self, name: str) -> Iterator[Owner]:

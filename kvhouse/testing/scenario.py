@@ -449,9 +449,13 @@ class _Player:
         async with self._house.client(host) as kv:
             await kv.batch([Put(f"bulk.{number}", f"{self._house.age_s:1000}") for number in range(int(size))])
 
-    @_step("NAME (refuses|garbles)")
+    @_step("NAME (refuses|garbles|sleeps)")
     async def _misbehave(self, name: str, how: str) -> None:
         setattr(self._house.device(name), how, True)
+
+    @_step("NAME wakes")
+    async def _wake_device(self, name: str) -> None:
+        self._house.device(name).wake()
 
     @_step("NAME (loses|lags|stutters|jams)")
     async def _have_habit(self, name: str, habit: str) -> None:
@@ -496,6 +500,10 @@ class _Player:
     async def _clock(self, host: str, shown: str) -> None:
         now = self._house.now
         self._house.place(host).clock_error_s = ((now if shown == "right" else _moment(shown)) - now).total_seconds()
+
+    @_step("time server of NAME is (away|back)")
+    async def _time_server(self, host: str, state: str) -> None:
+        self._house.place(host).has_time_server = state == "back"
 
     @_step("mend")
     async def _mend(self) -> None:

@@ -63,6 +63,8 @@ class Result:
     took: Any = None
     is_retried: bool = field(default=False, compare=False)
     """True if it has failed because the device is out of reach, and the agent goes on trying for ``command_age``."""
+    is_unsent: bool = field(default=False, compare=False)
+    """True for a door's command that has certainly not reached the door."""
 
     @property
     def is_open(self) -> bool:
@@ -111,6 +113,8 @@ class Last:
         more = {"message": result.message or None, "took": result.took, "holder": self.holder}
         if result.is_retried:
             more["retried"] = True
+        if result.is_unsent:
+            more["unsent"] = True
         return {"dot": self.dot, "outcome": str(result.outcome)} | {k: v for k, v in more.items() if v is not None}
 
     @classmethod
@@ -120,7 +124,11 @@ class Last:
         if not isinstance(last, dict) or last.get("outcome") not in tuple(Outcome):
             return None
         result = Result(
-            Outcome(last["outcome"]), str(last.get("message", "")), last.get("took"), bool(last.get("retried"))
+            Outcome(last["outcome"]),
+            str(last.get("message", "")),
+            last.get("took"),
+            is_retried=bool(last.get("retried")),
+            is_unsent=bool(last.get("unsent")),
         )
         holder = last.get("holder")
         return cls(str(last.get("dot")), result, holder if isinstance(holder, str) else None)

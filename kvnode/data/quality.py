@@ -1,15 +1,16 @@
 """The judge: how far a value can be trusted, why, and since when. Pure.
 
 It weighs the value's age, its source, and the status of the source's agent. The status lists under ``down`` the
-configuration entries whose readings cannot be trusted.
+configuration entries whose readings cannot be trusted, and under ``remembered`` those whose devices have not reported
+since a boot or a loss.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Any, Final, Protocol, Self
+from typing import Any, Final, NamedTuple, Protocol, Self
 
 from kvnode.core.path import Path
 from kvnode.data.text.times import rfc3339
@@ -62,16 +63,24 @@ class Version(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """A quality. All but ``fresh`` have a `reason`, and a time `since` which they apply if that is known."""
+    """A quality. All but ``fresh`` have a `reason`, and a time `since` which they apply if that is known.
+
+    A value is *remembered* if its device has not reported since an outage, which ended at `remembered_since`.
+    """
 
     quality: Quality
     reason: str = ""
     since: datetime | None = None
+    remembered_since: datetime | None = None
 
     @property
     def is_fresh(self) -> bool:
         """True if the value can be acted on."""
         return self.quality is Quality.FRESH
+
+    def remembered(self, since: datetime | None) -> Verdict:
+        """Return it for a value that is remembered `since` a time. None changes nothing."""
+        return self if since is None else replace(self, remembered_since=since)
 
     def row(self) -> dict[str, Any]:
         """Return the fields that scripts and pages get."""
@@ -80,6 +89,8 @@ class Verdict:
             row["reason"] = self.reason
         if self.since is not None:
             row["since"] = rfc3339(self.since)
+        if self.is_fresh and self.remembered_since is not None:
+            row["remembered"] = rfc3339(self.remembered_since)
         return row
 
     def __str__(self) -> str:
@@ -87,6 +98,29 @@ class Verdict:
 
 
 FRESH: Final = Verdict(Quality.FRESH)
+
+
+class Remembered(NamedTuple):
+    """A row of a status: the readings at and below an entry, or of that one alone, are remembered `since` a time."""
+
+    path: Path
+    since: datetime
+    is_alone: bool = False
+
+    def value(self) -> dict[str, Any]:
+        """Return the row as it is stored."""
+        row = {"path": self.path, "since": self.since}
+        return row | {"alone": True} if self.is_alone else row
+
+
+def can_be_remembered(source: Source) -> bool:
+    """Return False for events, which have no state, and for points that are not in everyday use."""
+    return not source.event and source.kind != "button" and source.category is None
+
+
+def is_loss(code: str, severity: Severity) -> bool:
+    """Return True for an error during which the devices of its entry may change unseen."""
+    return severity >= Severity.ERROR and code not in _FAULTS
 
 
 def down_of(errors: Iterable[ErrorRecord]) -> dict[Path, Verdict]:
@@ -128,6 +162,7 @@ class AgentStatus:
 
     entry: Mapping[str, Any]
     down: Mapping[Path, Verdict] | None
+    remembered: Mapping[Path, Remembered] = field(default_factory=dict)
 
     @classmethod
     def from_value(cls, value: Any) -> Self | None:
@@ -142,7 +177,18 @@ class AgentStatus:
             if isinstance(row, dict) and isinstance(row.get("path"), Path):
                 quality = next((one for one in _OF_ENTRIES if row.get("quality") == one), Quality.LOST)
                 down[row["path"]] = Verdict(quality, str(row.get("reason", "")), _time(row, "since"))
-        return cls(value, down)
+        return cls(value, down, _remembered_in(value))
+
+    def remembered_since(self, source: Source) -> datetime | None:
+        """Return when the outage has ended since which a point's device has not reported, or None if it has."""
+        if not can_be_remembered(source):
+            return None
+        plain: Mapping[Any, Remembered] = self.remembered
+        for size in range(1, len(source.config) + 1):
+            row = plain.get(source.config[:size])
+            if row is not None and (not row.is_alone or row.path == source.config):
+                return row.since
+        return None
 
     @property
     def deadlines(self) -> list[datetime]:
@@ -162,6 +208,16 @@ class AgentStatus:
         return Verdict(Quality.LOST, f"the agent {agent} {what}", _time(self.entry, "seen"))
 
 
+def _remembered_in(status: Mapping[str, Any]) -> dict[Path, Remembered]:
+    rows = status.get("remembered")
+    remembered = {}
+    for row in rows if isinstance(rows, list) else ():
+        match row:
+            case {"path": Path() as path, "since": datetime() as since}:
+                remembered[path] = Remembered(path, since, bool(row.get("alone")))
+    return remembered
+
+
 def _time(entry: Mapping[str, Any], key: str) -> datetime | None:
     found = entry.get(key)
     return found if isinstance(found, datetime) else None
@@ -175,7 +231,10 @@ def judge(
     A value without a source was written by a person or a rule, and is fresh until its lease ends.
     """
     if isinstance(source, Source):
-        return _of_source(source, written, status, now)
+        verdict = _of_source(source, written, status, now)
+        return (
+            verdict if status is None or not status.remembered else verdict.remembered(status.remembered_since(source))
+        )
     if written is None:
         return Verdict(Quality.MISSING, "it has no value")
     if source is not None and written.author == source.agent:

@@ -8,7 +8,7 @@ from kvhouse.testing import play
 
 pytestmark = pytest.mark.slow
 
-OPEN = "{garage: 0}"
+OPEN = "{garage: 100}"
 RULES = [
     f"while: car, do: {OPEN}",
     f"while: car, for: 5 s, do: {OPEN}",
@@ -44,7 +44,8 @@ def house_with_rule(rule: str, hosts: tuple[str, ...] = ("pi",)) -> str:
         entry agent.rules.house.tell {{in: home, while: arrived, do: {{flag: true, event: {{home.news: here}}}}}}
         entry agent.rules.house.open {{in: home, zone: UTC, {rule}}}
         agent rules house on pi
-        run 16 s
+        turn home.garage 0
+        run 25 s
         set home.go true
         run 2 s
     """
@@ -88,5 +89,119 @@ def test_an_old_arrival_beyond_a_split_opens_no_door(rule: str) -> None:
         heal
         run 15 s
         expect home.car = true on pi
+        expect 0 writes to home.garage
+    """)
+
+
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("outage", ["power off pi; power on pi", "cut box; heal"])
+def test_an_arrival_that_is_first_reported_after_an_outage_opens_no_door(rule: str, outage: str) -> None:
+    begin, end = outage.split("; ")
+    play(f"""
+        {house_with_rule(rule)}
+        {begin}
+        run 1 s
+        turn home.car true
+        run 100 s
+        {end}
+        within 90 s expect home.car = true
+        run 12 s
+        expect 0 writes to home.garage
+        expect error {"not_moved" if "else" not in rule and rule.startswith("while") else "missed"} at rules.house
+    """)
+
+
+def garage(rule: str) -> str:
+    """The car's sensor is an MQTT device of its own."""
+    return f"""
+        hosts pi
+        device bus mqtt on pi
+        door home.garage on bus
+        device tag mqtt on pi
+        contact home.car on tag
+        contact home.bell on bus
+        entry agent.rules.house.open {{in: home, zone: UTC, {rule}, do: {OPEN}}}
+        agent rules house on pi
+        turn home.garage 0
+        run 25 s
+    """
+
+
+@pytest.mark.parametrize("cause", ["while: car and hour > 6", "when: car, if: value"])
+@pytest.mark.parametrize(("stale", "writes"), [("end", 0), ("expected", 1)])
+def test_a_sensor_that_travels_in_the_car_needs_its_attribute(cause: str, stale: str, writes: int) -> None:
+    play(f"""
+        {garage(f"{cause}, stale: {stale}")}
+        cut tag
+        run 3 min
+        turn home.car true
+        heal
+        within 30 s expect home.car = true
+        run 2 s
+        expect {writes} writes to home.garage
+    """)
+
+
+def test_a_sensor_in_the_car_opens_nothing_after_a_blackout() -> None:
+    play(f"""
+        {garage("while: car, stale: expected")}
+        power off pi
+        turn home.car true
+        run 1 h
+        power on pi
+        run 60 s
+        expect home.car = true
+        expect 0 writes to home.garage
+    """)
+
+
+@pytest.mark.parametrize(("after", "writes"), [("3 min", 0), ("11 min", 1)])
+def test_the_first_report_of_a_sleeping_sensor_may_be_old_news(after: str, writes: int) -> None:
+    play(f"""
+        {garage("while: car")}
+        tag sleeps
+        power off pi
+        run 3 h
+        power on pi
+        run {after}
+        expect home.car is fresh
+        turn home.car true
+        run 2 s
+        expect {writes} writes to home.garage
+    """)
+
+
+@pytest.mark.parametrize("program", ["rules/house", "mqtt/tag"])
+def test_an_arrival_during_a_short_restart_opens_the_door(program: str) -> None:
+    play(f"""
+        {garage("while: car")}
+        tag sleeps
+        stop {program}
+        turn home.car true
+        run 10 s
+        start {program}
+        within 15 s expect 1 write to home.garage
+    """)
+
+
+def test_a_recent_cause_opens_the_door_although_another_sensor_has_long_been_lost() -> None:
+    play(f"""
+        {garage("while: (car or bell) and hour > 6")}
+        cut tag
+        run 5 min
+        turn home.bell true
+        within 2 s expect 1 write to home.garage
+    """)
+
+
+def test_an_arrival_while_the_host_was_suspended_opens_no_door() -> None:
+    play(f"""
+        {house_with_rule(RULES[0])}
+        suspend pi
+        turn home.car true
+        run 100 s
+        wake pi
+        within 60 s expect home.car = true
+        run 2 s
         expect 0 writes to home.garage
     """)

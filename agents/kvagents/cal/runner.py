@@ -18,7 +18,7 @@ from kvagents.framework.toolbox.followed_clock import FollowedClock
 from kvagents.framework.toolbox.mirror import SubtreeMirror
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.clock import CLOCK, LOOK_S, SYSTEM
+from kvnode.data.clock import AWAITS_SERVER, CLOCK, LOOK_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as DOUBT_S
 from kvnode.data.errors import Severity
 
@@ -83,7 +83,8 @@ class Runner:
 
     async def _wait_for_clock(self) -> None:
         """Wait for the time server, for a set clock, and for up to an hour while that is behind the last write."""
-        while SYSTEM.is_set() and SYSTEM.awaits_server():  # usual after a boot, and so no error
+        while SYSTEM.is_set() and SYSTEM.awaits_server():
+            self._link.failed(self._clock_part, CLOCK, f"{AWAITS_SERVER}, so the calendar waits", Severity.WARNING)
             await SYSTEM.wait(anyio.Event(), LOOK_S)
         top = self._calendar.dest
         give_up = SYSTEM.steady() + DOUBT_S

@@ -23,7 +23,7 @@ from kvagents.job.process import find_program, run_program
 from kvagents.job.record import INTERRUPTED, MEMORY, RECORDS, STEADY_S, Record, RunEnd
 from kvnode.client import Change, EventItem, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.clock import CLOCK, SYSTEM
+from kvnode.data.clock import AWAITS_SERVER, CLOCK, SYSTEM
 from kvnode.data.errors import Severity
 from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
 
@@ -170,11 +170,9 @@ class _Runner:
         spec = self._spec
         waiting = ""
         checked = record.checked
-        if spec.at and not SYSTEM.is_set():
+        if (spec.at and not SYSTEM.is_set()) or (spec.at and SYSTEM.awaits_server()):
             due = record.due(replace(spec, at=()), now)
             waiting = "the times of at wait"
-        elif spec.at and SYSTEM.awaits_server():
-            due = record.due(replace(spec, at=()), now)
         elif SYSTEM.doubt_s() and checked is not None:
             if record.skip_missed(spec, now):
                 waiting = "the run that it skipped does not count as missed yet"
@@ -185,7 +183,9 @@ class _Runner:
                 link.failed(link.path, "missed", f"the run at {spec.place.local(missed):%Y-%m-%d %H:%M} was missed")
             due = record.due(spec, now)
         if waiting:
-            link.failed(link.path / (CLOCK,), CLOCK, f"{SYSTEM.doubt()}, so {waiting}", Severity.WARNING)
+            link.failed(
+                link.path / (CLOCK,), CLOCK, f"{SYSTEM.doubt() or AWAITS_SERVER}, so {waiting}", Severity.WARNING
+            )
         else:
             link.works(link.path / (CLOCK,))
         return due

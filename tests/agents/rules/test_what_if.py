@@ -7,7 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from kvagents.rules.engine.facts import Fact
-from kvagents.rules.engine.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE, SUSPENSION
+from kvagents.rules.engine.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE
+from kvagents.rules.engine.state import SUSPENSION
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.sources import Source

@@ -31,6 +31,11 @@ class Command:
         """The author of a lease. An outcome also stands for its renewals, or a control loop would wear out the disk."""
         return None if self.lease_s is None else unmarked(self.author)
 
+    @property
+    def is_by_rule(self) -> bool:
+        """True if a rule has written it."""
+        return self.author.startswith("rules/")
+
     def is_in_step_with(self, other: Command) -> bool:
         """Return True if one author has given both commands together."""
         return unmarked(self.author) == unmarked(other.author) and abs(self.written - other.written) <= ONE_STEP

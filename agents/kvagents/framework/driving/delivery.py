@@ -283,8 +283,10 @@ class Sender:
         part.reports.expected_since = -math.inf
         part.reports.travel = None
         part.tried_at = self.now
-        part.answer(delivery.command, Result(Outcome.FAILED, error.message))
-        if not is_explained and part.reports.away is None:
+        is_unsent = part.traits.habits.is_door and error.code in NOT_SENT
+        part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_unsent=is_unsent))
+        is_reported_by_rule = is_unsent and delivery.command is not None and delivery.command.is_by_rule
+        if not is_explained and not is_reported_by_rule and part.reports.away is None:
             self._open(part, ErrorUpdate(part.key, error.code, error.message, error.severity))
         if part.traits.habits.moves_once(delivery.value) and error.code not in NOT_SENT:
             self._never_again(part, delivery)
@@ -297,7 +299,7 @@ class Sender:
         if is_overtaken or error.code in BAD_VALUES or _fails_for_good(part, delivery):
             self.give_up(part)
         elif is_explained or error.code in ("no_answer", *NOT_SENT):
-            part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_retried=True))
+            part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_retried=True, is_unsent=is_unsent))
 
     def progressed(self, part: PartState) -> None:
         """Give more time to a value that comes closer. A motor whose arrival was announced early is awaited again."""

@@ -50,9 +50,9 @@ class DeviceListener(Protocol):
 class Outputs:
     """The outputs of agent `kind`/`name`, which started at `since`. Each is named by the entry that configures it.
 
-    `recorded` has the command paths for which an earlier run is known to have kept records. `powered_at` is when the
-    host started, if the house may have lost its power since that run. `may_lack_records` means that a later run's
-    records may be lost with its host.
+    `recorded` has the command paths for which an earlier run is known to have kept records. `was_down` means that
+    the house may have lost its power since that run. `may_lack_records` means that a later run's records may be lost
+    with its host.
     """
 
     def __init__(
@@ -67,7 +67,7 @@ class Outputs:
         random: Callable[[], float],
         policy: RetryPolicy,
         recorded: Container[Path] = (),
-        powered_at: datetime | None = None,
+        was_down: bool = False,
         may_lack_records: bool = False,
     ) -> None:
         self._tasks: Final = tasks
@@ -83,8 +83,7 @@ class Outputs:
         """By command path."""
         self._unmerged: Final[dict[Path, list[Record]]] = {}
         """The versions of records that other hosts have written, until their outputs have seen them."""
-        self._powered_at: Final = powered_at
-        self.was_down: Final = powered_at is not None
+        self.was_down: Final = was_down
         self.may_lack_records: Final = may_lack_records
         self._forgotten: Final[set[Path]] = set()
         """The command paths whose records this run has deleted."""
@@ -285,10 +284,6 @@ class Outputs:
         return self._turns[path]
 
     # -- news from the devices -------------------------------------------------------------------------------------
-
-    def predates_power_cut(self, time: datetime) -> bool:
-        """Return True if a retained message of that time is from before a power cut."""
-        return self._powered_at is not None and time < self._powered_at
 
     def expect(self, input: Input) -> None:
         """Note that an input is going to read the value of the output that the same entry configures."""

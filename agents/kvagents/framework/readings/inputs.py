@@ -12,13 +12,14 @@ from typing import Any, Final, NamedTuple, Self
 from kvagents.framework.control import Image, Sample
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
+from kvagents.framework.tree.liveness import Liveness
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.points import Point
 from kvnode.data.quality import CARRIED_OVER, LONGEST_VERDICT, Verdict, covering
-from kvnode.data.sources import Quality, Source
+from kvnode.data.sources import STATUS, Quality, Source, agent_path
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.units import conversion
 
@@ -40,6 +41,10 @@ class Known:
     """Why it is not fresh."""
     is_explained: bool = field(default=False, compare=False)
     """True if its lack needs no error from those who use it: its agent has one, or its device is new."""
+    since: datetime | None = field(default=None, compare=False)
+    """Since when it has not been fresh, if that is known."""
+    remembered_since: datetime | None = field(default=None, compare=False)
+    """If its device has not reported since an outage, when that has ended."""
 
     @property
     def is_fresh(self) -> bool:
@@ -79,8 +84,15 @@ class Inputs:
     """
 
     def __init__(
-        self, follower: Follower, paths: Mapping[str, Path], *, config: Path, wall: Callable[[], datetime]
+        self,
+        follower: Follower,
+        paths: Mapping[str, Path],
+        *,
+        config: Path,
+        wall: Callable[[], datetime],
+        liveness: Liveness | None = None,
     ) -> None:
+        self._liveness: Final = liveness
         self._paths: Final = dict(paths)
         self._wall: Final = wall
         self._changed: Final = Wakeup()
@@ -176,8 +188,17 @@ class Inputs:
         is_explained = not verdict.is_fresh and source is not None and self._is_explained(source, verdict, now)
         if held is None or written is None or verdict.quality is Quality.MISSING:
             return Known(None, None, verdict.quality, None, source, verdict.reason, is_explained)
-        age_s = (now - written).total_seconds()
-        return Known(held.value, age_s, verdict.quality, held, source, verdict.reason, is_explained)
+        return Known(
+            value=held.value,
+            age_s=(now - written).total_seconds(),
+            freshness=verdict.quality,
+            change=held,
+            source=source,
+            reason=verdict.reason,
+            is_explained=is_explained,
+            since=verdict.since,
+            remembered_since=verdict.remembered_since,
+        )
 
     def _is_explained(self, source: Source, verdict: Verdict, now: datetime) -> bool:
         """Return True if its running agent has an error for the device, or waits for the first reading."""
@@ -198,8 +219,19 @@ class Inputs:
         if last is None or last.basis != basis or not last.since <= now < last.until:
             written = held and self._dated(held, now, stepped)
             verdict, until = points.judge(path, written, now), points.next_change(path, written, now)
+            if self._liveness is not None and self._liveness.booted_at is not None:
+                verdict = self._after_boot(path, verdict, self._liveness)
             last = self._judged[path] = _Judged(verdict, None if written is None else written.time, now, until, basis)
         return last
+
+    def _after_boot(self, path: Path, verdict: Verdict, liveness: Liveness) -> Verdict:
+        """Call a value remembered if its agent or its writer has not been heard since this host has booted."""
+        source = self._followed.points.sources.get(path)
+        speaker = path if source is None else STATUS / agent_path(source.agent)
+        write = self._followed.first_writes.get(speaker)
+        if write is None or not liveness.predates_boot(write):
+            return verdict
+        return verdict.remembered(liveness.booted_at)
 
     def _dated(self, held: Change, now: datetime, stepped: float) -> Change | _Redated:
         """Correct the time of a value that arrived before a step of the clock.

@@ -11,6 +11,7 @@ from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
+from kvnode.core.ticks import Dot
 from kvnode.data.points import Points
 from kvnode.data.sources import STATUS
 
@@ -28,6 +29,8 @@ class FollowedPoints:
         self._unsubscribers: Final[list[Callable[[], None]]] = []
         self.revision = 0
         """Counts the changes of `points`."""
+        self.first_writes: Final[dict[Path, Dot]] = {}
+        """The writes from the first snapshots that have not been replaced since."""
         self._loading = 0
         self._progress = anyio.Event()
 
@@ -51,6 +54,10 @@ class FollowedPoints:
         def on_item(item: WatchItem) -> None:
             nonlocal is_loading
             if isinstance(item, Change):
+                if is_loading:
+                    self.first_writes[item.path] = item.dot
+                elif self.first_writes.get(item.path, item.dot) != item.dot:
+                    del self.first_writes[item.path]
                 take(item)
             elif isinstance(item, Uptodate) and is_loading:
                 is_loading = False

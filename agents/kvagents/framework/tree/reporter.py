@@ -15,7 +15,7 @@ import re
 import shlex
 from collections.abc import Callable, Container, Iterable, Mapping
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 import anyio
@@ -25,6 +25,7 @@ from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvagents.framework.supervision.supervise import Watcher
 from kvagents.framework.tree.declarations import Declarations, is_below_any
 from kvagents.framework.tree.down_list import EmptyPoints, shortened
+from kvagents.framework.tree.liveness import Liveness
 from kvagents.framework.tree.outages import Outage, Outages
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.silence import overdue_by_device
@@ -33,9 +34,10 @@ from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, Client, KvError, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data.clock import SYSTEM, loop_time
+from kvnode.data.clock import CLOCK, SYSTEM, loop_time
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
-from kvnode.data.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering, down_of, down_value
+from kvnode.data.hosts import CLAIMS
+from kvnode.data.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering, down_of, down_value, is_loss
 from kvnode.data.sources import SOURCES, STATUS, Quality, Source, state_of
 
 log = logging.getLogger(__name__)
@@ -87,6 +89,8 @@ class Reporter(Watcher):
         self._doubts: Final[dict[tuple[Path, str], Verdict]] = {}
         self._carries_over = False
         self._routes: Final[dict[Path, Path]] = {}
+        self.liveness: Final = Liveness(root, self._routes)
+        self._stepped_s = SYSTEM.stepped()
         self._heard_at: Final[dict[Path, float]] = {}
         """The time of the last reading of each point that can go stale."""
         self._held_back: dict[Path, tuple[str, str]] | None = {}
@@ -94,6 +98,8 @@ class Reporter(Watcher):
         self._has_worked: Final[set[Path]] = set()
         self.grants: Final = root / "missing-grants"
         """The path of the record that lists missing grants. It outlives changes to the bindings."""
+        self.clock: Final = root / CLOCK
+        """The same for the record that says what waits for the clock."""
         self.grantee = ""
         """The user or group that holds the agent's grants; empty without a login."""
         self.last_words: dict[Path, Any] = {}
@@ -113,6 +119,8 @@ class Reporter(Watcher):
         """Count a failure, and log it if it is new. The count of a long outage is written with the next status."""
         if self.grantee and (denied := _DENIED.search(message)):
             message += f"; to allow it: kv grant {shlex.join([self.grantee, *denied.groups()])}"
+        if is_loss(code, severity):
+            self.liveness.lost(path)
         now = self._wall()
         if self.book.fail(path, code, message, now, severity):
             log.warning("%s", message, extra={"path": str(path), "code": code})
@@ -133,6 +141,8 @@ class Reporter(Watcher):
         held_back = self._held_back or {}
         self._held_back = None
         self._has_worked.clear()
+        if self.liveness.end_start():
+            self._wake.set()
         for path, (code, message) in held_back.items():
             self.failed(path, code, message)
 
@@ -154,6 +164,7 @@ class Reporter(Watcher):
             self.failed(path, code, message)
         elif self._outages.duplicates.get(path) != outage:
             self.works(path)
+            self.liveness.lost(path)
             self._outages.duplicates[path] = outage
             self._unavailable[path] = down_of([self.book[owner]])[owner]
             self._wake.set()
@@ -211,6 +222,17 @@ class Reporter(Watcher):
         if silence in self.book:
             self.works(Path(silence))
 
+    def reported(self, entry: Path, losses: int) -> None:
+        """Note that a live reading is in the tree. See :meth:`Liveness.heard`."""
+        if self.liveness.heard(entry, losses):
+            self._wake.set()
+
+    def remembers(self, entry: Path) -> None:
+        """Call the readings of an entry remembered until the next report, although nothing has failed here."""
+        if not self.liveness.is_remembered(entry):
+            self.liveness.lost(entry)
+            self._wake.set()
+
     def works(self, path: Path) -> None:
         """Resolve the open record of `path`, if any. Withdraw the points below it that were not declared again.
 
@@ -234,7 +256,7 @@ class Reporter(Watcher):
 
     def dropped(self, path: Path) -> None:
         """Remove the record of `path`."""
-        if path != self.grants:
+        if path not in (self.grants, self.clock):
             self.book.drop(path)
             self._wake.set()
 
@@ -294,6 +316,7 @@ class Reporter(Watcher):
             if not is_about_config and not is_in_use:
                 self.dropped(path)
         self._outages.keep_below(tops)
+        self.liveness.keep_below(tops, connections)
         for by_entry in (self._unavailable, self._routes, self._held_back or {}):
             removed = [path for path in by_entry if not is_below_any(path, tops)]
             for path in removed:
@@ -332,7 +355,7 @@ class Reporter(Watcher):
 
     # -- reading and writing the tree --------------------------------------------------------------------------
 
-    async def load(self) -> None:
+    async def load(self, *, has_taken_over: bool = False) -> None:
         """Load the records and sources of an earlier run. Raises KvError."""
         async with self._kv.tree(self.book.top) as rows:
             async for row in rows:
@@ -345,6 +368,8 @@ class Reporter(Watcher):
         if state == "lost":
             self._since = self._wall()  # as after a start, the old readings need confirming
         self._held_back = {}
+        claim = await visible(self._kv, CLAIMS / self.agent)
+        self.liveness.begin(claim, status, self._wall(), has_taken_over=has_taken_over)
 
     async def run(self) -> None:
         """Write until cancelled."""
@@ -471,6 +496,11 @@ class Reporter(Watcher):
         return shortened(topmost, self._root, entries, self._empty.entries(sources))
 
     def _status(self, state: str) -> dict[str, Any]:
+        stepped_s = SYSTEM.stepped()
+        self.liveness.shift(timedelta(seconds=stepped_s - self._stepped_s))
+        self._stepped_s = stepped_s
+        down = self._down()
+        remembered = self.liveness.rows(self.points.sources.values(), down, self._wall())
         return {
             "agent": self.book.subsystem,
             "state": state,
@@ -478,6 +508,7 @@ class Reporter(Watcher):
             "seen": self._wall(),
             "every": STATUS_EVERY_S,
             "errors": len(self.book.open()),
-            "down": down_value(self._down()),
+            "down": down_value(down),
+            **({"remembered": [row.value() for row in remembered]} if remembered else {}),
             **self.facts,
         }

@@ -13,7 +13,7 @@ from kvagents.rules.engine.state import Want
 from kvagents.rules.parsing.rule import Write
 from kvnode.core.path import Path
 from kvnode.data._fencing import DEPOSED
-from kvnode.data.holds import Decision, Intent, Mark, is_automatic
+from kvnode.data.holds import DEVICE, Decision, Intent, Mark, is_automatic
 from kvnode.data.outcomes import COMMANDS, Last, Result
 
 
@@ -74,6 +74,14 @@ class DeviceAgents:
     def chosen_at(self, command: Path) -> datetime | None:
         """Return when a person last chose a value for the device, as its agent has judged."""
         return max(filter(None, (record.chosen_at for record in self._of(command))), default=None)
+
+    def was_chosen_at_device(self, command: Path) -> bool:
+        """Return True if the choice in force is a change that the device has reported, rather than a command."""
+        return any(record.decision.by == DEVICE for record in self._of(command))
+
+    def is_busy(self, command: Path) -> bool:
+        """Return True while an agent is trying the write at `command`."""
+        return self.have_received(command) and self.final_result(command) is None
 
     def decided_at(self, command: Path) -> datetime | None:
         """Return when a person last chose a value for the device, or released it."""

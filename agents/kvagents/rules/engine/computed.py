@@ -2,26 +2,28 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine.facts import Explained, Facts, Undecided, Unknown
-from kvagents.rules.engine.lateness import lateness
+from kvagents.rules.engine.gaps import Gaps
 from kvagents.rules.engine.running import Running, Trouble
 from kvnode.client import ABSENT
 from kvnode.data.literals import MISFIT, Misfit
 
 
-def compute(running: Running, facts: Facts, outputs: Outputs, now: datetime) -> None:
+def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: datetime) -> None:
     """Write the results that have changed. A value without a result is deleted, so that nothing trusts it."""
     running.watch_clock(now)
     running.trouble = None
     running.cause = "compute"
     running.reason = "its values are current"
     for write in running.rule.writes:
+        key = str(write.path)
         try:
             value = write.domain.fit(facts.evaluate(running.rule, write.value, now, {}))
         except Undecided:
+            gaps.doubts(running, key, now)
             continue
         except Unknown as error:
             value = ABSENT
@@ -40,6 +42,10 @@ def compute(running: Running, facts: Facts, outputs: Outputs, now: datetime) -> 
         previous = running.computed.get(write.path, ABSENT if in_tree is None else in_tree)
         if value != previous:
             running.computed[write.path] = value
-            facts.own_writes.note_due(write.path, value, now - lateness(running, facts, timedelta(), now), now)
+            facts.own_writes.note_due(write.path, value, now - gaps.age(running, key, [write.value], now, {}), now)
             outputs.write(running, write.path, value, running.rule.author)
             outputs.chains.note(write.path, (*running.chain, running.rule.name), now)
+        if value is ABSENT:
+            gaps.doubts(running, key, now)
+        else:
+            gaps.knows(running, key, now)

@@ -28,6 +28,8 @@ class CurrentRun:
     """The actions of this run that the other side of a split has carried out."""
     late_by: timedelta = timedelta()
     """The time by which the run began too late, as after an outage."""
+    scheduled_at: datetime | None = None
+    """The time of ``at``, or the start of the week's slot, that it is for."""
     before: dict[Path, Any] = field(default_factory=dict)
     """The values that the run in progress has replaced; None where they were unknown."""
     is_delayed: bool = False

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, ClassVar, Final
 
 from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
@@ -52,6 +53,14 @@ class Fact:
     """True if its trouble needs no error from the rules, because its agent has one or its device is new."""
     at_rest: Any = None
     """If the point has events rather than a state, its value between them: false, or an empty text."""
+    troubled_since: datetime | None = None
+    remembered_since: datetime | None = None
+    """If its device has not reported since an outage, when that has ended."""
+
+    @property
+    def is_live(self) -> bool:
+        """True if it can be trusted, and has been reported since the last outage."""
+        return not self.trouble and self.remembered_since is None
 
     @property
     def complaint(self) -> str:
@@ -108,6 +117,32 @@ class Facts:
         """A clock that shows an earlier time was never set, so the time of day is unknown."""
         self.awaits_time_server = False
         """True after a boot, while the clock may still show the time of the power cut."""
+        self.clock_wait: tuple[datetime, datetime] | None = None
+        """The beginning and the end of that wait, by the right time."""
+
+    def __contains__(self, path: Path) -> bool:
+        return path in self._held
+
+    def waited_for_clock(self, since: datetime) -> timedelta:
+        """Return how much of the time `since` has gone by in the wait for the time server."""
+        if self.clock_wait is None:
+            return timedelta()
+        began, ended = self.clock_wait
+        return max(ended - max(began, since), timedelta())
+
+    @contextmanager
+    def assuming(self, path: Path, fact: Fact) -> Iterator[None]:
+        """Within the block, evaluate expressions as if a known path had another value."""
+        present = self._held[path]
+        self._held[path] = fact
+        try:
+            yield
+        finally:
+            self._held[path] = present
+
+    def paths_of(self, source: Path | Aggregate) -> Iterable[Path]:
+        """Return the paths behind an input."""
+        return (source,) if isinstance(source, Path) else self._members.get(source, ())
 
     def take(self, path: Path, fact: Fact, now: datetime) -> None:
         """Record the current value of a path."""

@@ -12,7 +12,8 @@ from datetime import datetime, timedelta
 from itertools import takewhile
 from typing import Final
 
-from kvagents.rules.engine.running import SUSPENSION, Running, Trouble
+from kvagents.rules.engine.running import Running, Trouble
+from kvagents.rules.engine.state import SUSPENSION
 from kvagents.rules.engine.steps import Steps
 from kvnode.core.path import Path
 

@@ -10,12 +10,14 @@ runs the same rule, and notes 7 as the value to restore. When attic returns, cel
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Any, Final
 
 from kvagents.framework.planning.stored_times import FIRST_DATE
 from kvagents.framework.toolbox.inbox import entry_of
 from kvagents.rules.engine.asking import QUESTION, TWIN
 from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import State
+from kvagents.rules.engine.state import FIELDS, State
+from kvagents.rules.engine.stored import Merge
 from kvagents.rules.parsing.rule import ANSWER, Rule
 from kvnode.core.path import Path
 
@@ -53,20 +55,47 @@ def corrections(running: Running, other: State, started: datetime) -> dict[Path,
 
 
 def take_facts(running: Running, other: State, started: datetime) -> None:
-    """Correct a rule's own state by what the other host knows."""
-    own = running.state
-    own.earlier |= _borrowed_notes(own, other)
-    for path, stored in running.unsure_notes.items():
-        if other.since == own.since and own.earlier.get(path) == stored:
-            own.earlier[path] = other.earlier.get(path, stored)
+    """Correct a rule's own state by what the other host knows, as each field declares."""
+    for field in FIELDS:
+        if field.merge is not Merge.OWN:
+            setattr(running.state, field.name, _MERGES[field.merge](field.name, running, other, started))
     running.unsure_notes = {}
-    has_started_alone = running.unsure_until is not None
-    was_waiting_there = other.waits is not None and other.waits < started
-    if has_started_alone and other.since == own.since and was_waiting_there:
-        own.waits = other.waits  # its ``for`` or ``linger`` has begun there
-    question = question_of(other) or _answered_question(own, other)
+    question = question_of(other) or _answered_question(running.state, other)
     if question is not None and running.run.given.get(QUESTION) not in (None, question):
         running.run.given = {**running.run.given, TWIN: question}
+
+
+def has_only_other_run(running: Running, other: State) -> bool:
+    """Return True if the other host's last run of a triggered rule is not this one's, and none is in progress here."""
+    return other.runs[:1] != running.state.runs[:1] and not running.run.steps and not running.rule.is_state
+
+
+def _earlier_delay(name: str, running: Running, other: State, started: datetime) -> Any:
+    began_there = getattr(other, name)
+    has_started_alone = running.unsure_until is not None
+    was_waiting_there = began_there is not None and began_there < started
+    if has_started_alone and was_waiting_there and other.since == running.state.since:
+        return began_there
+    return getattr(running.state, name)
+
+
+def _below_loans(name: str, running: Running, other: State, started: datetime) -> Any:
+    notes = getattr(running.state, name) | _borrowed_notes(running.state, other)
+    for path, stored in running.unsure_notes.items():
+        if other.since == running.state.since and notes.get(path) == stored:
+            notes[path] = getattr(other, name).get(path, stored)
+    return notes
+
+
+def _unfinished_run(name: str, running: Running, other: State, started: datetime) -> Any:
+    return getattr(other if has_only_other_run(running, other) else running.state, name)
+
+
+_MERGES: Final = {
+    Merge.EARLIER_DELAY: _earlier_delay,
+    Merge.BELOW_LOANS: _below_loans,
+    Merge.UNFINISHED_RUN: _unfinished_run,
+}
 
 
 def question_of(state: State) -> Path | None:

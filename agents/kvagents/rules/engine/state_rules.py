@@ -15,28 +15,32 @@ loses its inputs, it *lapses*: it ends, but sends no event and moves no door. Wi
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Sequence
 from datetime import datetime, timedelta
-from functools import partial
 from typing import Final
 
 from kvagents.rules.arbitration.outputs import Outputs
+from kvagents.rules.engine import delays, lapses
+from kvagents.rules.engine.asking import QUESTION
 from kvagents.rules.engine.facts import INPUT_CODES, Facts, Undecided, Unknown
-from kvagents.rules.engine.lateness import LOOK_BACK, lateness
+from kvagents.rules.engine.gaps import Gaps
 from kvagents.rules.engine.loop_guard import LoopGuard
 from kvagents.rules.engine.repeats import Repeats
-from kvagents.rules.engine.running import UNKNOWN_FOR, Running, Trouble
-from kvagents.rules.engine.state import State
+from kvagents.rules.engine.running import UNKNOWN_AGE, UNKNOWN_FOR, Running, Trouble
+from kvagents.rules.engine.state import CONDITION
 from kvagents.rules.engine.steps import Steps
-from kvagents.rules.parsing.rule import Earlier, Rule, Send, Write
+from kvagents.rules.parsing.rule import Rule, Step, Write
 from kvnode.core.path import Path
 
 
 class StateRules:
     """Evaluates the state rules of one engine."""
 
-    def __init__(self, facts: Facts, outputs: Outputs, steps: Steps, repeats: Repeats, guard: LoopGuard) -> None:
+    def __init__(
+        self, facts: Facts, gaps: Gaps, outputs: Outputs, steps: Steps, repeats: Repeats, guard: LoopGuard
+    ) -> None:
         self._facts: Final = facts
+        self._gaps: Final = gaps
         self._outputs: Final = outputs
         self._steps: Final = steps
         self._repeats: Final = repeats
@@ -44,14 +48,20 @@ class StateRules:
 
     def evaluate(self, running: Running, now: datetime) -> None:
         """Activate or deactivate a rule, or set the timer for its delay."""
-        rule = running.rule
-        state = running.state
         running.timers.delay_ends_at = None
         try:
             wanted = self._should_be_active(running, now)
         except Unknown as error:
+            self._gaps.doubts(running, CONDITION, now)
             self._on_inputs_lost(running, error, now)
             return
+        self._follow(running, wanted, now)
+        self._gaps.knows(running, CONDITION, now)
+
+    def _follow(self, running: Running, wanted: bool, now: datetime) -> None:
+        """Act on a condition that has a result."""
+        rule = running.rule
+        state = running.state
         state.lost = None
         if running.trouble is None or running.trouble.code in INPUT_CODES:
             running.trouble = self._input_trouble(running, now)
@@ -62,16 +72,37 @@ class StateRules:
             self._on_inputs_back(running, wanted, now)
         if wanted == state.active:
             state.waits = None
+            if state.unseen:
+                state.unseen = {}
             return
-        if state.waits is None:
-            state.waits = running.condition_changed_at(self._facts, now)
-        ends_at = state.waits + timedelta(seconds=rule.for_s if wanted else rule.linger_s)
+        ends_at = self._end_of_delay(running, wanted, now)
         if now < ends_at:
             running.timers.delay_ends_at = ends_at
         elif self._guard.may_run(running, now):
-            late_by = lateness(running, self._facts, ends_at - state.waits, now)
+            late_by = delays.end(running, CONDITION, ends_at, now)
             why = running.cause if wanted else running.reason
             self.set_active(running, wanted, why, now, late_by=late_by)
+
+    def _end_of_delay(self, running: Running, wanted: bool, now: datetime) -> datetime:
+        """Return when ``for`` or ``linger`` is over, and start it if need be."""
+        rule = running.rule
+        state = running.state
+        steps = rule.do if wanted else rule.otherwise
+        delay_s = rule.for_s if wanted else rule.linger_s
+        delay = timedelta(seconds=delay_s)
+        if state.waits is None:
+            began = running.condition_changed_at(self._facts, now)
+            age = self._age(running, wanted, now)
+            state.waits = delays.begin(running, CONDITION, steps, delay_s, began=began, age=age, now=now)
+        elif delays.must_watch(steps, delay_s, now - state.waits - delay):
+            state.waits = delays.begin(running, CONDITION, steps, delay_s, began=now, age=timedelta(), now=now)
+        return state.waits + delay
+
+    def _age(self, running: Running, wanted: bool, now: datetime) -> timedelta:
+        """Return at most how long ago the rule should have begun to wait, for its start or for its end."""
+        rule = running.rule
+        conditions = (rule.condition, rule.only_if) if wanted else (rule.until or rule.condition,)
+        return self._gaps.age(running, CONDITION, [part for part in conditions if part is not None], now, {})
 
     def set_active(
         self,
@@ -79,11 +110,11 @@ class StateRules:
         is_active: bool,
         why: str,
         now: datetime,
-        only: Callable[[Write | Send], bool] | None = None,
+        only: Sequence[Step] | None = None,
         *,
         late_by: timedelta = timedelta(),
     ) -> None:
-        """Activate or deactivate a state rule, and start its ``do`` or ``else``."""
+        """Activate or deactivate a state rule, and start its ``do`` or ``else``, or `only` these steps."""
         state = running.state
         state.repeat = None
         if is_active:
@@ -91,6 +122,8 @@ class StateRules:
             self._repeats.begin(running, now, {})
         elif not state.lapsed:
             self._outputs.end(running, running.rule.devices)
+        if only is None and state.owed:
+            state.owed = {}
         state.active = is_active
         state.since = now
         state.waits = None
@@ -151,30 +184,40 @@ class StateRules:
         if state.lost is None:
             state.lost = running.condition_changed_at(self._facts, now)
         ends_at = (state.waits or state.lost) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
+        given_up = self._given_up(rule)
         if now < ends_at:
             running.timers.delay_ends_at = ends_at
+        elif QUESTION in running.run.given and not state.finish and not self._has_set(running, given_up):
+            running.timers.delay_ends_at = now + UNKNOWN_FOR  # ending would only take the question away
         elif self._guard.may_run(running, now):
             state.lapsed = True
-            given_up = self._given_up(rule)
+            state.interrupted = state.progress
             self._outputs.end(running, given_up)
-            self.set_active(running, False, running.reason, now, lambda act: not _waits_for_inputs(state, act))
+            self.set_active(running, False, running.reason, now, lapses.steps_at_loss(running))
+
+    def _has_set(self, running: Running, devices: set[Path]) -> bool:
+        return any(write.device in devices and write.path in running.state.wants for write in running.rule.writes)
 
     def _on_inputs_back(self, running: Running, wanted: bool, now: datetime) -> None:
         """Go on after the inputs were lost. If the condition still holds, only what the lapse undid is done again."""
         rule = running.rule
         state = running.state
+        interrupted = state.interrupted
         state.lapsed = False
+        state.interrupted = None
         given_up = self._given_up(rule)
         if wanted:
-            self.set_active(
-                running, True, running.cause, now, partial(_is_set_again, rule, given_up), late_by=LOOK_BACK
-            )
+            again, rest, due = lapses.steps_at_return(running, interrupted, given_up, now)
+            self.set_active(running, True, running.cause, now, [again, *rest], late_by=UNKNOWN_AGE)
+            if rest:
+                self._steps.reschedule(running, due, now)
             return
+        state.owed = {}
         self._outputs.end(running, rule.devices.keys() - given_up)
-        if any(_waits_for_inputs(state, act) for step in rule.otherwise for act in step.acts):
-            late_by = lateness(running, self._facts, timedelta(seconds=rule.linger_s), now)
-            only = partial(_waits_for_inputs, state)
-            self._steps.start(running, "else", running.reason, now, {}, only=only, late_by=late_by)
+        steps = lapses.steps_held_over(running)
+        if any(step.acts for step in steps):
+            late_by = self._age(running, wanted, now)
+            self._steps.start(running, "else", running.reason, now, {}, only=steps, late_by=late_by)
 
     def _given_up(self, rule: Rule) -> set[Path]:
         """Return the devices that a rule gives up with its inputs: those that its ``else`` or another rule sets."""
@@ -189,18 +232,3 @@ class StateRules:
             return None
         doubt = self._facts.doubt(rule, self._facts.of_names(rule, sorted(condition.used), now))
         return None if doubt is None or isinstance(doubt, Undecided) else Trouble(doubt.code, str(doubt))
-
-
-def _waits_for_inputs(state: State, act: Write | Send) -> bool:
-    """Return True for an action of ``else`` that a lost sensor does not justify: an event, or a door's value."""
-    if isinstance(act, Send):
-        return True
-    return act.habits.needs_cause(state.earlier.get(act.path) if isinstance(act.value, Earlier) else act.value)
-
-
-def _is_set_again(rule: Rule, devices: set[Path], act: Write | Send) -> bool:
-    """Return True for an action of ``do`` that counts again when a sensor is back. The pulse of a gate does not."""
-    if isinstance(act, Send) or act.device not in devices:
-        return False
-    is_pulse = act.needs_cause(act.value) and act.habits.kind not in ("cover", "lock")
-    return rule.is_safety or not is_pulse

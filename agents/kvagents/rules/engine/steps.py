@@ -12,23 +12,23 @@ valve is closed. The siren stays off, because the run has not touched it. ``reco
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from kvagents.framework.planning.expression import Expression
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import asking
 from kvagents.rules.engine.acts import Act, Acts
 from kvagents.rules.engine.branches import certain_steps, choose_case
 from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.facts import Facts, Unknown
-from kvagents.rules.engine.lateness import lateness_of_until
+from kvagents.rules.engine.gaps import Gaps
 from kvagents.rules.engine.running import Running, Trouble
-from kvagents.rules.engine.state import MAX_RUNS, PendingSteps
+from kvagents.rules.engine.state import MAX_RUNS, STEP, PendingSteps
 from kvagents.rules.engine.tracing import trace
-from kvagents.rules.parsing.rule import Earlier, Send, Step, Write, restored_by
+from kvagents.rules.parsing.rule import ANSWER, Earlier, Step, Write, restored_by
 from kvnode.core.path import Path
 from kvnode.data.literals import MISFIT, Misfit
 
@@ -37,9 +37,10 @@ class Steps:
     """The runs of all rules of one engine."""
 
     def __init__(
-        self, facts: Facts, outputs: Outputs, acts: Acts, executor: Executor, questions: asking.Asking
+        self, facts: Facts, gaps: Gaps, outputs: Outputs, acts: Acts, executor: Executor, questions: asking.Asking
     ) -> None:
         self._facts: Final = facts
+        self._gaps: Final = gaps
         self._outputs: Final = outputs
         self._acts: Final = acts
         self._executor: Final = executor
@@ -68,16 +69,17 @@ class Steps:
         given: Mapping[str, Any],
         done_elsewhere: frozenset[Path] = frozenset(),
         *,
-        only: Callable[[Write | Send], bool] | None = None,
+        only: Sequence[Step] | None = None,
         late_by: timedelta = timedelta(),
+        scheduled_at: datetime | None = None,
     ) -> None:
-        """Start ``do`` or ``else``, or `only` some of their actions."""
+        """Start ``do`` or ``else``, or `only` these steps, which are a part of them."""
         run = running.run
         rule = running.rule
         state = running.state
-        steps = rule.do if did == "do" else rule.otherwise
+        steps: Sequence[Step] = rule.do if did == "do" else rule.otherwise
         if only is not None:
-            steps = tuple(replace(step, acts=tuple(filter(only, step.acts))) for step in steps)
+            steps = only
         certain = certain_steps(rule, steps, given, self._facts, now)
         set_again = {act.command for step in certain for act in step.acts if isinstance(act, Write)}
         before = dict(run.before) if run.steps else {}
@@ -92,6 +94,7 @@ class Steps:
         state.runs = [trace(running, did, why, self._facts, now, given), *state.runs][:MAX_RUNS]
         run.begin(steps, now, given, done_elsewhere)
         run.late_by = late_by
+        run.scheduled_at = scheduled_at
         run.did = did if only is None else None
         run.before = {
             write.path: before[write.path]
@@ -101,6 +104,20 @@ class Steps:
         self._schedule(running, now, now)
         self.advance(running, now)
         self._outputs.settle(now)
+
+    def miss(self, running: Running, due: datetime, why: str) -> None:
+        """Give up the values of a ``do`` that was `due` too long ago."""
+        self._executor.miss(running, running.rule.do, due, why)
+
+    def reschedule(self, running: Running, due: datetime, now: datetime) -> None:
+        """Make the steps that a partial run has left the rest of an ordinary ``do``. The next one is `due` then."""
+        run = running.run
+        if run.steps:
+            run.did = "do"
+            run.step_at = due
+            run.late_by = timedelta()
+            self.save_progress(running, now)
+            self.advance(running, now)
 
     def _branch(self, running: Running, step: Step, now: datetime) -> None:
         """Go on with one case. A condition without a result cancels the run."""
@@ -137,7 +154,7 @@ class Steps:
                     return
                 run.step_at = now
                 run.awaits_time_server = False
-                run.late_by = late_by  # what it has waited for is a cause of its own
+                run.late_by = late_by
             step = run.steps.popleft()
             since = run.step_at
             run.is_delayed |= step.wait_s > 0
@@ -198,12 +215,25 @@ class Steps:
         """Return how long ago a step's ``until`` has ended its wait, or None if the wait goes on."""
         if step.until is None:
             return None
-        since = due - timedelta(seconds=step.wait_s) if running.run.is_delayed else running.began_at(now)
+        run = running.run
+        began = due - timedelta(seconds=step.wait_s)
+        since = began if run.is_delayed else running.began_at(now)
         try:
-            is_reached = self._facts.is_reached(running.rule, step.until, since, now, running.run.given)
+            is_reached = self._facts.is_reached(running.rule, step.until, since, now, run.given)
         except Unknown:
+            self._gaps.doubts(running, STEP, now)
             return None
-        return lateness_of_until(running, self._facts, step, since, now) if is_reached else None
+        age = self._age_of_until(running, step.until, since, now) if is_reached else None
+        self._gaps.knows(running, STEP, now)
+        return run.late_by if is_reached and began == now else age  # only a real wait is a cause of its own
+
+    def _age_of_until(self, running: Running, until: Expression, since: datetime, now: datetime) -> timedelta:
+        answer = running.state.runs[0].inputs.get(ANSWER) if running.state.runs else None
+        if answer is not None and asking.reads_answer(running.rule, until):
+            age: timedelta = now - answer.get("time", now)
+        else:
+            age = self._gaps.age(running, STEP, [until], now, running.run.given)
+        return max(min(age, now - since), timedelta())
 
     def save_progress(self, running: Running, now: datetime) -> None:
         """Record the remaining steps in the rule's state, with the values that would undo the run."""

@@ -8,7 +8,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
-from kvagents.framework import Problem
+from kvagents.framework import Problem, shown
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.habits import MAIN, Habits
 from kvagents.framework.planning.moments import Moment, Place, Span
@@ -108,6 +108,32 @@ class Write:
         is_press = self.is_action and self.habits.name == MAIN and value is True
         return is_press or self.habits.needs_cause(value)
 
+    def closes(self, value: Any) -> bool:
+        """Return True if this value closes a door."""
+        return self.habits.is_door and not self.is_action and value == 0
+
+    @property
+    def is_constant(self) -> bool:
+        """True if its value is a plain number, text or boolean."""
+        return isinstance(self.value, (int, float, str))
+
+    @property
+    def shows_position(self) -> bool:
+        """True if its reading says whether a way into the house is open. That of a gate's bare relay does not."""
+        return self.habits.is_door or self.habits.kind == "lock"
+
+    def still(self, reading: Any) -> str:
+        """Say where the device has stayed, as the end of a sentence."""
+        if reading is None:
+            return ""
+        if self.habits.is_door:
+            return ", and is still closed" if reading == 0 else ", and is still open"
+        if self.habits.kind == "lock":
+            return ", and is still locked" if reading is True else ", and is still unlocked"
+        if isinstance(reading, bool):
+            return ", and is still on" if reading else ", and is still off"
+        return f", and is still {shown(reading)}"
+
 
 class Gesture(NamedTuple):
     """The `steps` that a rule repeats while one of its `keys` is held, and the other keys of that remote."""
@@ -160,6 +186,26 @@ class Step:
 def restored_by(steps: Iterable[Step]) -> frozenset[Path]:
     """Return the values that these steps restore."""
     return frozenset(act.path for step in steps for act in step.acts if isinstance(act.value, Earlier))
+
+
+def are_levels(steps: Iterable[Step]) -> bool:
+    """Return True if these steps only set constant values that the devices' readings can confirm."""
+    for step in steps:
+        for act in step.acts:
+            if not isinstance(act, Write) or act.is_action or not act.is_constant:
+                return False
+            if act.needs_cause(act.value) and not act.shows_position:
+                return False
+        if step.cases:
+            return False
+    return True
+
+
+def only_closes(steps: Iterable[Step]) -> bool:
+    """Return True if these steps close a door, and open or unlock none."""
+    writes = [act for step in steps for act in step.acts if isinstance(act, Write)]
+    door_writes = [write for write in writes if write.needs_cause(write.value)]
+    return bool(door_writes) and all(write.closes(write.value) for write in door_writes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,7 +282,11 @@ class Rule:
     late_s: float = DEFAULT_LATE_S
     fresh_s: float = DEFAULT_LATE_S
     """A change that is older than this when it arrives triggers nothing."""
+    closes_late_s: float = 0.0
+    """How late it may close a door. Only a ``late`` in its own entry allows that."""
     keeps_when_stale: bool = False
+    expects_losses: bool = False
+    """If True, a sensor's new value at its return counts as a recent change, as for one that travels in a car."""
     alone: bool = False
     waits_for_change: bool = False
     """If True, a new rule ignores a condition that already holds."""
@@ -347,6 +397,17 @@ class Rule:
         return any(write.habits.opens_a_way or write.habits.kind == "lock" for write in self.writes)
 
     @cached_property
+    def waits_for_time_server(self) -> bool:
+        """True if it has something to put off while the clock may still show the time of a power cut."""
+        reads_clock = bool(self.during or self.weeks or self.clock_conditions)
+        return bool(self.at) or (reads_clock and self.moves_doors and not self.is_safety)
+
+    @cached_property
+    def is_sequence(self) -> bool:
+        """True if ``do`` has a delay."""
+        return any(step.wait_s for step in self.do)
+
+    @cached_property
     def may_lead_to_doors(self) -> bool:
         """True if it moves doors, or sends an event or sets a plain value for which another rule might."""
         acts = (act for step in (*self.do, *self.otherwise) for act in step.acts)
@@ -364,9 +425,9 @@ class Rule:
         steps = (*self.do, *self.otherwise)
         is_at_once = all(step == Step(acts=step.acts) for step in steps)
         acts = [act for step in steps for act in step.acts]
-        are_levels = all(isinstance(act, Write) and not act.is_action for act in acts)
+        are_states = all(isinstance(act, Write) and not act.is_action for act in acts)
         are_constant = all(isinstance(act.value, (int, float, str)) for act in acts)
-        return self.is_state and not self.is_safety and is_at_once and are_levels and are_constant
+        return self.is_state and not self.is_safety and is_at_once and are_states and are_constant
 
     @cached_property
     def expressions(self) -> tuple[Expression, ...]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from kvagents.framework import Link
 from kvagents.rules.engine.acts import Act
 from kvagents.rules.engine.engine import Engine
 from kvagents.rules.parsing.rule import Rule
@@ -18,7 +19,8 @@ from kvagents.rules.runtime.outbox import Outbox
 from kvagents.rules.runtime.outline import Outline
 from kvagents.rules.runtime.safety import Safety
 from kvnode.core.path import Path
-from kvnode.data.clock import loop_time
+from kvnode.data.clock import AWAITS_SERVER, CLOCK, loop_time
+from kvnode.data.errors import Severity
 
 HEAD_START_S: Final = 0.05
 """The longest wait for a device's agent to report on a command, before its rule's state is saved."""
@@ -39,6 +41,7 @@ class Bookkeeper:
         """A random number that marks the states which this instance has written."""
         self.head_start_ends: float | None = None
         """The loop time until which :meth:`flush` should wait for commands to reach their devices."""
+        self._reported_wait: bool | None = None
 
     def on_acts(self, acts: list[Act]) -> None:
         """Give the commands of a step a head start, if all of them may leave before the states."""
@@ -72,6 +75,18 @@ class Bookkeeper:
                 self._outbox.add_holds(member.rule, holds)
             unheld = self._safety.trouble(member.rule) if member.rule.is_safety else None
             member.report(member.pending.refusal or unheld or trouble)
+        if self._reported_wait != self._engine.facts.awaits_time_server:
+            self._report_wait(member.link)
+
+    def _report_wait(self, link: Link) -> None:
+        """Keep one warning open for all rules while some of them wait for the time server."""
+        is_waiting = self._engine.facts.awaits_time_server
+        if not is_waiting:
+            link.reporter.works(link.reporter.clock)
+            self._reported_wait = False
+        elif any(member.rule.waits_for_time_server for member in self._members.values()):
+            link.reporter.failed(link.reporter.clock, CLOCK, f"{AWAITS_SERVER}, so timed rules wait", Severity.WARNING)
+            self._reported_wait = True
 
     def _note_seen(self, saving: set[Path]) -> list[Path]:
         """Update what each rule has seen of its ``when``. Return those that must be saved for that reason alone."""

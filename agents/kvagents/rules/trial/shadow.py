@@ -48,6 +48,7 @@ def forget_trial(rule: Rule, state: State | None, stored: Any) -> None:
     if was_diverted != any(write.command.is_below(TRIED) for write in rule.writes):
         state.wants = {}
         state.finish = {}
+        state.owed = {}
         state.progress = state.repeat = None
 
 

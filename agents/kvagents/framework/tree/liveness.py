@@ -1,0 +1,162 @@
+"""Tracks which of an agent's readings are live, and which are only remembered. Pure.
+
+A reading is *live* once its device has reported since the last outage: a boot, a long absence of the agent, or a loss
+of the device. Until then it is *remembered*. It is still fresh, and good enough for a lamp, but not for a door.
+
+For example, a gate's contact sleeps, and its broker has retained "open". The host reboots, and meanwhile a person shuts
+the gate. The agent shows "open" again, and lists the contact under ``remembered`` in its status until it next reports.
+
+Events are ordered by a count of the losses, because the clock may be wrong after a boot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping
+from datetime import datetime, timedelta
+from typing import Any, Final
+
+from kvagents.framework.tree.declarations import is_below_any
+from kvnode.client import Reading
+from kvnode.core.path import Path
+from kvnode.core.ticks import Dot, durable_twin, name_of
+from kvnode.data.quality import AgentStatus, Remembered, Verdict, can_be_remembered, covering
+from kvnode.data.sources import Quality, Source
+
+LONGEST_RESTART: Final = timedelta(seconds=75)
+"""A status is renewed each minute. If the last one is older than this, the agent has been away for too long."""
+_NEVER: Final = 0
+_AT_START: Final = 1
+"""The number of the outage before this run."""
+
+
+class Liveness:
+    """The readings of the agent that is configured at `root`, by the entries that configure them.
+
+    `routes` is the live map of the entries that are lost together with another one, such as a bridge.
+    """
+
+    def __init__(self, root: Path, routes: Mapping[Path, Path]) -> None:
+        self._root: Final = root
+        self.losses = _AT_START
+        """Grows with each loss. A report counts for the losses up to this number."""
+        self._is_starting = True
+        """Until the bindings have opened their feeds, any entry may turn out to have one."""
+        self._node_run = ""
+        self.booted_at: datetime | None = None
+        """When this run began, if its node has started anew since the last one."""
+        self._lost: dict[Any, int] = {}
+        """The number of the last loss at or below each entry."""
+        self._heard: dict[Path, int] = {}
+        self._fed: Final[set[Path]] = set()
+        self._routes: Final = routes
+        self._since: dict[Path, datetime] = {}
+        """When the outage of each entry in the last status has ended."""
+
+    def begin(self, claim: Reading | None, status: Reading | None, now: datetime, *, has_taken_over: bool) -> None:
+        """Start a run that has just written its `claim`. It goes on from the last `status`, unless time has passed."""
+        self._node_run = "" if claim is None else durable_twin(claim.dot.inc)
+        self._heard = {}
+        self._since = {}
+        self._lost = {}
+        self._is_starting = True
+        self.losses += 1
+        has_booted = status is not None and not has_taken_over and not self._is_since_boot(status.dot)
+        self.booted_at = now if has_booted else None
+        earlier = None if status is None else AgentStatus.from_value(status.value)
+        if status is None or earlier is None or not (has_taken_over or self._is_restart(status, now)):
+            self._lost[self._root] = _AT_START
+            return
+        for entry in earlier.remembered:
+            self.lost(entry)
+        for entry, verdict in (earlier.down or {}).items():
+            if verdict.quality is Quality.LOST:
+                self.lost(entry)
+
+    def _is_restart(self, status: Reading, now: datetime) -> bool:
+        return self._is_since_boot(status.dot) and timedelta() <= now - status.time < LONGEST_RESTART
+
+    def _is_since_boot(self, write: Dot) -> bool:
+        return not self._node_run or durable_twin(write.inc) == self._node_run
+
+    def predates_boot(self, write: Dot) -> bool:
+        """Return True if this host has just booted, and a write is from its node's earlier life."""
+        if self.booted_at is None or not self._node_run:
+            return False
+        return name_of(write.inc) == name_of(self._node_run) and not self._is_since_boot(write)
+
+    def end_start(self) -> bool:
+        """Note that the bindings have had time to open their feeds. Return True if the status is now outdated."""
+        self._is_starting = False
+        return not self._fed.issuperset(self._since)
+
+    def feeds(self, entry: Path) -> None:
+        """Note that the device of an entry reports its state."""
+        self._fed.add(entry)
+
+    def lost(self, entry: Path) -> None:
+        """Note that the devices at and below an entry may change unseen."""
+        self.losses += 1
+        self._lost[entry] = self.losses
+
+    def heard(self, entry: Path, losses: int) -> bool:
+        """Note a report that came when :attr:`losses` had this value. Return True if the status is now outdated."""
+        self._heard[entry] = losses
+        return entry in self._since
+
+    def is_remembered(self, entry: Path) -> bool:
+        """Return True if the device of an entry has not reported since its last outage."""
+        return self._last_loss(entry) > self._heard.get(entry, _NEVER)
+
+    def predates_outage(self, entry: Path, message: Dot) -> bool:
+        """Return True for a retained message that says nothing about the time since the last outage of its device."""
+        if not self.is_remembered(entry):
+            return False
+        return self._last_loss(entry) > _AT_START or not self._is_since_boot(message)
+
+    def _last_loss(self, entry: Path) -> int:
+        places = [entry[:size] for size in range(len(self._root), len(entry) + 1)]
+        if entry in self._routes:
+            places.append(self._routes[entry])
+        return max((self._lost.get(place, _NEVER) for place in places), default=_NEVER)
+
+    def shift(self, step: timedelta) -> None:
+        """Follow a step of the clock."""
+        self.booted_at = self.booted_at and self.booted_at + step
+        self._since = {entry: since + step for entry, since in self._since.items()}
+
+    def keep_below(self, bindings: Container[Path], connections: Container[Path]) -> None:
+        """Forget the entries that belong to no binding or connection."""
+        for entry in {*self._fed, *self._heard, *self._lost}:
+            if entry != self._root and entry not in connections and not is_below_any(entry, bindings):
+                self._fed.discard(entry)
+                self._heard.pop(entry, None)
+                self._lost.pop(entry, None)
+
+    def rows(self, sources: Iterable[Source], down: Mapping[Path, Verdict], now: datetime) -> list[Remembered]:
+        """Return the rows of the status. An entry that is lost needs none, since its outage has not ended."""
+        since: dict[Path, datetime | None] = {}
+        for entry in [source.config for source in sources if can_be_remembered(source)]:
+            cause = covering(down, entry)
+            if cause is not None and cause.quality is Quality.LOST:
+                continue
+            is_read = self._is_starting or entry in self._fed
+            since[entry] = self._since.get(entry, now) if is_read and self.is_remembered(entry) else None
+        self._since = {entry: time for entry, time in since.items() if time is not None}
+        return _shortened(since, self._root) if self._since else []
+
+
+def _shortened(since: Mapping[Path, datetime | None], root: Path) -> list[Remembered]:
+    """Return one row for each topmost entry below which all readings have been remembered since the same time."""
+    times: dict[Any, set[datetime | None]] = {}
+    for entry, time in since.items():
+        for size in range(len(root), len(entry) + 1):
+            times.setdefault(entry[:size], set()).add(time)
+    rows = {}
+    for entry, time in since.items():
+        if time is None:
+            continue
+        above = (entry[:size] for size in range(len(root), len(entry) + 1))
+        top = next((place for place in above if times[place] == {time}), None)
+        row = Remembered(entry, time, is_alone=True) if top is None else Remembered(Path(top), time)
+        rows[row.path] = row
+    return list(rows.values())
