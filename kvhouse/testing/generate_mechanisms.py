@@ -12,16 +12,23 @@ _HABITS = ("loses", "lags", "stutters", "jams")
 
 def generate(seed: int) -> str:
     """Return a house like those of :func:`.generate.generate`, with two such things on its first device."""
-    return "\n".join(WithMechanisms(random.Random(f"mechanisms {seed}")).lines()) + "\n"
+    return "\n".join(WithMechanisms(random.Random(f"mechanisms {seed}"), garage_contacts(seed)).lines()) + "\n"
+
+
+def garage_contacts(seed: int) -> int:
+    """Return the number of contacts of a garage door that is only a relay, or 0 for one with a motor of its own."""
+    return random.Random(f"garage {seed}").choice((0, 0, 1, 2))
 
 
 class WithMechanisms(Author):
-    """Writes one such house."""
+    """Writes one such house. If it has a garage door, that has this number of `contacts`."""
 
     _OPENS = 0.8
 
-    def __init__(self, rng: random.Random) -> None:
+    def __init__(self, rng: random.Random, contacts: int = 0) -> None:
         super().__init__(rng)
+        self._contacts = contacts
+        self._garage_path = "home.garage.position" if contacts else "home.garage"
         self._devices["bus"] = "mqtt"
 
     def _parts(self) -> list[str]:
@@ -29,12 +36,13 @@ class WithMechanisms(Author):
         return [line for part in self._rng.sample(parts, 2) for line in part()]
 
     def _garage(self) -> Iterator[str]:
+        garage = self._garage_path
         yield self._contact("home.night")
-        yield self._wire("door", "home.garage", device="bus")
-        yield "rule home.garage closes while home.night"
-        self._deeds.extend(["try set home.garage 0 on @", "try set home.garage 100 on @"])
+        yield self._wire("door", garage, f"{{contacts: {self._contacts}}}" if self._contacts else "", "bus")
+        yield f"rule {garage} closes while home.night"
+        self._deeds.extend([f"try set {garage} 0 on @", f"try set {garage} 100 on @"])
         self._openings.append(["bus jams", "turn home.night", "run 160 s"])
-        opened = ["recover", "try set home.garage 100 on @", "run 30 s", "bus jams"]
+        opened = ["recover", f"try set {garage} 100 on @", "run 30 s", "bus jams"]
         self._mishaps.append([*opened, "turn home.night", "run 30 s", f"restart {self._agents['bus']}", "run 30 s"])
 
     def _gate(self) -> Iterator[str]:

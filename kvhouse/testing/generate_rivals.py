@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator
 from typing import Final
 
-from .generate_mechanisms import WithMechanisms
+from .generate_mechanisms import WithMechanisms, garage_contacts
 
 _ROOM: Final = (("home.window", 8, 9), ("home.setback", 17, 18), ("home.guest", 23, 24))
 """The input of each rule for the heating, with the values of its ``do`` and ``else``."""
@@ -14,7 +14,7 @@ _ROOM: Final = (("home.window", 8, 9), ("home.setback", 17, 18), ("home.guest", 
 
 def generate(seed: int) -> str:
     """Return a house in which several rules set the heating, beside a heater or a door."""
-    return "\n".join(_WithRivals(random.Random(f"rivals {seed}")).lines()) + "\n"
+    return "\n".join(_WithRivals(random.Random(f"rivals {seed}"), garage_contacts(seed)).lines()) + "\n"
 
 
 class _WithRivals(WithMechanisms):
@@ -51,8 +51,8 @@ class _WithRivals(WithMechanisms):
     def _held_garage(self) -> Iterator[str]:
         yield from self._garage()
         yield self._contact("home.car")
-        yield f"rule home.garage is set to 100 while home.car{self._rank()}"
-        self._hold_while_a_car_passes("home.garage", "0")
+        yield f"rule {self._garage_path} is set to 100 while home.car{self._rank()}"
+        self._hold_while_a_car_passes(self._garage_path, "0")
 
     def _held_gate(self) -> Iterator[str]:
         yield from self._gate()

@@ -87,7 +87,7 @@ class Mqtt(SimulatedDevice):
         read = {"topic": topic, "available": self._online, "dest": channel.path}
         write = {"command_topic": f"{topic}/set", "src": True}
         if channel.role == "action":
-            return write | {"state": channel.path, "action": True}
+            return write | {"state": channel.path, "action": True, "available": self._online}
         if channel.role == "sensor":
             return read | {"kind": "temperature", "stale_after": STALE_AFTER_S}
         if channel.role == "alarm":

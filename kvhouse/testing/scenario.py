@@ -322,6 +322,7 @@ class _Player:
         running = [host for host, node in self._house.nodes.items() if node.is_running]
         return [host for host in running if host not in self._house.network.asleep]
 
+    @_step("look")
     async def _look(self) -> None:
         """Look from each running host in turn."""
         if hosts := self._awake_hosts():

@@ -20,12 +20,15 @@ BUGS = [
     ("evening", "standby-first", "kvagents.rules.engine.meetings._borrowed_notes", {}),
     ("people", "two-leads", "kvagents.framework.tree.follower.is_inferred", False),
     ("people", "two-leads-across-an-input", "kvagents.rules.engine.meetings.question_of", None),
+    ("timetable", "device-lost", "kvagents.rules.arbitration.debts._is_owed", False),
+    ("timetable", "device-lost-long", "kvagents.rules.arbitration.debts.Debts.trouble", None),
 ]
 
 
 @cache
 def houses(bus: str) -> dict[str, twin.Story]:
-    own = {file.stem: twin.Story.parse(file.read_text().replace("BUS", bus)) for file in sorted(STORIES.iterdir())}
+    texts = {file.stem: file.read_text().replace("BUS", bus) for file in sorted(STORIES.iterdir())}
+    own = {name: twin.Story.parse(text) for name, text in texts.items() if f" {bus} on " in text}
     return twin_houses(bus) | own
 
 
@@ -40,6 +43,8 @@ def house_with(recipe: str, bus: str) -> twin.Story:
         ("people", "mqtt", "two-leads-across-an-input"),
         ("people", "modbus", "cut-1970"),
         ("airing", "mqtt", "standby-first"),
+        ("timetable", "modbus", "device-lost"),
+        ("gates", "mqtt", "cut-sleeping-contacts"),
     ],
 )
 def test_a_fault_changes_nothing(recipe: str, bus: str, fault: str) -> None:
@@ -67,6 +72,8 @@ def test_the_law_catches_the_bug(story, fault, function, result, monkeypatch: py
         ("relay", {110: True}, {300: True}, "is False instead of True"),
         ("relay", {50: True}, {50: True, 110: False, 115: True}, "makes a detour"),
         ("action", {110: True}, {}, None),
+        ("action", {125: True}, {}, "did not get True at 125 s, and no error"),
+        ("door", {110: 0}, {}, "did not get 0 at 110 s, and no error"),
         ("action", {110: True}, {200: True}, "got True at 200 s"),
         ("action", {200: True}, {}, "did not get"),
         ("inbox", {101: "open", 120: "open"}, {175: "open (12:01)"}, None),

@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from kvnode.data.clock import SERVER_WAIT_S
+
+ABSENCE_S: Final = 180
+"""The time for which a device is away. It outlasts a command, and makes a rule give up its sensor."""
 LONG_S: Final = 1200
 """The length of a long power cut. It exceeds the time for which a rule makes up for a step."""
 
@@ -11,7 +15,8 @@ LONG_S: Final = 1200
 class Fault(NamedTuple):
     """Steps, each with its time after the input that opens the gap. The last one heals the house.
 
-    They name the ``{lead}``, its ``{standby}``, and the ``{driver}``, which is the agent of the first device.
+    They name the ``{lead}``, its ``{standby}``, the first ``{device}``, and its agent, the ``{driver}``. A step with
+    ``{sensors}`` concerns a device of its own, to which the story's inputs are then wired.
     """
 
     steps: tuple[tuple[float, str], ...]
@@ -22,10 +27,20 @@ class Fault(NamedTuple):
     """True if no host that hears the devices may be the lead during that input."""
     is_blind: bool = False
     """True if a host that has missed that input runs the house alone."""
+    bus: str | None = None
+    """The only kind of device that can have it."""
+
+    def has_step(self, words: str) -> bool:
+        """Return True if one of its steps has these words."""
+        return any(words in line for _, line in self.steps)
 
 
 def _restart(verb: str, program: str) -> Fault:
     return Fault(((15, f"{verb} {program}"), (20, f"start {program}")))
+
+
+def _absence(device: str, length_s: int) -> Fault:
+    return Fault(((15, f"cut {device}"), (15 + length_s, f"heal {device}")))
 
 
 def _power_cut(length_s: int, clock: str = "right") -> Fault:
@@ -49,6 +64,26 @@ FAULTS: Final = {
     "cut-1970": _power_cut(25, "1970-01-01"),
     "cut-long": _power_cut(LONG_S),
     "cut-long-old-clock": _power_cut(LONG_S, f"{LONG_S} s behind"),
+    "cut-no-time-server": Fault(
+        (
+            (15, "time server of {lead} is away"),
+            (15, "power off {lead}"),
+            (25, "power on {lead}"),
+            (25 + SERVER_WAIT_S + 5, "time server of {lead} is back"),
+        )
+    ),
+    "cut-sleeping-contacts": Fault(
+        (
+            (15, "{device} sleeps"),
+            (15, "power off {lead}"),
+            (25, "power on {lead}"),
+            (15 + ABSENCE_S, "{device} wakes"),
+        ),
+        bus="mqtt",
+    ),
+    "device-lost": _absence("{device}", ABSENCE_S),
+    "device-lost-long": _absence("{device}", LONG_S),
+    "sensors-lost": _absence("{sensors}", ABSENCE_S),
     "blackout": Fault(((15, "power off {lead} {standby}"), (40, "power on {lead} {standby}")), has_standby=True),
     "lead-dies": Fault(((15, "power off {lead}"), (40, "power on {lead}")), has_standby=True),
     "two-leads": Fault(((15, "split off {standby}, sharing router"), (60, "heal")), has_standby=True),

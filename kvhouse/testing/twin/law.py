@@ -7,15 +7,16 @@ from dataclasses import replace
 from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
-from kvhouse.testing.journal import Journal
+from kvhouse.testing.journal import Journal, Look
 from kvhouse.testing.wiring import Channel, Move
-
-from .faults import LONG_S
 
 SETTLE_S: Final = 20.0
 """The time that a house gets after its fault has healed."""
 SLACK_S: Final = 50.0
 """One house may be ahead of the other by this much, since a fault can keep an input from the rules for a while."""
+NOTICE_S: Final = 20.0
+"""The time in which an agent notices that a device is gone. A press that is sent meanwhile vanishes."""
+_OF_RULES: Final = ("missed: ", "not_moved: ")
 _LEVELS: Final = ("relay", "setpoint", "blind", "tilt", "group")
 _ONE_WAY: Final = ("action", "door", "pulse")
 
@@ -28,6 +29,9 @@ class Period(NamedTuple):
     end: float
     is_blind: bool = False
     """True if a host has run alone on an old copy of the house."""
+    lacks_sensors: bool = False
+    """True if the rules have lost their inputs, and so may have run their ``else``."""
+    lacks_time_server: bool = False
 
 
 class Exceptions(NamedTuple):
@@ -35,8 +39,8 @@ class Exceptions(NamedTuple):
 
     may_rest: frozenset[str] = frozenset()
     """These may be off while the twin's are on, since a rule that is stopped undoes what its run has begun."""
-    may_miss: frozenset[str] = frozenset()
-    """These may stay as they were before a long fault, since a rule does not make up for what is too late."""
+    may_close_late: frozenset[str] = frozenset()
+    """These doors may be closed when a fault has healed, since their rules have a ``late``."""
 
 
 def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], exceptions: Exceptions) -> Iterator[str]:
@@ -45,14 +49,14 @@ def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], excep
     for path, sound in twin.channels.items():
         hurt = faulty.channels[path]
         if sound.role in _ONE_WAY:
-            yield from _other_writes(sound, hurt, periods)
+            yield from _other_writes(sound, hurt, periods, faulty.looks, exceptions)
         elif sound.role == "inbox":
             yield from _other_messages(sound, hurt, periods)
         elif sound.role in _LEVELS:
             sound_levels = _targets(sound, end)
             hurt_levels = _targets(hurt, end)
             for period in periods:
-                accepted = _accepted(hurt_levels, period, exceptions)
+                accepted = _accepted(hurt_levels, period, faulty.looks, exceptions)
                 yield from _other_levels(sound_levels, hurt_levels, period, accepted)
             judge = _unasked_starts if path in exceptions.may_rest else _detours
             yield from judge(sound_levels, _without_blind_moves(hurt_levels, periods))
@@ -65,12 +69,22 @@ def _targets(output: Channel, end: float) -> Channel:
     return Channel(output.path, output.role, output.device, output.number, output.attributes, changes)
 
 
-def _accepted(hurt: Channel, period: Period, exceptions: Exceptions) -> list[object]:
+def _accepted(hurt: Channel, period: Period, looks: Sequence[Look], exceptions: Exceptions) -> list[object]:
     """Return the values that an output may have after a fault, beside its twin's."""
     values: list[object] = [False] if hurt.path in exceptions.may_rest else []
-    if hurt.path in exceptions.may_miss and period.healed - period.begin >= LONG_S:
+    if _is_reported(hurt, period, looks):
         values.append(hurt.at(period.begin))
     return values
+
+
+def _is_reported(output: Channel, period: Period, looks: Sequence[Look]) -> bool:
+    """Return True if an error for an output, or for a whole run, is still open when the house has long recovered."""
+    later = [look for look in looks if period.healed + SETTLE_S <= look.time <= period.end]
+    for text in later[0].errors.values() if later else ():
+        is_of_run = text.startswith(_OF_RULES) and " was not set" not in text
+        if is_of_run or output.path in text:
+            return True
+    return False
 
 
 def _other_levels(sound: Channel, hurt: Channel, period: Period, accepted: Collection[object]) -> Iterator[str]:
@@ -88,10 +102,10 @@ def _other_levels(sound: Channel, hurt: Channel, period: Period, accepted: Colle
 
 
 def _without_blind_moves(hurt: Channel, periods: Sequence[Period]) -> Channel:
-    """Leave out what a host has set on an old copy, except for the value that is left when the hosts have met."""
+    """Leave out what was set on an old copy or without sensors, except for the value that is left at the end."""
     moves = hurt.moves
     for period in periods:
-        if period.is_blind:
+        if period.is_blind or period.lacks_sensors:
             blind = [move for move in moves if period.begin <= move.time <= period.healed + SETTLE_S]
             moves = [move for move in moves if move not in blind[:-1] or move.time >= period.healed]
     return _targets(replace(hurt, moves=moves), periods[-1].end)
@@ -116,18 +130,33 @@ def _fault_at(time: float, periods: Sequence[Period]) -> Period | None:
     return next((period for period in periods if period.begin <= time <= period.healed), None)
 
 
-def _other_writes(sound: Channel, hurt: Channel, periods: Sequence[Period]) -> Iterator[str]:
-    """Nothing that cannot be undone is additional or late. What was due during a fault may be missing."""
+def _other_writes(
+    sound: Channel, hurt: Channel, periods: Sequence[Period], looks: Sequence[Look], exceptions: Exceptions
+) -> Iterator[str]:
+    """Nothing that cannot be undone is additional or late. What was due during a fault is done, or reported."""
+
+    def stands_for(write: Move, due: Move) -> bool:
+        fault = _fault_at(due.time, periods)
+        latest = due.time
+        is_closing = hurt.role == "door" and due.value == 0
+        if fault is not None and is_closing and (fault.lacks_time_server or hurt.path in exceptions.may_close_late):
+            latest = fault.healed
+        return write.value == due.value and due.time - SLACK_S <= write.time <= latest + SLACK_S
+
     unmatched = sound.writes
     for write in hurt.writes:
-        same = [due for due in unmatched if due.value == write.value and abs(write.time - due.time) <= SLACK_S]
-        if same:
+        if same := [due for due in unmatched if stands_for(write, due)]:
             unmatched.remove(same[0])
         else:
             yield f"{hurt.path} got {_described([write])}, and its twin did not"
     for due in unmatched:
-        if _fault_at(due.time, periods) is None:
+        fault = _fault_at(due.time, periods)
+        if fault is None:
             yield f"{hurt.path} did not get {_described([due])}"
+            continue
+        has_vanished = hurt.role != "door" and due.time < fault.begin + NOTICE_S
+        if not has_vanished and not _is_reported(hurt, fault, looks):
+            yield f"{hurt.path} did not get {_described([due])}, and no error says so"
 
 
 def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period]) -> Iterator[str]:

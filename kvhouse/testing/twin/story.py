@@ -14,6 +14,7 @@ from .faults import Fault
 from .law import SETTLE_S, SLACK_S, Exceptions, Period
 
 STANDBY: Final = "standby"
+SENSORS: Final = "sensors"
 FIRST_BEAT_S: Final = 60.0
 """The house has been built by then."""
 LEAD_IN_S: Final = 20.0
@@ -26,6 +27,7 @@ CHECK_S: Final = 6.0
 _PEOPLE: Final = ("set ", "hold ", "release ", "send ", "answer ")
 _INPUT: Final = re.compile(r"(set|hold|release|send|answer|phone|turn|press) .*|pulse .* times")
 _WAIT: Final = re.compile(r"(?:run|within) (\d[\d.]* ?[a-z]+)")
+_SENSOR: Final = re.compile(r"((?:contact|sensor) \S+ on )\S+")
 _DEVICE: Final = re.compile(r"device (\S+) (\S+) on \S+")
 
 
@@ -77,7 +79,7 @@ class Story(NamedTuple):
                 beats.append(Beat((step,), 0.0))
             elif _INPUT.fullmatch(step):
                 beats[-1] = Beat((*beats[-1].lines, step), 0.0)
-        exceptions = Exceptions(_named_after("# may rest:", lines), _named_after("# may miss:", lines))
+        exceptions = Exceptions(_named_after("# may rest:", lines), _named_after("# may close late:", lines))
         return cls(hosts[0], [_prepared(line) for line in lines[: agents[-1]]], beats, exceptions)
 
     def beside(self, other: Story) -> Story:
@@ -92,6 +94,8 @@ class Story(NamedTuple):
     def trial(self, fault: Fault, gaps: Collection[int] | None = None) -> Trial:
         """Place a fault in the gaps after these beats, or after all. They are stretched to hold it, in the twin too."""
         gaps = self._gaps() if gaps is None else sorted(gaps)
+        if not self._can_have(fault):
+            return Trial("", "", [])
         begins_s, _ = fault.steps[0]
         heals_s, _ = fault.steps[-1]
         least_s = {gap - 1: LEAD_IN_S for gap in gaps} | {len(self.beats) - 1: WATCH_S}
@@ -107,12 +111,40 @@ class Story(NamedTuple):
         for gap, next_gap in zip_longest(gaps, gaps[1:]):
             faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
             end = times[-1] if next_gap is None else times[next_gap] + max(begins_s, 0)
-            periods.append(Period(times[gap] + begins_s, times[gap] + heals_s, end, fault.is_blind))
+            faulty.append((times[gap] + max(heals_s, SHORT_FAULT_S) + WATCH_S - 1, "look"))
+            periods.append(
+                Period(
+                    begin=times[gap] + begins_s,
+                    healed=times[gap] + heals_s,
+                    end=end,
+                    is_blind=fault.is_blind,
+                    lacks_sensors=fault.has_step("cut {"),
+                    lacks_time_server=fault.has_step("time server"),
+                )
+            )
         return Trial(
             _scenario(self.building, self._inputs(times, (), self.lead), times[-1]) + "\nexpect no errors but unused",
-            _scenario(self._with_standby() if fault.has_standby else self.building, faulty, times[-1]),
+            _scenario(self._building_for(fault), faulty, times[-1]),
             periods,
         )
+
+    def _can_have(self, fault: Fault) -> bool:
+        _, kind = self._first_device()
+        if fault.has_step("{sensors}") and not any(map(_SENSOR.match, self.building)):
+            return False
+        return fault.bus in (None, kind) and not (kind == "gpio" and fault.has_step("cut {"))
+
+    def _building_for(self, fault: Fault) -> list[str]:
+        if fault.has_standby:
+            return self._with_standby()
+        if not fault.has_step("{sensors}"):
+            return self.building
+        lines = []
+        for line in self.building:
+            lines.append(_SENSOR.sub(rf"\1{SENSORS}", line) if _SENSOR.match(line) else line)
+            if line.startswith("hosts "):
+                lines.append(f"device {SENSORS} {self._first_device()[1]} on {self.lead}")
+        return lines
 
     def _gaps(self) -> list[int]:
         """The time before the first input counts as a gap if the scenario waits there."""
@@ -154,9 +186,14 @@ class Story(NamedTuple):
         door = re.compile(rf"(action|door|pulse) {re.escape(path)} |{re.escape(path)} .*type: door")
         return any(map(door.search, self.building))
 
+    def _first_device(self) -> tuple[str, str]:
+        """Return its name and its kind."""
+        device = next(filter(None, map(_DEVICE.fullmatch, self.building)))
+        return device[1], device[2]
+
     def _named(self, line: str) -> str:
-        name, kind = next(filter(None, map(_DEVICE.fullmatch, self.building))).groups()
-        return line.format(lead=self.lead, standby=STANDBY, driver=f"{kind}/{name}")
+        name, kind = self._first_device()
+        return line.format(lead=self.lead, standby=STANDBY, device=name, driver=f"{kind}/{name}", sensors=SENSORS)
 
     def _with_standby(self) -> list[str]:
         lines = []

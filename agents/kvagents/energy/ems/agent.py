@@ -132,6 +132,9 @@ class _Outputs:
             reason = f"{part.name} {order.state}: {order.reason}" if order else ""
             self.reasons.update((part.paths[signal], reason) for signal in part.writes)
             self._conditions.report("safe_state", reason if order and order.problem else "", part.name)
+        for name in self.needs:
+            message = f"the deadline of {name} has passed more than a day ago, so it waits for the next one"
+            self._conditions.report("missed", message if name in decision.given_up else "", name)
         self._conditions.report(CLOCK, "" if SYSTEM.is_set() else "the clock has not been set, so the accounts wait")
         for name, total in decision.quarter.items():
             self._link.tell(site.dest / ("quarter", name), ABSENT if total is None else total)

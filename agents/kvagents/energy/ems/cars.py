@@ -91,8 +91,8 @@ class CarControl:
             return self._current * self.watts_per_amp
         return self.power(now.image)
 
-    def observe(self, now: Situation) -> None:
-        """Take the readings and settings of this cycle."""
+    def observe(self, now: Situation, *, is_owed: bool = False) -> None:
+        """Take the readings and settings of this cycle. A jump of the clock passes no deadline, unless it `is_owed`."""
         part = self.part
         image = now.image
         self._wishes = read_wishes(part, image)
@@ -109,7 +109,7 @@ class CarControl:
             self._on_surplus = False
             self._surplus_timer = Timer()
         is_planning = self._wishes.car.mode == "target" and self.is_connected is not False
-        self.need = self._need(now) if is_planning else None
+        self.need = self._need(now, is_owed or not now.jump_s) if is_planning else None
 
     def check_deadline(self, now: Situation, budget: Budget, others_kwh: float) -> None:
         """Find out whether time is running out. `others_kwh` is what other cars must get by the same deadline."""
@@ -196,12 +196,12 @@ class CarControl:
             self._are_phases_unknown = False
             self._switched_at = now.now - PHASES_PAUSE_S / 2
 
-    def _need(self, now: Situation) -> Need:
+    def _need(self, now: Situation, is_time_real: bool) -> Need:
         """The present goal, and what is missing. An unmet goal stays in force after its deadline."""
         car = self._wishes.car
         need = self.need
         goal = self._wishes.next_goal(now.wall, self._zone)
-        if need is not None and need.by <= now.wall and not now.jump_s:
+        if need is not None and need.by <= now.wall and is_time_real:
             missed = self._wishes.next_goal(need.by - 1, self._zone)
             if need.energy and missed.by == need.by and not self.vehicle.is_idle:
                 goal = missed

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.energy.ems.accounts import Accounts
 from kvagents.energy.ems.cars import CarControl
 from kvagents.energy.ems.circuits import IMPORT_LIMIT, Budget, CircuitControl, Room
+from kvagents.energy.ems.deadlines import StoredDeadlines
 from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, DrawSpan, Rest, reading_age_s
 from kvagents.energy.ems.loads import UNSEEN_S, LoadControl, Need
 from kvagents.energy.ems.quarters import THROTTLED, Quarters
@@ -45,6 +46,8 @@ class Decision(NamedTuple):
     why: Mapping[str, Any]
     needs: Mapping[str, Need | None]
     quarter: Mapping[str, float | None]
+    given_up: frozenset[str] = frozenset()
+    """The cars and loads whose deadlines have passed in a long outage."""
 
 
 class SiteController:
@@ -61,6 +64,9 @@ class SiteController:
         self._cars: Final = [CarControl(part, site.zone, need(part)) for part in site.all(Car)]
         self._loads: Final = [LoadControl(part, site.zone, need(part)) for part in site.all(Load)]
         self._times: Final = StoredTimes(moment(wall))
+        parts = (*site.all(Car), *site.all(Load))
+        stored = {part.name: Need.from_value(image.value(part.key("need")), 0.0) for part in parts}
+        self._deadlines: Final = StoredDeadlines(stored, wall)
         for load in self._loads:
             if load.need is not None and load.need.started is not None:
                 self._times.recall(moment(load.need.started))
@@ -97,12 +103,9 @@ class SiteController:
     def step(self, image: Image, now: float, wall: float) -> Decision:
         """Run one cycle. `now` is monotonic time and `wall` Unix time, both in seconds."""
         situation = self._situation(image, now, wall)
-        if situation.jump_s:
-            step = self._times.step(timedelta(seconds=situation.jump_s), moment(wall))
-            for load in self._loads:
-                load.follow_jump(situation, step)
+        owed = self._follow_jump(situation) if situation.jump_s else {}
         for car in self._cars:
-            car.observe(situation)
+            car.observe(situation, is_owed=car.part.name in owed)
         orders = list(self._drive_batteries(situation))
         if situation.mode != "off":
             orders += [*self._drive_consumers(situation), *self._curtail(situation)]
@@ -125,7 +128,21 @@ class SiteController:
         slot = self._plan.slot_at(wall) if self._plan else None
         prices = {"buy": slot.buy, "sell": slot.sell} if slot else {}
         measured = {**flows, **prices, THROTTLED: 100.0 if situation.hidden.power else 0.0}
-        return Decision(orders, why, needs, self._quarters.add(wall, situation.dt_s, measured))
+        self._deadlines.follow(needs)
+        quarter = self._quarters.add(wall, situation.dt_s, measured)
+        return Decision(orders, why, needs, quarter, frozenset(self._deadlines.given_up))
+
+    def _follow_jump(self, now: Situation) -> dict[str, float]:
+        """Go on after a jump of the clock. Return the stored deadlines that its first setting shows to have passed."""
+        step = self._times.step(timedelta(seconds=now.jump_s), moment(now.wall))
+        for load in self._loads:
+            load.follow_jump(now, step)
+        owed = self._deadlines.owed(now.wall) if step.is_first_setting else {}
+        consumers: list[CarControl | LoadControl] = [*self._cars, *self._loads]
+        for consumer in consumers:
+            if consumer.need is not None and consumer.part.name in owed:
+                consumer.need = consumer.need._replace(by=owed[consumer.part.name])
+        return owed
 
     def _situation(self, image: Image, now: float, wall: float) -> Situation:
         site = self._site

@@ -30,6 +30,11 @@ class Need(NamedTuple):
     started: float | None = None
     goal: float | None = None
 
+    @property
+    def is_met(self) -> bool:
+        """True if a load has started, or a car lacks nothing of its goal."""
+        return self.started is not None or (self.goal is not None and not self.energy)
+
     def value(self) -> dict[str, Any]:
         """The entry. Energy is rounded up to half a kWh, so that it seldom changes."""
         started = None if self.started is None else moment(self.started)
@@ -54,7 +59,7 @@ class LoadControl:
         self._surplus_timer: Final = Timer()
 
     def follow_jump(self, now: Situation, step: ClockStep) -> None:
-        """After a jump of the clock, a run keeps its length, and a deadline is not taken to have passed."""
+        """After a jump of the clock, a run keeps its length, and the deadline is the next one by the new time."""
         if self.need is not None:
             started = self.need.started
             if started is not None and started <= now.wall - now.jump_s:  # a later one is from before a wrong boot

@@ -61,11 +61,11 @@ class Bookkeeper:
         if member is None:
             return
         changed = self._engine.changed()
-        if member.link.roams:
+        if member.link.roams or self._engine.gaps.matter:
             changed += self._note_seen(set(changed))
         for path in changed:
             member = self._members[path]
-            seen = member.seen.entry() if member.link.roams else {}
+            seen = member.seen.entry() if member.keeps_seen else {}
             self._outbox.add_state(member.rule, self.stored_form(member.rule, self._engine.saved(path)) | seen)
             self._outline.note_state(member.rule, self._engine.saved(path), member.link)
             member.check_at = None
@@ -92,6 +92,8 @@ class Bookkeeper:
         """Update what each rule has seen of its ``when``. Return those that must be saved for that reason alone."""
         outdated = []
         for path, member in self._members.items():
+            if not member.keeps_seen:
+                continue
             has_changed = member.seen.update(self._engine, member.inputs, is_saving=path in saving)
             if has_changed and path not in saving:
                 outdated.append(path)

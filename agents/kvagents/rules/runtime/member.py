@@ -38,6 +38,11 @@ class Member:
     unmerged: dict[str, State] = field(default_factory=dict)
     """The states of other hosts. Each waits for the inputs that its host has seen."""
 
+    @property
+    def keeps_seen(self) -> bool:
+        """True if its state keeps the values of ``when``: for the next lead, or for the sake of a door."""
+        return self.link.roams or self.rule.moves_doors
+
     def report(self, trouble: Trouble | None) -> None:
         """Report or clear a rule's error, if it has changed."""
         if trouble == self.reported:

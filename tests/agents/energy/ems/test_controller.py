@@ -205,6 +205,20 @@ def test_a_run_from_before_a_boot_with_an_old_clock_ends_on_time():
     assert states == ["running", "running", "idle"]
 
 
+@pytest.mark.parametrize("boot_time", [NOW + 10, 0])
+@pytest.mark.parametrize(("off_h", "is_owed"), [(3, True), (30, False)])
+def test_a_deadline_that_has_passed_in_a_power_cut_is_owed_for_a_day(boot_time, off_h, is_owed):
+    rig = Rig(washer=WASHER, car=CAR | {"mode": "target", "by": "22:30", "energy": 4})
+    rig.run({"washer/request": True, "car/connected": True, "car/power": 0}, 10)
+    deadlines = {name: need.by for name, need in rig.decision.needs.items()}
+    controller = SiteController(rig.site, rig.image(), boot_time)
+    controller.step(rig.image(), 0, boot_time)
+    decision = controller.step(rig.image(), 5, NOW + off_h * 3600)
+    assert (decision.needs["washer"].started is not None) == is_owed
+    assert (decision.needs["car"].by == deadlines["car"]) == is_owed
+    assert decision.given_up == (set() if is_owed else {"washer", "car"})
+
+
 def test_energy_is_booked_once_the_clock_is_set():
     rig = Rig()
     rig.run({"grid/power": 3600})
