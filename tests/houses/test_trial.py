@@ -115,6 +115,77 @@ def test_only_what_is_handed_over_acts_and_nothing_is_made_up_for(kind: str) -> 
     run_house(story)
 
 
+async def hand_over(house: House, *paths: Path) -> None:
+    async with house.client() as kv:
+        await kv.set(TRIAL / RULE, HandOver(RULE, paths).value())
+    await anyio.sleep(3)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_still_wanted", [False, True])
+def test_a_second_hand_over_sets_only_what_the_rule_wants_now(is_still_wanted: bool) -> None:
+    async def story(house: House) -> None:
+        await build(house, {"in": "home", "while": "key", "do": {"lamp": True}})
+        await hand_over(house, LAMP, RULE)
+        await house.turn("home.key", True)
+        await anyio.sleep(3)
+        await hand_over(house, LAMP)
+        await hand_over(house)
+        await house.turn("home.key", is_still_wanted)
+        await house.turn("home.lamp", False)
+        await anyio.sleep(3)
+        await hand_over(house, LAMP)
+        assert house.channel("home.lamp").value is False
+        await hand_over(house, LAMP, RULE)
+        await anyio.sleep(5)
+        assert house.channel("home.lamp").value is is_still_wanted
+
+    run_house(story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "rule",
+    [
+        {"while": "lamp", "for": 60, "do": {"lamp": False}},
+        {"when": [{"becomes": "lamp", "for": 60}], "do": {"lamp": False}},
+        {"when": "lamp", "if": "value", "do": ["60 s", {"lamp": False}]},
+    ],
+)
+def test_a_deadline_survives_the_hand_over(rule: dict[str, Any]) -> None:
+    async def story(house: House) -> None:
+        await build(house, {"in": "home"} | rule)
+        await house.turn("home.lamp", True)
+        await anyio.sleep(20)
+        await hand_over(house, LAMP)
+        await hand_over(house, LAMP, RULE)
+        await anyio.sleep(30)
+        assert house.channel("home.lamp").value is True
+        await anyio.sleep(6)
+        assert house.channel("home.lamp").value is False
+
+    run_house(story)
+
+
+@pytest.mark.slow
+def test_the_start_of_a_trial_gives_an_output_that_kvnode_has_set_its_fail_safe_value() -> None:
+    async def story(house: House) -> None:
+        await house.add_host("pi")
+        await house.add_device("bus", "knx", "pi")
+        valve = await house.wire("relay", "home.valve", "bus", {"fail_safe": False})
+        lamp = await house.wire("relay", "home.lamp", "bus", {"fail_safe": False})
+        await anyio.sleep(6)
+        await house.turn("home.lamp", True)
+        await anyio.sleep(1)
+        async with house.client() as kv:
+            await kv.command("home.valve", True)
+            await kv.set(TRIAL, True)
+        await anyio.sleep(3)
+        assert (valve.value, lamp.value) == (False, True)
+
+    run_house(story)
+
+
 @pytest.mark.slow
 def test_messages_go_to_the_inbox_and_a_plug_in_waits_for_the_end_of_the_trial() -> None:
     async def story(house: House) -> None:

@@ -22,6 +22,7 @@ from kvagents.framework.driving.parts import Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import STOP
 from kvnode.data._fencing import DEPOSED
+from kvnode.data._trial import HELD_BACK
 from kvnode.data.holds import ENDED, Intent, SafetyHold
 from kvnode.data.outcomes import Last, Outcome, Result
 
@@ -37,6 +38,8 @@ def commanded(device: DeviceState, part: PartState, command: Command) -> None:
     if ENDED in command.mark.after:
         wishes.end(device, part, command)
         return
+    if intent is Intent.WISH and part.result(command) == HELD_BACK:
+        return  # its rule has been on trial since, and wishes anew if it still has a cause
     if intent is Intent.WISH and part.traits.takes_wishes:
         wishes.take(device, part, command)
         return

@@ -18,6 +18,7 @@ from kvagents.framework.supervision.connection import Lost
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change
 from kvnode.data._trial import HELD_BACK
+from kvnode.data.holds import Intent, Mark
 from kvnode.data.outcomes import Last, holder_of
 
 if TYPE_CHECKING:
@@ -39,8 +40,10 @@ async def hold_back(
 
     def on_change(item: WatchItem) -> None:
         nonlocal record
-        if not isinstance(item, Change) or item.deleted or str(item.dot) == record.dot:
+        if not isinstance(item, Change) or item.deleted:
             return
+        if str(item.dot) == record.dot and Mark.of(item.author).intent is not Intent.WISH:
+            return  # it is over. A wish would be granted again
         is_renewal = record.last is not None and record.last.result == HELD_BACK and record.last.answers(item)
         if not is_renewal:
             record = replace(record, last=Last(str(item.dot), HELD_BACK, holder_of(item)))

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from kvagents.rules.engine.state import State
-from kvagents.rules.parsing.rule import Rule, Send, Step, Write
+from kvagents.rules.parsing.rule import Rule, Send, Step, Write, are_levels
 from kvagents.rules.simulation.comparison import RACE
 from kvnode.core.path import Path
 from kvnode.data._trial import TRIED
@@ -41,15 +41,31 @@ def real_path(path: Path) -> Path:
 
 
 def forget_trial(rule: Rule, state: State | None, stored: Any) -> None:
-    """Keep a rule that was just handed over or taken back from repeating or finishing its last run."""
-    if state is None or rule.is_state:
+    """Carry a rule's state across a hand-over or a take-back. Its deadlines stay, and its last commands do not."""
+    if state is None:
         return
     was_diverted = any(path[:2] == TRIED for path in stored.get("sets", ()))
-    if was_diverted != any(write.command.is_below(TRIED) for write in rule.writes):
+    if was_diverted == any(write.command.is_below(TRIED) for write in rule.writes):
+        return
+    state.finish = {}
+    state.owed = {}
+    _keep_marks(rule, state)
+    if rule.is_state and state.active:
+        state.wants = {path: replace(want, held=True) for path, want in state.wants.items()}
+    elif not rule.is_state:
         state.wants = {}
-        state.finish = {}
-        state.owed = {}
-        state.progress = state.repeat = None
+        state.repeat = None
+        # The old controller finishes its run too. A value may be set twice, but a press or a message must not.
+        if state.progress is not None and not are_levels(state.progress.remaining(rule)):
+            state.progress = None
+
+
+def _keep_marks(rule: Rule, state: State) -> None:
+    """Give the marks of a rule's conditions their keys, which name a ``for`` that a trial shortens."""
+    for edge in rule.edges:
+        former = [key for key in state.edges if key.rpartition(" ")[0] == edge.condition.text]
+        if edge.key not in state.edges and len(former) == 1:
+            state.edges[edge.key] = state.edges.pop(former[0])
 
 
 def on_trial(rule: Rule) -> Rule:

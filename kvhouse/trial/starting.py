@@ -1,0 +1,37 @@
+"""Starts the trial that a house's files ask for, before ``kv up`` lets any agent switch a device."""
+
+from __future__ import annotations
+
+from pathlib import Path as FilePath
+
+from kvhouse.files.folder import files_in
+from kvhouse.files.model import House
+from kvhouse.trial.planning import ended_entries
+from kvnode.cli.errors import complain
+from kvnode.cli.session import CommandSession
+from kvnode.client import Del, Put
+from kvnode.client.points import visible
+from kvnode.data._trial import NOTICE, TRIAL
+from kvnode.data.applied import RECORD, digest, hashes_in, record_with
+
+
+async def start_if_asked(link: CommandSession, house: House, folder: FilePath) -> None:
+    """Apply the line ``trial: true`` alone, if it is newer than the last apply. Raises KvError.
+
+    An older line is left over from a trial that has ended, and must not stop a live house at its next boot.
+    """
+    record = await visible(link.client, RECORD)
+    trial = await visible(link.client, TRIAL)
+    if TRIAL not in house.entries or record is None or (trial is not None and trial.value is not False):
+        return
+    if _last_edit_s(folder) < record.time.timestamp():
+        complain(f"the house is live: {folder} asks for a trial, but a later apply has ended that; see kv plan")
+        return
+    hashes = hashes_in(record.value) | {TRIAL: digest(TRIAL, True)}
+    leftovers = await ended_entries(link, {TRIAL}, house.entries)
+    await link.client.batch([Put(TRIAL, True), Put(RECORD, record.value | record_with(hashes)), *map(Del, leftovers)])
+    complain(NOTICE)
+
+
+def _last_edit_s(folder: FilePath) -> float:
+    return max(file.stat().st_mtime for file in files_in(folder))
