@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from .accounts import wrong_by_own_account
 from .causes import ANSWER_S, WANTED, Cause, causes_of, is_confirmed
 from .demands import Demands
 from .journal import Command, Journal
@@ -46,6 +47,7 @@ def causes_have_writes(journal: Journal) -> Iterator[str]:
         if "turn" not in channel.attributes:
             yield from _ignored_requests(output)
             yield from _wrong_states(output)
+            yield from wrong_by_own_account(output)
     for path, outcome in journal.outcomes.items():
         if outcome == "pending":
             yield f"the last command for {path} is still pending"

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from .demands import Demands
 from .journal import Journal
-from .laws import COMMAND_AGE_S, REACTION_S, _channels, broken_laws
+from .laws import COMMAND_AGE_S, POLL_S, REACTION_S, _channels, broken_laws
 from .scenario import MORE_LAWS
 from .wiring import Channel, Move
 
@@ -24,6 +24,9 @@ OPENED: Final = "a door is sent open unasked"
 REPEATED: Final = "a door's or gate's command is repeated"
 TWICE: Final = "an action runs twice"
 MISSING: Final = "a write is missing"
+LASTING: Final = "a missing write leaves a device wrong for over a minute"
+NEAR_FAULT: Final = "the same, near a fault"
+LASTING_S: Final = 60.0
 SILENT: Final = "no error ever opens"
 
 
@@ -65,6 +68,12 @@ def wrong_records(journal: Journal, rng: random.Random) -> Iterator[tuple[str, J
         for before, write in pairwise(output.moves):
             if write.cause == "agent" and (write.value != before.value or output.role == "action"):
                 yield MISSING, _without(journal, output, write)
+    for output in _channels(journal, "relay", "setpoint", "door"):
+        for write in _lasting_writes(journal, output):
+            wrong = _without(journal, output, write)
+            yield LASTING, wrong
+            if journal.troubles(write.time - REACTION_S, write.time):
+                yield NEAR_FAULT, wrong
     if any(look.errors for look in journal.looks):
         yield SILENT, replace(journal, looks=[look._replace(errors={}) for look in journal.looks])
 
@@ -77,6 +86,18 @@ def _wrong_switchings(journal: Journal, relay: Channel, rng: random.Random) -> I
     for before, move in pairwise(relay.moves):
         if move.cause == "hand" and before.value not in relay.between(move.time, move.time + 10):
             yield UNDONE, _with_writes(journal, relay, (move.time + 10, before.value))
+
+
+def _lasting_writes(journal: Journal, output: Channel) -> Iterator[Move]:
+    """Yield the writes without which a device would differ for over a minute."""
+    for before, write in pairwise(output.moves):
+        end = write.time + LASTING_S
+        if write.cause != "agent" or write.value == before.value or end > journal.end:
+            continue
+        wrong = _without(journal, output, write).channels[output.path]
+        times = [move.time for move in output.moves if write.time + POLL_S < move.time < end]
+        if all(wrong.at(time) != output.at(time) for time in (*times, end)):
+            yield write
 
 
 def _is_asked_for(journal: Journal, door: Channel, time: float, value: Any) -> bool:
@@ -114,9 +135,13 @@ def _without(journal: Journal, channel: Channel, write: Move) -> Journal:
     """Leave out a write, and the repetitions of a level that would make up for it."""
     start = channel.moves.index(write)
     rest = channel.moves[start + 1 :]
-    while rest and channel.role != "action" and (rest[0].value, rest[0].cause) == (write.value, "agent"):
+    while rest and channel.role != "action" and _follows_from(rest[0], write):
         del rest[0]
     return _with_moves(journal, channel, [*channel.moves[:start], *rest])
+
+
+def _follows_from(move: Move, write: Move) -> bool:
+    return move.cause in ("motor", "obstacle") or (move.value, move.cause) == (write.value, "agent")
 
 
 def _with_moves(journal: Journal, channel: Channel, moves: list[Move]) -> Journal:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final, Literal, NamedTuple
 
@@ -58,6 +59,10 @@ class Look(NamedTuple):
     lead: str = ""
     takeovers: int = 0
     """The fencing token of the rules, which grows whenever they start anywhere."""
+    deciders: Mapping[str, str] = {}
+    """Who has the say over each output, as ``kv why`` tells it: ``safety``, ``hold``, ``person`` or ``rules``."""
+    ended_rules: frozenset[str] = frozenset()
+    """The names of the rules that have been active, and have ended."""
 
 
 @dataclass(slots=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Any
 
@@ -17,9 +17,11 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import name_of
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.data.holds import Decision
 from kvnode.data.hosts import HOSTS, Standing
+from kvnode.data.outcomes import record_of
 from kvnode.data.points import Points
-from kvnode.data.sources import Quality
+from kvnode.data.sources import Quality, Source
 from kvnode.node.diagnosis.findings import of_status
 
 from .house import House
@@ -123,4 +125,22 @@ async def look_at(house: House, host: str) -> Look:
         tuple(findings),
         "" if standing is None else standing.lead,
         0 if rules is None else rules.token,
+        {text: who for text, path in declared.items() if (who := _decider(points.sources[path], readings))},
+        frozenset(str(path[-1]) for path, reading in readings.items() if _is_ended_rule(path, reading.value)),
     )
+
+
+def _decider(source: Source, readings: Mapping[Path, Reading]) -> str | None:
+    place = record_of(source)
+    decision = Decision.from_record(readings[place].value) if place in readings else None
+    if decision is None:
+        return None
+    if decision.safety is not None:
+        return "safety"
+    if decision.hold is not None:
+        return "hold"
+    return "rules" if decision.choice is None else "person"
+
+
+def _is_ended_rule(path: Path, state: Any) -> bool:
+    return path[:2] == ("@", "rules") and isinstance(state, dict) and "since" in state and not state.get("active")

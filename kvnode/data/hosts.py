@@ -13,6 +13,7 @@ from typing import Any, Final, Self
 import msgspec
 
 from kvnode.core.path import Path
+from kvnode.core.ticks import Dot, durable_twin
 
 HOSTS: Final = Path(("@", "hosts"))
 CLAIMS: Final = Path(("@", "claims"))
@@ -80,6 +81,11 @@ class Standing(msgspec.Struct, frozen=True):
     def active_host(self, author: str) -> str:
         """Return the host on which the roaming agent behind an author is active, or an empty text."""
         return self.active.get(agent_of(author), "") if self.active else ""
+
+
+def run_of(write: Dot) -> str:
+    """Name the run of the node that has taken a write. It changes with each start of that node."""
+    return durable_twin(write.inc)
 
 
 def agent_of(author: str) -> str:

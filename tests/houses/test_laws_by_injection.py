@@ -35,7 +35,8 @@ check laws
 @pytest.mark.slow
 def test_nothing_wrong_passes_in_a_sound_house() -> None:
     shares = injection.shares([play(HOUSE)], random.Random(1))
-    assert shares.keys() == {injection.FLIP, injection.UNDONE, injection.OPENED, injection.REPEATED, injection.MISSING}
+    of_relays = {injection.FLIP, injection.UNDONE, injection.MISSING}
+    assert shares.keys() == {*of_relays, injection.OPENED, injection.REPEATED, injection.LASTING}
     assert [kind for kind, share in shares.items() if share.caught < share.tried] == []
 
 
@@ -74,5 +75,6 @@ def test_the_shares_in_random_houses(capsys: pytest.CaptureFixture[str]) -> None
     with capsys.disabled():
         say("".join(f"\n{kind}: {share}" for kind, share in shares.items()))
     assert shares[injection.FLIP].caught >= 0.85 * shares[injection.FLIP].tried
+    assert shares[injection.LASTING].caught >= 0.8 * shares[injection.LASTING].tried
     for kind in (injection.OPENED, injection.REPEATED):
         assert shares[kind].caught == shares[kind].tried

@@ -11,7 +11,6 @@ from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
-from kvnode.core.ticks import Dot
 from kvnode.data.points import Points
 from kvnode.data.sources import STATUS
 
@@ -29,7 +28,7 @@ class FollowedPoints:
         self._unsubscribers: Final[list[Callable[[], None]]] = []
         self.revision = 0
         """Counts the changes of `points`."""
-        self.first_writes: Final[dict[Path, Dot]] = {}
+        self.first_writes: Final[dict[Path, Change]] = {}
         """The writes from the first snapshots that have not been replaced since."""
         self._loading = 0
         self._progress = anyio.Event()
@@ -55,8 +54,8 @@ class FollowedPoints:
             nonlocal is_loading
             if isinstance(item, Change):
                 if is_loading:
-                    self.first_writes[item.path] = item.dot
-                elif self.first_writes.get(item.path, item.dot) != item.dot:
+                    self.first_writes[item.path] = item
+                elif self.first_writes.get(item.path, item).dot != item.dot:
                     del self.first_writes[item.path]
                 take(item)
             elif isinstance(item, Uptodate) and is_loading:

@@ -18,7 +18,7 @@ from typing import Any, Final
 from kvagents.framework.tree.declarations import is_below_any
 from kvnode.client import Reading
 from kvnode.core.path import Path
-from kvnode.core.ticks import Dot, durable_twin, name_of
+from kvnode.data.hosts import run_of
 from kvnode.data.quality import AgentStatus, Remembered, Verdict, can_be_remembered, covering
 from kvnode.data.sources import Quality, Source
 
@@ -41,7 +41,8 @@ class Liveness:
         """Grows with each loss. A report counts for the losses up to this number."""
         self._is_starting = True
         """Until the bindings have opened their feeds, any entry may turn out to have one."""
-        self._node_run = ""
+        self._claim: Reading | None = None
+        """A write that this host's node has taken since it started."""
         self.booted_at: datetime | None = None
         """When this run began, if its node has started anew since the last one."""
         self._lost: dict[Any, int] = {}
@@ -54,13 +55,13 @@ class Liveness:
 
     def begin(self, claim: Reading | None, status: Reading | None, now: datetime, *, has_taken_over: bool) -> None:
         """Start a run that has just written its `claim`. It goes on from the last `status`, unless time has passed."""
-        self._node_run = "" if claim is None else durable_twin(claim.dot.inc)
+        self._claim = claim
         self._heard = {}
         self._since = {}
         self._lost = {}
         self._is_starting = True
         self.losses += 1
-        has_booted = status is not None and not has_taken_over and not self._is_since_boot(status.dot)
+        has_booted = status is not None and not has_taken_over and not self._is_since_boot(status)
         self.booted_at = now if has_booted else None
         earlier = None if status is None else AgentStatus.from_value(status.value)
         if status is None or earlier is None or not (has_taken_over or self._is_restart(status, now)):
@@ -73,16 +74,16 @@ class Liveness:
                 self.lost(entry)
 
     def _is_restart(self, status: Reading, now: datetime) -> bool:
-        return self._is_since_boot(status.dot) and timedelta() <= now - status.time < LONGEST_RESTART
+        return self._is_since_boot(status) and timedelta() <= now - status.time < LONGEST_RESTART
 
-    def _is_since_boot(self, write: Dot) -> bool:
-        return not self._node_run or durable_twin(write.inc) == self._node_run
+    def _is_since_boot(self, write: Reading) -> bool:
+        return self._claim is None or run_of(write.dot) == run_of(self._claim.dot)
 
-    def predates_boot(self, write: Dot) -> bool:
+    def predates_boot(self, write: Reading) -> bool:
         """Return True if this host has just booted, and a write is from its node's earlier life."""
-        if self.booted_at is None or not self._node_run:
+        if self.booted_at is None or self._claim is None:
             return False
-        return name_of(write.inc) == name_of(self._node_run) and not self._is_since_boot(write)
+        return write.node == self._claim.node and not self._is_since_boot(write)
 
     def end_start(self) -> bool:
         """Note that the bindings have had time to open their feeds. Return True if the status is now outdated."""
@@ -107,7 +108,7 @@ class Liveness:
         """Return True if the device of an entry has not reported since its last outage."""
         return self._last_loss(entry) > self._heard.get(entry, _NEVER)
 
-    def predates_outage(self, entry: Path, message: Dot) -> bool:
+    def predates_outage(self, entry: Path, message: Reading) -> bool:
         """Return True for a retained message that says nothing about the time since the last outage of its device."""
         if not self.is_remembered(entry):
             return False
