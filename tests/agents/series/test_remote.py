@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from functools import partial
+from itertools import cycle
 from pathlib import Path as FilePath
 from typing import Any
 
@@ -172,6 +173,18 @@ async def test_points_wait_while_influxdb_3_cannot_write(tmp_path: FilePath, cau
                 assert "parse failed" in (await remote.write(samples) or "")
 
 
+@pytest.mark.parametrize(("status", "prefix"), [(422, ""), (400, "write buffer error: catalog update error: ")])
+async def test_points_wait_while_influxdb_3_has_no_room_for_their_database(
+    tmp_path: FilePath, status: int, prefix: str
+):
+    cause = "Adding a new database would exceed limit of 5 databases"
+    with LocalServer(lambda _: Response({"error": prefix + cause}, status)) as server:
+        async with client("influx", server, tmp_path) as remote:
+            with pytest.raises(Failed, match="limit of 5 databases"):
+                await remote.write([Sample("temp", (), T0, 1)])
+            assert await remote.write([Sample("log", (), T0, cause)]), "a quoted point does not block the queue"
+
+
 async def test_a_server_that_answers_everything_with_nothing_gets_text(tmp_path: FilePath):
     with LocalServer(lambda _: Response(b"")) as server:
         async with client("influx", server, tmp_path) as remote:
@@ -235,6 +248,34 @@ async def test_akumuli_skips_repeats_and_reports_late_points(tmp_path: FilePath)
                 results.append(await remote.write([Sample(ODD, (), T0 + n, n) for n in numbers]))
     assert results == [None, None, "Akumuli cannot store 1 point older than the end of the series"]
     assert server.values() == [1, 3, 4, 5]
+
+
+async def test_akumuli_takes_many_new_series_at_the_first_attempt(tmp_path: FilePath):
+    server = Simulated(tmp_path)
+    with server:
+        server._server.hang_up_after = -1
+        async with client("akumuli", server, tmp_path) as remote:
+            await remote.connect()
+            assert await remote.write([Sample(f"temp{n}", (), T0, n) for n in range(30)]) is None
+    assert server.values() == list(range(30))
+
+
+async def test_akumuli_keeps_its_progress_when_queries_fail(tmp_path: FilePath, monkeypatch: pytest.MonkeyPatch):
+    answer, is_failing = SimulatedAkumuli._answer, cycle([False] * 5 + [True])
+    monkeypatch.setattr(
+        SimulatedAkumuli, "_answer", lambda *args: Response(status=503) if next(is_failing) else answer(*args)
+    )
+    server, samples = Simulated(tmp_path), [Sample(f"temp{n}", (), T0, n) for n in range(12)]
+    with server:
+        async with client("akumuli", server, tmp_path) as remote:
+            for _ in range(20):
+                with suppress(Failed):
+                    await remote.connect()
+                    assert await remote.write(samples) is None
+                    break
+            else:
+                pytest.fail("the batch never gets through")
+    assert server.values() == list(range(12))
 
 
 async def test_a_standby_sends_what_the_writer_left_and_answers_from_akumuli(tmp_path: FilePath):

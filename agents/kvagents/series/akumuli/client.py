@@ -1,19 +1,21 @@
 """Akumuli: points go in as RESP over TCP, and come out through HTTP queries.
 
-Akumuli acknowledges nothing, keeps duplicates, and hangs up on a point older than the last of its series. So after
-connecting this client asks where each series ends and skips up to there, and it reads back the end of each batch.
+Akumuli acknowledges nothing, keeps duplicates, and hangs up on a point older than the last of its series. So this
+client asks where each series ends and skips up to there, and it reads back the end of each batch. That takes a query
+for each series. The answers outlive a failure, so that a batch of many series gets through even if queries often fail.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Any, Final
 
-from kvagents.framework import Failed, shown
+from kvagents.framework import Failed, Machine, shown
 from kvagents.framework.past.track import Track, merged
-from kvagents.framework.toolbox.http_client import Origin
+from kvagents.framework.toolbox.http_client import HttpClient, Origin
 from kvagents.series.formats import EPOCH, MICROSECOND
 from kvagents.series.remote import Readable, Sample, Server, Tags, read_host, read_url
 from kvagents.series.remote.names import escaped
@@ -24,10 +26,21 @@ LONGEST_SERIES: Final = 1_000
 """Maximum length of a name with its tags, in bytes."""
 MAX_REPLY_BYTES: Final = 64 << 20
 MOST_COMPARED: Final = 100_000
+NOT_FOUND: Final = ("not found", "no data")
+"""The errors for an unknown series. If the query ends before the reply has begun, it has status 400 and no text."""
+
+SeriesKey = tuple[str, Tags]
 
 
 class AkumuliStore(Readable):
     """Stores numbers, and booleans as 0 and 1."""
+
+    def __init__(self, server: Server, http: HttpClient, machine: Machine) -> None:
+        super().__init__(server, http, machine)
+        self._ends: Final[dict[SeriesKey, int]] = {}
+        """The time of the last point of each series, as the server has confirmed it."""
+        self._compared: Final[dict[SeriesKey, dict[int, bool]]] = {}
+        """For the points of the present batch that are too old to send: True if the server has them."""
 
     @classmethod
     def server(cls, store: str, attributes: Mapping[str, Any]) -> Server:
@@ -38,57 +51,81 @@ class AkumuliStore(Readable):
         return Server(store, origin.host, origin.port, url.rstrip("/"))
 
     async def connect(self) -> None:
-        """Check the server, and discard the cached end of each series."""
-        self._ends: dict[tuple[str, Tags], int] = {}
+        """Check the server."""
         await self.http.request("GET", f"{self.address.url}/api/stats")
 
     async def write(self, samples: Sequence[Sample]) -> str | None:
         """Send the points that are newer than what the server has."""
-        groups: dict[tuple[str, Tags], dict[int, float]] = {}
+        groups: dict[SeriesKey, dict[int, float]] = {}
         for name, tags, time, value in samples:
             if not isinstance(value, str):
                 groups.setdefault((name, tags), {})[time] = float(value)
-        lines, late, too_long, final = [], 0, 0, None
+        late = 0
+        too_long = 0
+        unsent: dict[SeriesKey, dict[int, float]] = {}
         for key, points in groups.items():
-            series, times = _series(*key), sorted(points)
-            if len(series.encode()) > LONGEST_SERIES:
-                too_long += len(times)
+            if len(_series(*key).encode()) > LONGEST_SERIES:
+                too_long += len(points)
                 continue
-            end = self._ends[key] if key in self._ends else await self._end(key)
-            if old := [time for time in times if time <= end]:
-                late += len(set(old) - set((await self._select(key, old[0], old[-1] + 1, MOST_COMPARED)).times))
-            if new := times[len(old) :]:
-                lines += [f"+{series}\r\n:{time * 1_000}\r\n+{points[time]!r}\r\n" for time in new]
-                final = key
-            self._ends[key] = max(end, times[-1])
-        if final is not None:
-            if reply := await self.exchange("".join(lines).encode()):
-                raise Failed("rejected", f"Akumuli answered {shown(reply.decode(errors='replace').strip())}")
-            if await self._end(final) < self._ends[final]:
-                raise Failed("rejected", "Akumuli did not store all points; they will be sent again")
+            if key not in self._ends:
+                self._ends[key] = await self._end(key)
+            times = sorted(points)
+            old = bisect_right(times, self._ends[key])
+            late += await self._count_missing(key, times[:old])
+            if times[old:]:
+                unsent[key] = {time: points[time] for time in times[old:]}
+        if unsent:
+            await self._send(unsent)
+        self._compared.clear()
         reasons = ((late, "older than the end of the series"), (too_long, f"named with over {LONGEST_SERIES} bytes"))
         lost = [f"Akumuli cannot store {counted(count, 'point')} {why}" for count, why in reasons if count]
         return "; ".join(lost) or None
+
+    async def _count_missing(self, key: SeriesKey, times: Sequence[int]) -> int:
+        """Count the times, all before the end of the series, at which the server has no point."""
+        compared = self._compared.setdefault(key, {})
+        unknown = [time for time in times if time not in compared]
+        if unknown:
+            track = await self._select(key, unknown[0], unknown[-1] + 1, MOST_COMPARED)
+            stored = set(track.times)
+            compared.update({time: time in stored for time in unknown})
+        return sum(not compared[time] for time in times)
+
+    async def _send(self, unsent: Mapping[SeriesKey, Mapping[int, float]]) -> None:
+        """Send points, and read back the last one. Until then, the ends of their series are unknown."""
+        lines = []
+        for key, points in unsent.items():
+            del self._ends[key]
+            lines += [f"+{_series(*key)}\r\n:{time * 1_000}\r\n+{value!r}\r\n" for time, value in points.items()]
+        if reply := await self.exchange("".join(lines).encode()):
+            raise Failed("rejected", f"Akumuli answered {shown(reply.decode(errors='replace').strip())}")
+        final = list(unsent)[-1]
+        if await self._end(final) < max(unsent[final]):
+            raise Failed("rejected", "Akumuli did not store all points; they will be sent again")
+        self._ends.update({key: max(points) for key, points in unsent.items()})
 
     async def read(self, name: str, tags: Tags, start: int, end: int, most: int) -> Track:
         """Return the last point before `start`, and the first `most` points from there to `end`."""
         key, start = (name, tags), max(start, 1)
         return merged([await self._select(key, start, 0, 2), await self._select(key, start, max(end, start + 1), most)])
 
-    async def _end(self, key: tuple[str, Tags]) -> int:
+    async def _end(self, key: SeriesKey) -> int:
         return max((await self._select(key, NEVER, 0, 1)).times, default=0)
 
-    async def _select(self, key: tuple[str, Tags], start: int, end: int, most: int) -> Track:
+    async def _select(self, key: SeriesKey, start: int, end: int, most: int) -> Track:
         """Query a range. If it ends before it starts, it is read backwards."""
         name, *tags = _series(*key).split(" ")
         where = {tag: [text] for tag, text in (pair.split("=") for pair in tags)}
         query = {"select": name, "where": where, "range": {"from": stamp(start), "to": stamp(end)}, "limit": most}
-        reply = await self.http.request("POST", f"{self.address.url}/api/query", json=query, max_bytes=MAX_REPLY_BYTES)
+        url = f"{self.address.url}/api/query"
+        reply = await self.http.request("POST", url, json=query, accept=(400,), max_bytes=MAX_REPLY_BYTES)
         lines = reply.body.decode(errors="replace").splitlines()
-        if lines and lines[-1].startswith("-"):  # errors come with status 200
+        if lines and lines[-1].startswith("-"):  # errors come with status 200 or 400, by chance
             error = lines.pop()[1:]
-            if not any(words in error.lower() for words in ("not found", "no data")):
+            if error and not any(words in error.lower() for words in NOT_FOUND):
                 raise Failed("rejected", f"Akumuli refused a query: {shown(error)}")
+        elif reply.status == 400:
+            raise Failed("bad_reply", f"{Origin.of(url)} does not answer like Akumuli")
         try:
             rows = [(time_of(time[1:]), float(value[1:])) for _, time, value in zip(*[iter(lines)] * 3, strict=True)]
         except ValueError:

@@ -6,6 +6,7 @@ import argparse
 import json
 import threading
 from contextlib import suppress
+from random import Random
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 from typing import Final, Self
 
@@ -14,6 +15,8 @@ from kvagents.framework.testing.http_server import LocalServer, Request, Respons
 from kvagents.series.akumuli.client import stamp, time_of
 
 LONGEST_LINE: Final = 1_024
+EARLY_ERRORS: Final = 0.15
+"""The share of failed queries that end before their reply has begun. Those get status 400, and the others 200."""
 
 
 class _Ingest(StreamRequestHandler):
@@ -47,6 +50,7 @@ class SimulatedAkumuli(ThreadingTCPServer):
         self.series: dict[str, list[tuple[int, float]]] = {}
         self.hang_up_after = -1
         """Lose the rest of a connection's input after this many points, once."""
+        self._random: Final = Random(0)
 
     def __enter__(self) -> Self:
         self.http.__enter__()
@@ -76,14 +80,19 @@ class SimulatedAkumuli(ThreadingTCPServer):
             query = json.loads(request.body)
             metric, start, end = query["select"], time_of(query["range"]["from"]), time_of(query["range"]["to"])
         except (ValueError, KeyError):
-            return Response(b"-query parsing error\r\n")
+            return self._error(b"-query parsing error\r\n", early=b"-query parsing error\r\n")
         wanted = [{f"{tag}={text}" for text in texts} for tag, texts in query.get("where", {}).items()]
         names = [s for s in list(self.series) if s.split()[0] == metric and all(w & set(s.split()) for w in wanted)]
         if not names:
-            return Response(b"-not found\r\n")
+            return self._error(b"-not found\r\n", early=b"-\r\n")
         rows = [(t, name, v) for name in names for t, v in self.series[name] if start <= t < end or end < t <= start]
         rows = sorted(rows, reverse=end < start)[: query.get("limit")]
         return Response("".join(f"+{name}\r\n+{stamp(t)}\r\n+{v:.17g}\r\n" for t, name, v in rows).encode())
+
+    def _error(self, text: bytes, *, early: bytes) -> Response:
+        if self._random.random() < EARLY_ERRORS:
+            return Response(early, 400)
+        return Response(text)
 
 
 def main() -> None:

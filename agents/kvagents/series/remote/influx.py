@@ -25,6 +25,8 @@ _SERVER_FAULT: Final = re.compile(
     rb"|catalog update error: (object store error|catalog internal error)|error from (wal|persister): "
 )
 """At ``/api/v2/write``, InfluxDB 3 answers 400 to any failure of its write buffer, also if it is full or stopping."""
+_NO_ROOM_FOR_DATABASE: Final = re.compile(rb"Adding a new database would exceed limit of \d+ databases")
+"""InfluxDB 3 Core holds five. It answers 422, or 400 at ``/api/v2/write``, as if the points were at fault."""
 _QUOTES_A_LINE: Final = re.compile(rb"unable to parse|line protocol pars|original_line")
 """Such a reply may repeat a point's text, which says nothing about the server."""
 _FLAGS: Final = re.compile(rb"-\w[\w.]*=")
@@ -92,12 +94,19 @@ class Influx(Remote):
                 await self.http.request("POST", url.geturl(), params=params, content=body)
         except HttpError as error:
             status, body = (error.reply.status, error.reply.body) if error.reply else (0, b"")
+            if _NO_ROOM_FOR_DATABASE.search(body) and not _has_text(samples, _NO_ROOM_FOR_DATABASE):
+                raise
             if status == 400 and _SERVER_FAULT.search(body) and not _QUOTES_A_LINE.search(body):
                 raise HttpError("server_error", error.message, error.reply) from None
             if status in (413, 422) or (status == 400 and not _BAD_REQUEST.search(body)):
                 return error
             raise
         return None
+
+
+def _has_text(samples: Sequence[Sample], pattern: re.Pattern[bytes]) -> bool:
+    """Return True if a reply may match the pattern merely because it quotes one of these points."""
+    return any(pattern.search(line(*sample).encode()) for sample in samples)
 
 
 def _field(sample: Sample) -> object:
