@@ -30,7 +30,7 @@ from kvagents.gpio.backends import open_chip
 from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
 from kvagents.gpio.config import OUTPUTS, Pin, read_pin
 from kvagents.gpio.sensing import count, press, read
-from kvagents.gpio.switching import Timed, write
+from kvagents.gpio.switching import Timed, define_level, write
 from kvnode.core.path import Path
 
 HINT = '{"chip": "pinctrl-rp1"}, and below it {"line": 17, "mode": "read", "dest": "home.door"}'
@@ -95,6 +95,8 @@ class Gpio(AgentKind[Pin]):
             line = await find(chip, spec.line)
         with translating_errors(f"line {spec.line} of {spec.chip}", line.used_by):
             async with chip.request(line.number, spec.settings, "kvnode gpio") as requested:
+                if spec.mode == "write":
+                    await define_level(chip, line, requested, spec)
                 link.up()
                 await self._work(requested, spec, link)
 

@@ -1,7 +1,8 @@
 """``python -m kvagents.gpio.simulated --port 21617``: a GPIO chip without hardware.
 
 Its relay closes the line ``contact``, and ``meter`` gives two pulses a second. Agents and commands reach it as the chip
-``sim:HOST:PORT``.
+``sim:HOST:PORT``. As on a Raspberry Pi, every line starts as an input that is weakly pulled down, and an output keeps
+its level when it is released.
 """
 
 from __future__ import annotations
@@ -27,16 +28,23 @@ from kvagents.gpio.remote import BROKEN, MAX_LINE
 
 NAMES: Final = ("button", "contact", "relay", "meter", "valve", "", "", "")
 PULSE_S: Final = 0.25
+BOUNCES: Final = 2
+"""How often a bouncing contact falls back before it rests."""
 Hear = Callable[[dict[str, Any]], None]
 
 
 @dataclass(slots=True)
 class _Line:
-    """A line. `level` is the physical level, and `seen` the debounced one."""
+    """A line. `level` is the physical level, and `seen` the debounced one.
+
+    `outside` is the level that external hardware applies, if any. `idle` is the level without it, as the bias gives it.
+    """
 
     name: str
     level: bool = False
     seen: bool = False
+    outside: bool | None = None
+    idle: bool = False
     is_output: bool = False
     owner: Hear | None = None
     user: str = ""
@@ -46,14 +54,19 @@ class _Line:
 
 
 class SimulatedChip:
-    """A simulated chip. `wires` maps outputs to the inputs that they drive, and `clock` timestamps edges."""
+    """A simulated chip. `wires` maps outputs to the inputs that they drive, and `clock` timestamps edges.
+
+    With `bounces`, those inputs hang on a relay's contact, which falls back that often at each change.
+    """
 
     def __init__(
         self,
         names: Sequence[str] = NAMES,
         wires: Mapping[int, int] | None = None,
         clock: Callable[[], float] = time.monotonic,
+        bounces: int = 0,
     ) -> None:
+        self._bounces: Final = bounces
         self._lines: Final = [_Line(name) for name in names]
         self._wires: Final = dict(wires or {})
         self._clock: Final = clock
@@ -62,8 +75,22 @@ class SimulatedChip:
 
     # -- external hardware -------------------------------------------------------------------------------------
 
-    def pull(self, number: int, level: bool) -> None:
-        """Give an input this level."""
+    def pull(self, number: int, level: bool, bounces: int = 0) -> None:
+        """Give an input this level. On the way, it falls back `bounces` times."""
+        line = self._lines[number]
+        line.outside = level
+        if line.level != level:
+            for passing in (level, not level) * bounces:
+                self._change(number, passing)
+        self._change(number, level)
+
+    def power_on(self) -> None:
+        """Return to the state after a boot. No client may be connected."""
+        for number, line in enumerate(self._lines):
+            outside = None if number in self._wires.values() else line.outside
+            self._lines[number] = _Line(line.name, level=bool(outside), seen=bool(outside), outside=outside)
+
+    def _change(self, number: int, level: bool) -> None:
         line = self._lines[number]
         if line.level == level or line.is_output:
             return
@@ -125,7 +152,7 @@ class SimulatedChip:
         elif asked["do"] == "set":
             line.is_output, line.level = True, asked["active"] != line.settings.active_low
             if number in self._wires:
-                self.pull(self._wires[number], line.level)
+                self.pull(self._wires[number], line.level, self._bounces)
         return None
 
     def _request(self, line: _Line, owner: Hear, settings: LineSettings, user: str) -> None:
@@ -133,7 +160,11 @@ class SimulatedChip:
             raise OSError(errno.EBUSY, "Device or resource busy")
         line.owner, line.user, line.settings, line.edges = owner, user, settings, 0
         if not settings.is_output and (settings.edges != "none" or settings.bias is not None):
-            line.is_output, line.seen = False, line.level
+            if settings.bias in ("up", "down"):
+                line.idle = settings.bias == "up"
+            line.is_output = False
+            line.level = line.idle if line.outside is None else line.outside
+            line.seen = line.level
 
     def leave(self, owner: Hear) -> None:
         """Handle a client's disconnect. The lines keep their levels."""
@@ -192,8 +223,8 @@ async def _pulses(chip: SimulatedChip) -> None:
             await anyio.sleep(PULSE_S)
 
 
-async def _run(host: str, port: int) -> None:
-    chip = SimulatedChip(wires={NAMES.index("relay"): NAMES.index("contact")})
+async def _run(host: str, port: int, *, bounces: int = 0) -> None:
+    chip = SimulatedChip(wires={NAMES.index("relay"): NAMES.index("contact")}, bounces=bounces)
     async with serving(chip, host, port) as port, until_signal() as tasks:
         tasks.start_soon(_pulses, chip)
         announce(f"simulated chip sim:{host}:{port}, {len(NAMES)} lines")
@@ -201,7 +232,10 @@ async def _run(host: str, port: int) -> None:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Serve until interrupted, and return the exit status."""
-    return run_simulator(_run, simulator_parser("gpio", "A simulated GPIO chip.", 21617).parse_args(argv))
+    parser = simulator_parser("gpio", "A simulated GPIO chip.", 21617)
+    parser.add_argument("--bounce", action="store_true", help="let the relay's contact bounce")
+    args = parser.parse_args(argv)
+    return run_simulator(partial(_run, bounces=BOUNCES if args.bounce else 0), args)
 
 
 if __name__ == "__main__":

@@ -9,13 +9,28 @@ import anyio
 
 from kvagents.framework import NOTHING, Failed, Link, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.gpio.chip import GpioLine, translating_errors
+from kvagents.framework.toolbox.start_level import start_level
+from kvagents.gpio.chip import Chip, GpioLine, LineInfo, translating_errors
 from kvagents.gpio.config import Pin
 from kvagents.gpio.pattern import OFF, Pattern, share
 from kvnode.data.clock import SYSTEM
 
 LAST_ACT_S: Final = 1.0
 """The time limit for switching off on exit."""
+
+
+async def define_level(chip: Chip, before: LineInfo, line: GpioLine, pin: Pin) -> None:
+    """Drive a line that is still an input, as after a boot. One that is an output already keeps its level.
+
+    `before` is from before the request. The kernel reads a line's direction from the hardware only when it is
+    requested, but it then takes a released open-drain or open-source output for an input.
+    """
+    assert pin.output is not None
+    lines = await chip.lines()
+    is_driven = lines[before.number].is_output
+    is_released = before.is_output and pin.settings.drive != "push-pull"
+    if not is_driven and not is_released:
+        await line.set(start_level(pin.output))
 
 
 async def write(line: GpioLine, pin: Pin, link: Link) -> None:

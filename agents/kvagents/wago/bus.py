@@ -20,6 +20,7 @@ from kvagents.wago.protocol import (
     MAX_TIME_S,
     MIN_PING_S,
     MIN_REPORT_S,
+    POWER_ON_POLL_S,
     Card,
     Channel,
     Direction,
@@ -81,6 +82,9 @@ class ControllerLink:
     def __init__(self, stream: ByteStream, name: str, timeout_s: float) -> None:
         self.name: Final = name
         self.cards: dict[int, Card] = {}
+        self._is_first_client = False
+        self._has_restarted = False
+        self._written: Final[set[Channel]] = set()
         self._stream: Final = stream
         self._reader: Final = BufferedByteReceiveStream(stream)
         self._timeout_s: Final = timeout_s
@@ -108,6 +112,26 @@ class ControllerLink:
         """Send a raw command and wait for its reply."""
         return await self._reply(self._queue(line))
 
+    async def set_poll(self, poll_s: float) -> None:
+        """Set how often the controller samples its inputs, and note whether it has restarted since that was last done.
+
+        The daemon tells no uptime. But it numbers its monitors from 1, and it forgets the interval.
+        """
+        before, _, _ = (await self.ask("d")).text.partition(" ")
+        is_forgotten = before == f"{POWER_ON_POLL_S:g}" and poll_s != POWER_ON_POLL_S
+        self._has_restarted = self._is_first_client or is_forgotten
+        await self.ask(f"d {seconds(poll_s)}")
+
+    def is_as_at_power_on(self, channel: Channel) -> bool:
+        """Return True if :meth:`set_poll` has found the controller restarted, and this output is still unwritten."""
+        return self._has_restarted and channel not in self._written
+
+    async def sample(self, every_s: float) -> None:
+        """Have the controller sample its inputs in between, until cancelled. Its own interval stays as it is."""
+        while True:
+            await self.ask("dc")
+            await anyio.sleep(every_s)
+
     async def read(self, channel: Channel) -> bool:
         """The level of an input or output."""
         verb = "i" if self.check(channel).direction == "input" else "I"
@@ -121,6 +145,7 @@ class ControllerLink:
         self.check(channel, "output")
         if not all(0 < time_s <= MAX_TIME_S for time_s in times_s):
             raise Failed("value", f"a time must be above 0 and at most {MAX_TIME_S} seconds")
+        self._written.add(channel)
         # These go out in one packet, so a lost connection cannot leave the output on with its timer deleted.
         for timer in await self.timers(channel):
             self._queue(f"m- {timer.monitor}")
@@ -258,7 +283,8 @@ class ControllerLink:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._send)
                 tasks.start_soon(self._receive, ping_s * MISSED_PINGS)
-                await self.ask(f"Da {seconds(ping_s)}")
+                pings = await self.ask(f"Da {seconds(ping_s)}")
+                self._is_first_client = pings.monitor == 1
                 self.cards = parse_cards((await self.ask("Dp")).rows)
                 yield
                 tasks.cancel_scope.cancel()
@@ -298,5 +324,5 @@ async def connect(
     controller = ControllerLink(stream, host, timeout_s)
     async with stream, controller.running(ping_s):
         if poll_s is not None:
-            await controller.ask(f"d {seconds(poll_s)}")
+            await controller.set_poll(poll_s)
         yield controller

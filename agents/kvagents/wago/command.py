@@ -27,6 +27,8 @@ from kvagents.wago.protocol import PORT, Card, Channel, parse_host
 if TYPE_CHECKING:
     from kvagents.wago.bus import ControllerLink
 
+WATCH_SAMPLE_S: Final = 0.05
+
 
 def _channel(text: str) -> Channel:
     """Parse CARD:CHANNEL. A dot or slash works in place of the colon."""
@@ -128,3 +130,5 @@ async def _watch(console: Console, report: Report, host: str, channel: tuple[Cha
             raise Failed("no_channel", f"{controller.name} has no digital inputs")
         for each in channel or [Channel(card.number, n + 1) for card in cards for n in range(card.channels)]:
             tasks.start_soon(controller.levels, each, partial(changed, each))
+        if poll is None:  # a controller that no agent has set up would miss a short press
+            tasks.start_soon(controller.sample, WATCH_SAMPLE_S)

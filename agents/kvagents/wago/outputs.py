@@ -10,9 +10,11 @@ import anyio
 
 from kvagents.framework import IDENTITY, Failed, Feed, Link, shown
 from kvagents.framework.driving.drive import LAST_ACT_S, drive
+from kvagents.framework.toolbox.start_level import start_level
 from kvagents.wago.bus import ControllerLink, Monitor
 from kvagents.wago.config import Switching, WagoPoint
 from kvagents.wago.protocol import MAX_TIME_S
+from kvnode.client import KvError, NotFound
 
 
 def timing(job: Switching, command: Any) -> tuple[float, ...]:
@@ -47,6 +49,8 @@ class Switch:
         """Obey commands until cancelled."""
         job, point = self._job, self._point
         resume = job.mode == "pulse" or (job.mode == "write" and job.output.rules.restore)
+        if point.host.may_write:
+            await self._define_level()
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._watch)
@@ -58,6 +62,29 @@ class Switch:
             ):  # or it would pulse forever
                 with anyio.move_on_after(LAST_ACT_S, shield=True), suppress(Failed):
                     await self._controller.write(point.channel, point.active_low)
+
+    async def _define_level(self) -> None:
+        """Correct a level that nobody has asked for. A controller starts with all outputs low, also active-low ones."""
+        point = self._point
+        if self._job.mode != "write":
+            if not await self._has_timer() and await self._is_active():  # nothing would ever switch it off
+                await self._controller.write(point.channel, point.active_low)
+            return
+        starts_high = start_level(self._job.output) != point.active_low
+        if starts_high and (self._controller.is_as_at_power_on(point.channel) or await self._is_new_point()):
+            await self._controller.write(point.channel, True)
+
+    async def _is_new_point(self) -> bool:
+        """Return True if the house has never shown this output's state, not even in a trial."""
+        job = self._job
+        path = job.output.state if job.input is None else job.input.dest
+        if path is None or not self._link.outputs.is_new(job.output):
+            return False
+        try:
+            await self._link.kv.get(path)
+        except KvError as error:
+            return isinstance(error, NotFound)
+        return False
 
     async def _apply(self, command: Any) -> Any:
         times, channel = timing(self._job, command), self._point.channel

@@ -18,6 +18,8 @@ PORT: Final = 59995
 MAX_LINE: Final = 4096
 MAX_ROWS: Final = 20_000
 MIN_TIME_S: Final = 0.001
+POWER_ON_POLL_S: Final = 3.0
+"""The daemon samples its inputs this slowly until a client changes that."""
 MIN_PING_S: Final = 0.1
 MIN_REPORT_S: Final = 0.011
 """The daemon refuses a counter interval below 0.01 s, and 0.01 itself, which it reads in single precision."""

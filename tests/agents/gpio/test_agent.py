@@ -15,6 +15,7 @@ from kvagents.gpio import agent as module
 from kvagents.gpio.agent import Gpio
 from kvagents.gpio.remote import RemoteChip, RemoteLine
 from kvagents.gpio.simulated import NAMES, SimulatedChip, serve
+from tests.support.agents import spy_on
 from tests.support.virtual_node import VirtualNode, anyio_backend, running_agent
 
 __all__ = ["anyio_backend"]
@@ -242,3 +243,47 @@ async def test_a_oneshot_is_not_repeated_after_a_restart_even_for_a_wish(chip: S
     async with running(kv):
         await anyio.sleep(1)
         assert not chip.level(RELAY)
+
+
+@pytest.mark.parametrize(
+    ("entry", "level", "value"),
+    [
+        ({"active_low": True, "fail_safe": False}, True, False),
+        ({"active_low": True}, True, False),
+        ({"fail_safe": True}, True, True),
+        ({"expr": "not value", "inverse": "not value"}, True, False),
+        ({"active_low": True, "table": {"true": "open", "false": "shut"}}, True, "shut"),
+        ({}, False, False),
+    ],
+)
+async def test_an_output_is_driven_after_a_boot(chip: SimulatedChip, entry: dict[str, Any], level: bool, value: Any):
+    kv = tree(line=RELAY, mode="write", src="set", state="is", **entry)
+    for _ in range(2):
+        async with running(kv):
+            assert chip.answer(print, {"do": "lines"})[RELAY]["is_output"]
+            assert (chip.level(RELAY), kv.at("is")) == (level, value)
+        chip.power_on()
+
+
+async def test_an_active_low_output_stays_on_while_its_agent_restarts(chip: SimulatedChip):
+    kv = tree(line=RELAY, mode="write", src="set", state="is", active_low=True)
+    async with running(kv):
+        kv.put("set", True)
+        await anyio.sleep(1)
+    with spy_on(RemoteLine, "set") as spy:
+        async with running(kv):
+            await anyio.sleep(5)
+    assert (chip.level(RELAY), kv.at("is"), spy.call_count) == (False, True, 0)
+
+
+async def test_an_open_contact_reads_as_its_bias(chip: SimulatedChip):
+    async with running(kv := tree(line=BUTTON, mode="read", bias="up", dest="open")):
+        assert kv.at("open") is True
+
+
+@pytest.mark.parametrize(("debounce", "count"), [(0, 3), (0.005, 1)])
+async def test_a_bouncing_contact_counts_once_with_debounce(chip: SimulatedChip, debounce: float, count: int):
+    async with running(kv := tree(line=METER, mode="count", debounce=debounce, dest="count")):
+        chip.pull(METER, True, bounces=2)
+        await anyio.sleep(2)
+        assert kv.at("count") == count

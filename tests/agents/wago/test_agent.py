@@ -13,6 +13,7 @@ from kvagents.wago.bus import connect
 from kvagents.wago.protocol import Channel
 from kvagents.wago.simulated.daemon import INPUT, Daemon
 from tests.agents.wago.counterparts import Rack
+from tests.support.agents import spy_on
 from tests.support.virtual_node import VirtualNode, running_agent
 
 pytestmark = [pytest.mark.anyio, pytest.mark.usefixtures("rack")]
@@ -36,7 +37,7 @@ async def command(kv: VirtualNode, value: Any, wait_s: float = 0.1) -> None:
     await sleep(wait_s)
 
 
-async def pulse(rack: Rack, times: int, period_s: float = 0.01) -> None:
+async def pulse(rack: Rack, times: int, period_s: float = 0.05) -> None:
     for level in (True, False) * times:
         rack.set(IN, level)
         await sleep(period_s / 2)
@@ -80,7 +81,7 @@ async def test_a_monitor_deleted_by_another_client_is_recreated(rack: Rack):
 )
 async def test_edges_are_counted(rack: Rack, entry: dict[str, Any], count: int):
     async with running(kv := sensor(mode="count", **entry)):
-        await pulse(rack, 200, 1 / 200)
+        await pulse(rack, 200)
         rack.set(IN, True)
         await sleep(2)
         assert kv.at("v") == count
@@ -280,6 +281,47 @@ async def test_a_full_rail_shares_one_connection(rack: Rack, monkeypatch: pytest
 async def test_a_counter_works_with_any_poll(rack: Rack, poll: float):
     entry = {"host": "rack", "poll": poll, "card": IN[0], "channel": IN[1], "mode": "count", "dest": "v"}
     async with running(kv := VirtualNode({"agent.wago.t": entry})):
-        await pulse(rack, 3)
+        await pulse(rack, 3, 3 * poll)
         await sleep(poll + 5)
         assert (kv.at("v"), rack.daemon.poll_s) == (3, round(poll, 3))
+
+
+async def test_a_pulse_between_two_samples_is_lost(rack: Rack):
+    async with running(kv := sensor(mode="count")):
+        await pulse(rack, 100, 0.004)
+        await sleep(2)
+        assert kv.at("v") <= 11
+
+
+@pytest.mark.parametrize("mode", ["write", "oneshot", "pulse"])
+@pytest.mark.parametrize("was_listed", [False, True])
+async def test_an_active_low_output_is_off_after_a_power_cut(rack: Rack, mode: str, was_listed: bool):
+    kv = actuator(mode, active_low=True)
+    for _ in range(2):
+        if was_listed:
+            async with connect("rack"):
+                pass
+        async with running(kv):
+            assert (rack.daemon.levels[OUT], kv.at("v")) == (True, False)
+            await rack.reboot()
+            await sleep(3)
+            assert (rack.daemon.levels[OUT], kv.at("v")) == (True, False)
+        await rack.reboot()
+
+
+@pytest.mark.parametrize("mode", ["write", "oneshot", "pulse"])
+async def test_an_active_low_output_stays_on_while_its_agent_restarts(rack: Rack, mode: str):
+    async with running(kv := actuator(mode, active_low=True, t_on=500)):
+        await command(kv, True)
+    with spy_on(Daemon, "set") as spy:
+        async with running(kv):
+            await rack.hang_up()
+            await sleep(10)
+    assert (rack.daemon.levels[OUT], kv.at("v"), spy.call_count) == (False, True, 0)
+
+
+async def test_an_active_low_output_that_is_added_later_starts_off(rack: Rack):
+    async with running(sensor()):
+        pass
+    async with running(kv := actuator("write", active_low=True)):
+        assert (rack.daemon.levels[OUT], kv.at("v")) == (True, False)

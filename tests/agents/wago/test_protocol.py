@@ -37,14 +37,17 @@ SESSION: list[tuple[str | float, list[str]]] = [
     ("m", ["=Monitors:", "2 PWM, on: 2:5 0.097", "."]),
     ("m- 2", ["!-2 Deleted.", "+Monitor 2 deleted."]),
     ("m+ 1 3 *", ["!+3 monitor created"]),
-    ("Ds", ["!3 H", "+OK"]),
+    ("Ds", ["+OK"]),
+    ("d", ["+3 seconds per loop."]),
+    (2.9, []),
+    (3.0, ["!3 H"]),
     ("m# 1 3 * 0.2", ["!+4 monitor created"]),
-    ("Dc", ["!3 L", "!4 1", "+OK"]),
-    (3.0, ["!4 1"]),
+    ("Dc", ["+OK"]),
+    ("dc", ["!3 L", "!4 1", "+0.000 sec"]),
+    (4.0, ["!4 1"]),
     ("d 0.02", ["+Loop timer changed."]),
-    ("dc", ["+0.000 sec"]),
     ("Da 0.2", ["!+5 monitor created"]),
-    (3.5, ["!5 PING 1", "!5 PING 2"]),
+    (4.5, ["!5 PING 1", "!5 PING 2"]),
 ]
 """A command or the time, and the lines that follow it."""
 

@@ -1,6 +1,7 @@
 """A model of the ``wago`` daemon and its cards. Pure: time is an argument, and a client is a function that takes lines.
 
-Unlike the hardware, it sees every edge at once, whatever the poll interval.
+It starts as the real one does: with all outputs low, and sampling every three seconds. A pulse that falls between two
+samples is lost.
 """
 
 from __future__ import annotations
@@ -12,6 +13,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
 from typing import Final, Literal
+
+from kvagents.wago.protocol import POWER_ON_POLL_S
 
 Client = Callable[[str], None]
 Bit = tuple[int, int]
@@ -40,6 +43,8 @@ class Monitor:
     edges: str = "*"
     count: int = 0
     reported: int = 0
+    level: bool = False
+    """The level that it last saw or set."""
 
     @property
     def is_timer(self) -> bool:
@@ -60,7 +65,10 @@ class Daemon:
         self._wires: Final = wires or {}
         self.levels: Final = {(card, n + 1): False for card, (_, size) in self._cards.items() for n in range(size)}
         self.monitors: Final[dict[int, Monitor]] = {}
-        self.poll_s = 0.1
+        self.poll_s = POWER_ON_POLL_S
+        self._polls_from = 0.0
+        self._sample_due = math.inf
+        """The next sample is scheduled only if a level has changed."""
         self._now = 0.0
         self._last_monitor = 0
         self._stuck_at: bool | None = None
@@ -68,25 +76,38 @@ class Daemon:
 
     @property
     def next_due(self) -> float:
-        """When the next timer fires."""
-        return min((monitor.due for monitor in self.monitors.values()), default=math.inf)
+        """When the next timer fires, or a change is sampled."""
+        return min([self._sample_due, *(monitor.due for monitor in self.monitors.values())])
 
     def advance(self, now: float) -> None:
         """Fire the timers that are due."""
         while self.next_due <= now:
-            number, monitor = min(self.monitors.items(), key=lambda item: item[1].due)
-            self._now = monitor.due
-            self._fire(number, monitor)
+            self._now = self.next_due
+            if self._now == self._sample_due:
+                self._sample()
+            else:
+                self._fire(*min(self.monitors.items(), key=lambda item: item[1].due))
         self._now = now
 
-    def set(self, bit: Bit, level: bool, *, by: Monitor | None = None) -> None:
-        """Change a level. Any timer on it other than `by` is dropped."""
+    def set(self, bit: Bit, level: bool) -> None:
+        """Change a level. Monitors see that at the next sample."""
         if self.levels[bit] == level:
             return
         self.levels[bit] = level
-        letter, edge = ("H", "+") if level else ("L", "-")
+        polls = math.floor((self._now - self._polls_from) / self.poll_s) + 1
+        self._sample_due = min(self._sample_due, self._polls_from + polls * self.poll_s)
+        if bit in self._wires:
+            self.set(self._wires[bit], level)
+
+    def _sample(self) -> None:
+        """Report changed inputs, and drop the timers whose outputs a client has changed."""
+        self._sample_due = math.inf
         for number, monitor in list(self.monitors.items()):
-            if monitor.bit != bit or monitor is by or monitor.edges not in ("*", edge):
+            if monitor.type == "ping" or monitor.level == self.levels[monitor.bit]:
+                continue
+            monitor.level = not monitor.level
+            letter, edge = ("H", "+") if monitor.level else ("L", "-")
+            if monitor.edges not in ("*", edge):
                 continue
             if monitor.is_timer:
                 self._delete(number, f"DROP {letter}: saw external change in loop")
@@ -96,8 +117,6 @@ class Daemon:
                 monitor.count += 1
                 if math.isinf(monitor.due):
                     self._fire(number, monitor)
-        if bit in self._wires:
-            self.set(self._wires[bit], level)
 
     def disconnect(self, client: Client) -> None:
         """Forget a client. Its timers keep running."""
@@ -163,10 +182,13 @@ class Daemon:
 
     def _poll_command(self, client: Client, verb: str, words: list[str]) -> str:
         if verb == "dc":
+            self._sample()
             return "+0.000 sec"
         if not words:
             return f"+{self.poll_s:g} seconds per loop."
         self.poll_s = _time(words[0])
+        self._polls_from = self._now
+        self._sample_due = self._now + self.poll_s
         return "+Loop timer changed."
 
     def _debug_command(self, client: Client, verb: str, words: list[str]) -> str:
@@ -202,6 +224,7 @@ class Daemon:
         return level != (self._noise is not None and self._noise.random() < NOISE)
 
     def _create(self, monitor: Monitor, text: str = "monitor created") -> str:
+        monitor.level = self.levels.get(monitor.bit, False)
         self._last_monitor += 1
         self.monitors[self._last_monitor] = monitor
         return f"!+{self._last_monitor} {text}"
@@ -220,8 +243,11 @@ class Daemon:
             if monitor.count == monitor.reported:
                 monitor.due = math.inf
             monitor.reported = monitor.count
+        elif monitor.level != self.levels[monitor.bit]:
+            self._delete(number, "Already changed!" if monitor.type == "once" else "DROP: saw external change in timer")
         else:
-            self.set(monitor.bit, not self.levels[monitor.bit], by=monitor)
+            monitor.level = not monitor.level
+            self.set(monitor.bit, monitor.level)
             if monitor.type == "once":
                 monitor.send(f"!{number} TRIGGER")
                 self._delete(number)
