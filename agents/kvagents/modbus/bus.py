@@ -2,8 +2,8 @@
 
 The library runs on asyncio and starts tasks of its own; reconnecting is left to the framework, and retrying after
 silence to the caller, so that neither happens unnoticed. This module adds checks that the library lacks: that a reply
-belongs to its request (see :mod:`.late`) and has the requested length, and that a lost connection is noticed
-immediately.
+belongs to its request (see :mod:`.late`) and has the requested length, that it is not an echo (see :mod:`.rtu`), and
+that a lost connection is noticed immediately.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.modbus.clients import connect_client, make_client
 from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.late import Late, shape
-from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
+from kvagents.modbus.registers import ALL_BITS, TABLE_OF_FUNCTION, Table
+from kvagents.modbus.rtu import COPIED_FUNCTIONS, ReplyFramer
 
 logging.getLogger("pymodbus.logging").setLevel(logging.CRITICAL + 1)  # our error records cover the same failures
 
@@ -123,6 +124,9 @@ class Master:
         self._line: Final = line
         self._connect: Final = connect
         self._client: ModbusBaseClient | None = None
+        self._framer: ReplyFramer | None = None
+        self._knows_adapter = False
+        """True once a request on this connection has shown whether the adapter echoes."""
         self._lock: Final = anyio.Lock()
         self._late: Final = Late() if line.framing == "rtu" else None
         self._unsupported: Final[set[tuple[int, int]]] = set()
@@ -145,6 +149,11 @@ class Master:
         """True while a new connection has brought no reply, and the device may still be getting ready."""
         ready_at = self._connected_at + self._line.connect_delay_s
         return self._heard_at <= self._connected_at and anyio.current_time() < ready_at + DEAF_S
+
+    @property
+    def heard_only_adapter(self) -> bool:
+        """True if all that the last request has brought was its own echo, or zeros from the line's turning round."""
+        return self._framer is not None and self._framer.is_silent
 
     def returns(self, unit: int) -> int:
         """Count the signs that a unit may have restarted: new connections, and replies after a silence."""
@@ -171,6 +180,9 @@ class Master:
         self.close()
         client = self._client = self._connect(self._hear, self._lose)
         client.set_max_no_responses(NEVER)
+        if self._line.framing == "rtu":
+            self._framer = client.ctx.framer = ReplyFramer()
+            self._knows_adapter = False
         self._is_lost = False
         try:
             await connect_client(client, self._line)
@@ -213,21 +225,34 @@ class Master:
         async with self._lock:
             await self._ask(_writes(unit, table, address, values)[-1])
 
-    async def set_bits(self, unit: int, address: int, keep: int, set: int) -> None:
+    async def set_bits(self, unit: int, address: int, keep: int, set: int, *, needs_multiple: bool = False) -> None:
         """Change bits of a holding register. Those in `keep` are preserved, and the others are taken from `set`.
 
-        If the unit lacks that function, this falls back to read-modify-write, during which other bits may change.
+        If the unit lacks or ignores that function, or `needs_multiple`, this falls back to read-modify-write, during
+        which the unit or another master may change other bits.
         """
-        mask = MaskWriteRegisterRequest(address=address, and_mask=keep, or_mask=set & ~keep & 0xFFFF, dev_id=unit)
+        set &= ~keep & ALL_BITS
+        mask = MaskWriteRegisterRequest(address=address, and_mask=keep, or_mask=set, dev_id=unit)
+        known = unit, mask.function_code
         async with self._lock:
-            try:
-                await self._ask_either([mask])
-            except Refused as error:
-                if not error.is_unknown_function:
+            if not needs_multiple and known not in self._unsupported and known not in self._ignored:
+                try:
+                    await self._ask(mask)
+                    return
+                except NoAnswer:
+                    self._ignored.add(known)
                     raise
+                except Refused as error:
+                    if not error.is_unknown_function:
+                        raise
+                    self._unsupported.add(known)
+            try:
                 (word,) = await self._read(unit, Table.HOLDING, address, 1)
-                words = [word & keep | set & ~keep & 0xFFFF]
-                await self._ask_either(_writes(unit, Table.HOLDING, address, words))
+            except NoAnswer:
+                self._ignored.discard(known)  # the unit is silent, so that said nothing about the function
+                raise
+            writes = _writes(unit, Table.HOLDING, address, [word & keep | set])
+            await self._ask_either(writes[-1:] if needs_multiple else writes)
 
     async def ask(self, request: ModbusPDU) -> ModbusPDU:
         """Send any other request and return its reply."""
@@ -292,6 +317,10 @@ class Master:
 
     async def _ask(self, request: ModbusPDU) -> ModbusPDU:
         """Send a request, and repeat it if the unit is busy. A busy unit has not acted, so a write is repeated too."""
+        if self._framer is not None and not self._knows_adapter and request.function_code in COPIED_FUNCTIONS:
+            table = TABLE_OF_FUNCTION.get(request.function_code, Table.HOLDING)
+            with suppress(Refused, NoAnswer):  # only its echo matters
+                await self._read(request.dev_id, table, request.address, 1)
         for pause_s in BUSY_PAUSES_S:
             try:
                 return await self._ask_once(request)
@@ -314,6 +343,8 @@ class Master:
                     answer = await self._client.execute(False, request)
         if self._is_lost or self._client is None:
             raise Lost("connection", f"{self._line}: the connection is lost")
+        if request.function_code not in COPIED_FUNCTIONS:
+            self._knows_adapter = True
         if answer is None or answer.function_code & 0x7F != request.function_code:
             self._missed[request.dev_id] += 1
             await self._drain()

@@ -12,6 +12,7 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem, Config, Input, Output, attribute_errors, read_input, read_output
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.cells import Cell
+from kvagents.modbus.fields import read_bits
 from kvagents.modbus.plausible import is_screened, marks_of
 from kvagents.modbus.reads import DEFAULT_GAP, MAX_REGISTERS, Limits
 from kvagents.modbus.registers import LAST_ADDRESS, Register, Table
@@ -183,12 +184,15 @@ def _read_writes(attributes: Mapping[str, Any]) -> tuple[tuple[Register, Express
 def read_register(attributes: Mapping[str, Any]) -> Register:
     """Parse the value's location. Raises :class:`AttributeProblem`."""
     table = Table(attributes.get("register_type", "holding").lower())
-    bit = attributes.get("bit")
-    type = attributes.get("type", "bit" if table.has_bits or bit is not None else "u16").lower()
+    bit, width = read_bits(attributes["bit"]) if "bit" in attributes else (None, 1)
+    is_one_bit = bit is not None and width == 1
+    type = attributes.get("type", "bit" if table.has_bits or is_one_bit else "u16").lower()
     if table.has_bits and (type != "bit" or bit is not None):
         raise AttributeProblem("bit" if bit is not None else "type", f"a {table.value} is a single bit")
-    if bit is not None and type != "bit":
+    if is_one_bit and type != "bit":
         raise AttributeProblem("bit", f"applies only to the type bit, not {type}")
+    if width > 1 and type not in ("u16", "s16"):
+        raise AttributeProblem("bit", f"a range applies only to the types u16 and s16, not {type}")
     if "length" in attributes and type != "text":
         raise AttributeProblem("length", f"applies only to the type text, not {type}")
     found = Register(
@@ -200,6 +204,7 @@ def read_register(attributes: Mapping[str, Any]) -> Register:
         bit=bit,
         length=attributes.get("length", 1),
         needs_multiple=attributes.get("write_function") == 16,
+        width=width,
     )
     if found.end > LAST_ADDRESS + 1:
         raise AttributeProblem("register", f"its {found.size} registers extend past the last address, {LAST_ADDRESS}")

@@ -17,6 +17,8 @@ from typing import Any, Final
 from kvagents.framework import Failed, shown
 
 LAST_ADDRESS: Final = 0xFFFF
+BITS: Final = 16
+ALL_BITS: Final = 0xFFFF
 
 
 class Table(StrEnum):
@@ -73,7 +75,8 @@ class ValueProblem(Failed):
 class Register:
     """The location and encoding of a value.
 
-    `length` is the number of registers of a string. `bit` selects one bit of a register; 0 is the lowest.
+    `length` is the number of registers of a string. `bit` selects `width` bits of a register, from that one upwards; 0
+    is the lowest.
     `needs_multiple` means that the device takes only the functions that write several values, 15 and 16.
     """
 
@@ -85,6 +88,7 @@ class Register:
     bit: int | None = None
     length: int = 1
     needs_multiple: bool = False
+    width: int = 1
 
     @property
     def size(self) -> int:
@@ -98,6 +102,17 @@ class Register:
         """The first address after the value."""
         return self.address + self.size
 
+    @property
+    def mask(self) -> int:
+        """The bits of its register that belong to the value."""
+        if self.table.has_bits or (self.bit is None and self.type != "bit"):
+            return ALL_BITS
+        return ((1 << self.width) - 1) << (self.bit or 0)
+
+    def placed(self, words: Sequence[int]) -> list[int]:
+        """Shift an encoded value to its bits of the register."""
+        return [word << (self.bit or 0) for word in words]
+
     def __str__(self) -> str:
         return f"{self.table.value} {self.address} of unit {self.unit}"
 
@@ -107,6 +122,10 @@ class Register:
             return bool(words[0])
         if self.type == "bit":
             return bool(words[0] >> (self.bit or 0) & 1)
+        if self.bit is not None:
+            field = (words[0] & self.mask) >> self.bit
+            is_negative = self.type == "s16" and field >> (self.width - 1)
+            return field - (1 << self.width) if is_negative else field
         data = _to_bytes(_arranged(words, self.order))
         if self.type == "text":
             return _to_text(data)
@@ -114,13 +133,23 @@ class Register:
         return None if isinstance(value, float) and not math.isfinite(value) else value
 
     def encode(self, value: Any) -> list[int]:
-        """Encode a value as registers, or a bit as 0 or 1. Raises :class:`ValueProblem`."""
+        """Encode a value as registers, or bits as if they were the lowest. Raises :class:`ValueProblem`."""
         if self.type == "bit":
             if not isinstance(value, (bool, int, float)) or value not in (0, 1):
                 raise ValueProblem(f"{self}: expected true or false, not {shown(value)}")
             return [int(value)]
+        if self.bit is not None:
+            return [self._field(value)]
         data = self._text(value) if self.type == "text" else self._number(value)
         return _arranged([high << 8 | low for high, low in zip(data[::2], data[1::2], strict=True)], self.order)
+
+    def _field(self, value: Any) -> int:
+        (number,) = struct.unpack(_FORMATS[self.type], self._number(value))
+        count = 1 << self.width
+        lowest = -count // 2 if self.type == "s16" else 0
+        if not lowest <= number < lowest + count:
+            raise ValueProblem(f"{self}: {shown(value)} does not fit into {self.width} bits")
+        return int(number % count)
 
     def _text(self, value: Any) -> bytes:
         data = value.encode() if isinstance(value, str) else b""

@@ -44,9 +44,7 @@ class TreeUnit:
                 self._link.failed(point.path, error.code, error.message, Severity.WARNING)
                 raise
             self._link.works(point.path)
-            if register.type == "bit" and not table.has_bits:
-                encoded = [encoded[0] << (register.bit or 0)]
-            for index, word in enumerate(encoded, register.address - address):
+            for index, word in enumerate(register.placed(encoded), register.address - address):
                 if 0 <= index < count:
                     words[index] |= word
         return words

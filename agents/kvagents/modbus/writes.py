@@ -12,10 +12,11 @@ from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell, Words
 from kvagents.modbus.config import ModbusPoint
+from kvagents.modbus.fields import bits_used
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.once import read_cells, words_of
 from kvagents.modbus.reads import Limits
-from kvagents.modbus.registers import Register, Table, ValueProblem
+from kvagents.modbus.registers import ALL_BITS, Register, ValueProblem
 
 NO_LIMITS: Final = Limits()
 TOLERANCE: Final = 1e-9
@@ -43,19 +44,35 @@ async def write_point(master: Master, point: ModbusPoint, raw: Any, budget: Flas
     words = cell.encode(raw, held)
     expected = cell.value({**held, register: words})
     writes = _several(point, raw) if point.writes else [(register, words)]
+    mask = _bits_to_write(point, words)
     if budget is not None:
-        if await read_back(master, point) == expected:
+        if _is_same(point, await read_back(master, point), expected, mask):
             return raw
         budget.spend(anyio.current_time(), is_fail_safe=_is_fail_safe(point, raw))
     for target, content in writes:
-        await write_words(master, target, content)
+        await write_words(master, target, content, mask)
     if point.output is not None and point.output.rules.is_action:
         return None
     try:
         found = await read_back(master, point)
     except Failed:
         return None  # a write-only register, or a device that restarts: either way, it has taken the command
-    return raw if found == expected else found  # rounding does not count as a mismatch
+    return raw if _is_same(point, found, expected, mask) else found  # rounding does not count as a mismatch
+
+
+def _bits_to_write(point: ModbusPoint, words: Sequence[int]) -> int:
+    """Return the bits that the point's ``expr`` picks, unless its ``inverse`` sets others, too."""
+    if point.output is None or point.writes or point.factor is not None:
+        return ALL_BITS
+    mask = bits_used(point.register, point.output.converter)
+    return ALL_BITS if words[0] & ~mask else mask
+
+
+def _is_same(point: ModbusPoint, found: Any, expected: Any, mask: int) -> bool:
+    """Compare two raw values in the bits that were written."""
+    if mask == ALL_BITS or found is None or expected is None:
+        return bool(found == expected)
+    return point.register.encode(found)[0] & mask == point.register.encode(expected)[0] & mask
 
 
 def _several(point: ModbusPoint, raw: Any) -> list[tuple[Register, list[int]]]:
@@ -72,15 +89,16 @@ def evaluate(expression: Expression, values: Mapping[str, Any]) -> Any:
         raise ValueProblem(str(error)) from None
 
 
-async def write_words(master: Master, register: Register, words: Sequence[int]) -> None:
-    """Write from this register on, in the way that the device needs. Raises :class:`Failed`."""
-    if register.type == "bit" and register.table is Table.HOLDING:
-        mask = 1 << (register.bit or 0)
-        if not register.needs_multiple:
-            await master.set_bits(register.unit, register.address, 0xFFFF & ~mask, mask * words[0])
-            return
-        (word,) = await master.read(register.unit, register.table, register.address, 1)
-        words = [word & ~mask | mask * words[0]]
+async def write_words(master: Master, register: Register, words: Sequence[int], mask: int = ALL_BITS) -> None:
+    """Write from this register on, in the way that the device needs. Raises :class:`Failed`.
+
+    Bits that lie outside `mask`, or do not belong to the register's value, stay as they are.
+    """
+    keep = ALL_BITS & ~(mask & register.mask)
+    if keep:
+        (word,) = register.placed(words)
+        await master.set_bits(register.unit, register.address, keep, word, needs_multiple=register.needs_multiple)
+        return
     write = master.write_multiple if register.needs_multiple else master.write
     await write(register.unit, register.table, register.address, words)
 

@@ -11,9 +11,16 @@ from typing import Final
 
 
 class Line:
-    """Of `loss` in 1000 bytes one is lost, of `noise` one has a bit flipped. The same `seed` spoils the same ones."""
+    """Of `loss` in 1000 bytes one is lost, of `noise` one has a bit flipped. The same `seed` spoils the same ones.
 
-    def __init__(self, *, loss: float = 0, noise: float = 0, seed: int = 1) -> None:
+    The adapter at `port` returns each request if it `echoes`, and delivers `turn` each time that the line turns round.
+    """
+
+    def __init__(
+        self, *, loss: float = 0, noise: float = 0, seed: int = 1, echoes: bool = False, turn: bytes = b""
+    ) -> None:
+        self._echoes: Final = echoes
+        self._turn: Final = turn
         self._loss: Final = loss / 1000
         self._noise: Final = noise / 1000
         self._random: Final = random.Random(seed)
@@ -40,7 +47,12 @@ class Line:
             if self._wake[0] in ready:
                 return
             for file in ready:
-                os.write(other if file == one else one, self._spoil(os.read(file, 4096)))
+                data = self._spoil(os.read(file, 4096))
+                if file == one:
+                    os.write(one, (data if self._echoes else b"") + self._turn)
+                    os.write(other, data)
+                else:
+                    os.write(one, data + self._turn)
 
     def _spoil(self, data: bytes) -> bytes:
         found = bytearray()

@@ -38,7 +38,7 @@ VALUE: Final = (
     ),
     click.Option(["--type"], metavar="TYPE", help="u16 (default), s16, u32, s32, u64, s64, f32, f64, bit or text."),
     click.Option(["--order"], metavar="ORDER", help="Byte order: abcd (default), cdab, badc or dcba."),
-    click.Option(["--bit"], type=int, help="Use only this bit of the register."),
+    click.Option(["--bit"], metavar="N[-M]", help="Use only this bit of the register, or a range such as 8-15."),
     click.Option(["--length"], type=int, help="String length, in registers."),
     click.Option(["--device"], metavar="NAME|FILE", help="Use a device description; REGISTER is then a point name."),
 )

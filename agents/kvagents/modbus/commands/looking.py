@@ -49,7 +49,8 @@ async def scan(console: Console, address: str, units: str, **given: Any) -> None
                     try:
                         await _knock(master, number)
                     except (NoAnswer, Refused) as error:
-                        is_garbled |= isinstance(error, NoAnswer) and master.arrivals > arrivals
+                        has_stray_bytes = master.arrivals > arrivals and not master.heard_only_adapter
+                        is_garbled |= isinstance(error, NoAnswer) and has_stray_bytes
                         continue
                     about = await _about(master, number)
                     text = " ".join(about[key] for key in ("vendor", "product", "model") if key in about)
