@@ -15,6 +15,7 @@ import pytest
 
 from kvagents.framework.running.agent import AgentKind
 from kvagents.framework.testing.contract import CONTRACT, PATIENCE_S, Check
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvhouse.testing import HouseNode
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
@@ -24,6 +25,7 @@ SLOW_CHECKS = (
     "survives_a_loss_of_its_bus",
     "of_two_agents_on_one_bus_one_drives",
     "survives_a_restart_of_its_node",
+    *(check.__name__ for check in (*DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)),
 )
 
 
@@ -60,6 +62,7 @@ class AgentBench(ABC):
     bad_key: str
     reading: Path
     patience_s: float = PATIENCE_S
+    prompt: Mapping[str, Any] = {}
     is_device: ClassVar[bool] = True
     """Whether the agent connects a device, for which a simulated one can stand in, rather than a service."""
 
@@ -113,7 +116,7 @@ class AgentContract:
     backend: ClassVar[tuple[str, dict[str, Any]]] = ("trio", {})
     """One is enough: asyncio where a library needs it."""
     checks: ClassVar[tuple[Check, ...]] = CONTRACT
-    """And OUTPUT_CONTRACT, if the agent sets something."""
+    """And OUTPUT_CONTRACT, if the agent sets something; and the two of ``testing.freshness``, if it has devices."""
 
     def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
         if "check" in metafunc.fixturenames:

@@ -17,7 +17,7 @@ from kvagents.esphome.identity import Identity
 from kvagents.esphome.keys import key_of
 from kvagents.esphome.parts import UNCHANGED
 from kvagents.esphome.search import mdns
-from kvagents.framework import Failed, Feed, Link
+from kvagents.framework import Failed, Feed, Input, Link
 from kvagents.framework.driving.drive import ANSWER_S, drive
 from kvagents.framework.toolbox.moved_in import load_awaited
 from kvagents.framework.toolbox.tcp import discard_late_data
@@ -69,7 +69,7 @@ class BoardConnection:
         self._feeds: Final = [(one.name, one.input, Feed(link, one.input)) for one in board.channels if one.input]
         self._outputs: Final = [(one, one.output) for one in board.channels if one.output]
         self._parts: dict[str, Listed] = {}
-        self._readers: dict[object, list[tuple[Listed, Feed]]] = {}
+        self._readers: dict[object, list[tuple[Listed, Input, Feed]]] = {}
         self._states: Final[dict[object, api.EntityState]] = {}
         self._absence: str | None = f"{self._label} does not answer"
         self._was_tried: Final = anyio.Event()
@@ -148,7 +148,7 @@ class BoardConnection:
         self._note_absence(None)
         for name, input, feed in self._feeds:
             if listed := self._parts.get(name):
-                self._readers.setdefault(listed.key, []).append((listed, feed))
+                self._readers.setdefault(listed.key, []).append((listed, input, feed))
             else:
                 self._link.failed(input.path, "no_entity", f"{self._label} has no {name}")
         if left_out := ", ".join(announced["left_out"]):
@@ -217,14 +217,19 @@ class BoardConnection:
 
     def _hear(self, state: api.EntityState) -> None:
         key = (type(state), state.device_id, state.key)
-        for listed, feed in self._readers.get(key, ()):
+        is_first = key not in self._states
+        for listed, input, feed in self._readers.get(key, ()):
             if listed.platform != "event":
                 self._states[key] = state
             value = listed.read(state)
             if value is None and not self._sleeps:  # after each wake-up, a sleeper has none until it has measured
                 feed.unavailable()
             elif value is not None and value is not UNCHANGED:
-                feed.tell(value)
+                feed.tell(value, is_cached=is_first and self._may_be_old(input))
+
+    def _may_be_old(self, input: Input) -> bool:
+        """Return True if the first state of a connection must not renew a value. A board keeps a dead sensor's last."""
+        return input.stale_after_s is not None and input.set is None and not self._sleeps
 
     def _hear_event(self, call: api.HomeassistantServiceCall) -> None:
         if self._board.events is None:

@@ -9,6 +9,7 @@ from kvagents.dbus.access import Address
 from kvagents.dbus.agent import Dbus
 from kvagents.dbus.simulated import SETPOINT, Driver
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.agents.dbus.counterparts import Gx
@@ -36,6 +37,20 @@ class DbusBench(AgentBench):
         self.gx.update("battery", {"/Soc": self._soc})
         return self._soc
 
+    def truth(self):
+        return self.gx.drivers["battery"].values["/Soc"]
+
+    def power_on(self):
+        self.lose_bus()
+        self.restore_bus()
+
+    def fall_silent(self):
+        """A driver invalidates the items of a device that no longer answers."""
+        self.gx.update("battery", {"/Soc": None})
+
+    def override(self, command):
+        self.gx.update("vebus", {SETPOINT: command})
+
     def writes(self) -> int:
         return sum(call.args[1].member in ("SetValue", "AddSetting") for call in self._spy.call_args_list)
 
@@ -62,7 +77,7 @@ class MqttBench(DbusBench):
 
 class TestContract(AgentContract):
     bench_type = DbusBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
     backend = ("asyncio", {"use_uvloop": True})
 
 

@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 from kvagents.esphome.agent import Esphome
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, of_two_agents_on_one_bus_one_drives
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvnode.core.path import Path
 from tests.agents.esphome.fake_board import FakeBoard
 from tests.support.agents import AgentBench, AgentContract
@@ -27,6 +28,22 @@ class EsphomeBench(AgentBench):
         self.good |= {"entity": "level", "dest": str(self.reading)}
         self.bad = {**self.good, "port": "api"}
         self.output = {"src": f"{self.reading}.set"}
+        self.prompt = {"stale_after": 3}
+
+    def truth(self) -> float:
+        return self._board.level
+
+    def power_on(self) -> None:
+        """A number that is not restored starts at its initial value."""
+        self._board.stop()
+        self._board.level = 0
+        self._board.start()
+
+    def fall_silent(self) -> None:
+        """When a sensor dies, its board goes on, and gives each new client the last state. It never repeats one."""
+
+    def override(self, command: float) -> None:
+        self._board.set(command)
 
     def change(self) -> float:
         return self._board.set(self._board.level + 1)
@@ -51,5 +68,7 @@ class TestContract(AgentContract):
     checks = (
         *(check for check in CONTRACT if check is not of_two_agents_on_one_bus_one_drives),
         *OUTPUT_CONTRACT,
+        *DEVICE_CONTRACT,
+        *DEVICE_OUTPUT_CONTRACT,
         leaves_nothing_for_tcp_to_deliver,
     )

@@ -1,6 +1,7 @@
 """The contract of agents, on the HTTP agent and a local server."""
 
 from kvagents.framework.testing.contract import CONTRACT, of_two_agents_on_one_bus_one_drives
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.http.agent import Http
 from kvnode.core.path import Path
@@ -11,11 +12,29 @@ class HttpBench(AgentBench):
     bad_key = "url"
 
     def open(self, stack):
-        self._power, self._is_up = 0, True
-        server = stack.enter_context(LocalServer(lambda _: Response({"power": self._power}) if self._is_up else None))
+        self._power = 0
+        self._is_up = True
+        self._is_silent = False
+        server = stack.enter_context(LocalServer(self._answer))
         self.kind, self.reading, self.options = Http(), Path(("home", self.name)), {"allow": server.host}
         self.good = {"url": server.url, "field": "power", "interval": 0.1, "dest": str(self.reading)}
         self.bad = {**self.good, "url": server.host}
+
+    def _answer(self, _):
+        """A gateway goes on answering when the device behind it is gone."""
+        if not self._is_up:
+            return None
+        return Response({"power": None if self._is_silent else self._power})
+
+    def truth(self):
+        return self._power
+
+    def power_on(self):
+        self.change()
+        self._is_silent = False
+
+    def fall_silent(self):
+        self._is_silent = True
 
     def change(self):
         self._power += 1
@@ -30,4 +49,4 @@ class HttpBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = HttpBench
-    checks = tuple(check for check in CONTRACT if check is not of_two_agents_on_one_bus_one_drives)
+    checks = tuple(check for check in (*CONTRACT, *DEVICE_CONTRACT) if check is not of_two_agents_on_one_bus_one_drives)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips_io import Switch2
@@ -38,10 +39,26 @@ class OneWireBench(AgentBench):
         assert self._bus.unplug is not None
         self._bus.plug(self._switch)
         self._bus.unplug(COLD)  # its conversion takes 0.75 s, for which the others would wait
+        self._thermometer = self._bus.unplug(WARM)
+        self._bus.plug(self._thermometer)
 
     def change(self) -> float:
         self._bus.celsius[WARM] = self._bus.celsius[WARM] // 1 + 1.5
         return self._bus.celsius[WARM]
+
+    def truth(self) -> float:
+        return self._bus.celsius[WARM]
+
+    def power_on(self) -> None:
+        self.change()
+        self._bus.plug(self._thermometer)
+        self._bus.plug(self._switch)
+
+    def fall_silent(self) -> None:
+        self._bus.unplug(WARM)
+
+    def override(self, command: bool) -> None:
+        self._switch.set_outputs(0b01 if command else 0b11)
 
     def writes(self) -> int:
         """The start of a conversion asks for a state."""
@@ -59,5 +76,5 @@ class OneWireBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = OneWireBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)
     backend = ("asyncio", {"use_uvloop": True})

@@ -282,6 +282,8 @@ class Reporter(Watcher):
         for path in self.book.paths():
             is_kept = path in kept or (path[-1] in (COMMAND, SILENCE) and path[:-1] in kept)
             if path.is_below(place) and not is_kept:
+                if self.book[path].is_open:
+                    self.points.settle(path)  # without its error, the point of a lost device would be fresh again
                 self.dropped(path)
 
     def keep_below(self, bindings: Iterable[Path], config: Config, connections: Container[Path] = ()) -> None:
