@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar, Final, Literal
 
 import anyio
 
@@ -34,6 +34,8 @@ from kvagents.gpio.switching import Timed, define_level, write
 from kvnode.core.path import Path
 
 HINT = '{"chip": "pinctrl-rp1"}, and below it {"line": 17, "mode": "read", "dest": "home.door"}'
+LOOK_S: Final = 5.0
+"""The interval at which levels are read, besides their edges."""
 
 
 class Gpio(AgentKind[Pin]):
@@ -53,7 +55,8 @@ class Gpio(AgentKind[Pin]):
     schema: ClassVar[str | None] = "agent-gpio"
     devices: ClassVar[tuple[str, ...]] = ("gpio",)
 
-    def __init__(self) -> None:
+    def __init__(self, look_s: float = LOOK_S) -> None:
+        self._look_s = look_s
         self._totals = Totals()
 
     def plan(self, config: Config) -> Plan[Pin]:
@@ -102,13 +105,13 @@ class Gpio(AgentKind[Pin]):
 
     async def _work(self, line: GpioLine, spec: Pin, link: Link) -> None:
         if spec.mode == "read":
-            await read(line, spec, link)
+            await read(line, spec, link, self._look_s)
         elif spec.mode == "button":
             await press(line, spec, link)
         elif spec.mode == "count":
             await count(line, spec, link, self._totals)
         elif spec.mode == "write":
-            await write(line, spec, link)
+            await write(line, spec, link, self._look_s)
         else:
             await Timed(line, spec, link).run()
 

@@ -19,14 +19,23 @@ LAST_EDGES_S: Final = 0.05
 """How long to wait for buffered edges when a counter stops."""
 
 
-async def read(line: GpioLine, pin: Pin, link: Link) -> None:
-    """Report the level, now and on every change."""
+async def read(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
+    """Report the level, now and on every change.
+
+    A quiet line is read every `look_s`, because an expander can lose an interrupt, or stop answering.
+    """
     assert pin.input is not None
     feed = Feed(link, pin.input)
-    feed.tell(await line.get())
+    level = await line.get()
+    feed.tell(level)
     while True:
-        for edge in await line.edges():
-            feed.tell(edge.is_active)
+        with anyio.move_on_after(look_s) as quiet:
+            for edge in await line.edges():
+                level = edge.is_active
+                feed.tell(level)
+        if quiet.cancelled_caught and await line.get() != level:
+            level = not level
+            feed.tell(level)
 
 
 async def press(line: GpioLine, pin: Pin, link: Link) -> None:

@@ -72,6 +72,8 @@ class SimulatedChip:
         self._clock: Final = clock
         self.tasks: TaskGroup | None = None
         """The task group for debounce timers."""
+        self.is_silent = False
+        """True for an expander that has stopped answering. The kernel still lists its lines."""
 
     # -- external hardware -------------------------------------------------------------------------------------
 
@@ -84,8 +86,13 @@ class SimulatedChip:
                 self._change(number, passing)
         self._change(number, level)
 
+    def override(self, number: int, level: bool) -> None:
+        """Set an output behind the kernel's back, as ``pinctrl`` and ``i2cset`` do."""
+        self._lines[number].level = level
+
     def power_on(self) -> None:
         """Return to the state after a boot. No client may be connected."""
+        self.is_silent = False
         for number, line in enumerate(self._lines):
             outside = None if number in self._wires.values() else line.outside
             self._lines[number] = _Line(line.name, level=bool(outside), seen=bool(outside), outside=outside)
@@ -115,7 +122,11 @@ class SimulatedChip:
             return
         line.seen = line.level
         active = line.level != line.settings.active_low
-        if line.owner is None or line.settings.edges not in ("both", "rising" if active else "falling"):
+        if (
+            self.is_silent
+            or line.owner is None
+            or line.settings.edges not in ("both", "rising" if active else "falling")
+        ):
             return
         line.edges += 1
         line.owner({"edge": number, "active": active, "time": self._clock(), "number": line.edges})
@@ -147,6 +158,8 @@ class SimulatedChip:
             raise OSError(errno.EPERM, f"line {number} was not requested")
         if asked["do"] == "release":
             line.owner, line.user = None, ""
+        elif self.is_silent:
+            raise OSError(errno.EIO, "Input/output error")
         elif asked["do"] == "get":
             return (line.level if line.is_output else line.seen) != line.settings.active_low
         elif asked["do"] == "set":

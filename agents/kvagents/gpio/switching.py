@@ -9,6 +9,7 @@ import anyio
 
 from kvagents.framework import NOTHING, Failed, Link, shown
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.driving.read_backs import follow_read_back
 from kvagents.framework.toolbox.start_level import start_level
 from kvagents.gpio.chip import Chip, GpioLine, LineInfo, translating_errors
 from kvagents.gpio.config import Pin
@@ -33,16 +34,22 @@ async def define_level(chip: Chip, before: LineInfo, line: GpioLine, pin: Pin) -
         await line.set(start_level(pin.output))
 
 
-async def write(line: GpioLine, pin: Pin, link: Link) -> None:
-    """Make the line follow the value in the tree."""
+async def write(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
+    """Make the line follow the value in the tree, and read it back every `look_s`."""
     assert pin.output is not None
+
+    async def read() -> bool:
+        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
+            return await line.get()
 
     async def apply(value: Any) -> Any:
         with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
             await line.set(as_level(value))
             return await line.get()
 
-    await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore, forgets=True)
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(follow_read_back, link, pin.output, read, look_s)
+        await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore, forgets=True)
 
 
 def as_level(value: Any) -> bool:

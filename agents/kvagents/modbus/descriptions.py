@@ -54,7 +54,7 @@ VALUE: Final = frozenset(
 )
 """The attributes of a single point, which a device's points must not inherit."""
 GROUP_REGISTER: Final = frozenset(
-    {"register", "register_type", "type", "order", "sunspec", "missing", "optional", "unit_id"}
+    {"register", "register_type", "type", "order", "bit", "sunspec", "missing", "optional", "unit_id"}
 )
 GROUP_VALUE: Final = frozenset({"expr", "digits", "kind", "unit"})
 CHORE: Final = frozenset({"value", "every", "always"})

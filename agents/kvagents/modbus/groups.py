@@ -140,6 +140,14 @@ class GroupDriver:
             words |= {register: request.words_of(register, answer) for register in request.registers}
         return words
 
+    async def _is_overwritten(self) -> bool:
+        """Return True if the device no longer holds what was last written, in the bits that belong to it."""
+        found = await self._read(self._written)
+        for register, words in self._written.items():
+            if [word & register.mask for word in found[register]] != register.placed(words):
+                return True
+        return False
+
     async def _words(self, values: Mapping[str, Any]) -> dict[Register, Sequence[int]]:
         """Work out what to write."""
         words: dict[Register, Sequence[int]] = {}
@@ -162,7 +170,7 @@ class GroupDriver:
                 return  # a released device is left to whatever else controls it
             values = await read_values(self._group, self._master, self._layouts)
             words = await self._words(values | commands)
-            if self._group.contested and has_settled and await self._read(self._written) != self._written:
+            if self._group.contested and has_settled and await self._is_overwritten():
                 self._overwritten_at = anyio.current_time()
             self._applied, self._written = None, {}
             for first, held in requests_for(words):

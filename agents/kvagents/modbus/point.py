@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import Any
 
 import anyio
 
 from kvagents.framework import Failed, Link, Lost
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.driving.read_backs import follow_read_back
+from kvagents.modbus.bus import Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.layout import RETRY_S, VALID_S, WrongDevice
@@ -34,9 +37,23 @@ async def _serve(point: ModbusPoint, poller: Poller, link: Link, budget: FlashBu
             await anyio.sleep_forever()
         else:
             is_readable = point.input is None and not point.output.rules.is_action
-            read = partial(read_back, poller.master, point) if is_readable else None
+            read = partial(_read_state, poller, point) if is_readable else None
             is_bit = point.register.table.has_bits or point.register.type == "bit"  # a PLC may reset it after a pulse
-            await drive(link, point.output, partial(poller.set, point, budget=budget), read=read, sends_once=is_bit)
+            apply = partial(poller.set, point, budget=budget)
+            async with anyio.create_task_group() as tasks:
+                if read is not None:
+                    tasks.start_soon(follow_read_back, link, point.output, read, point.interval_s)
+                await drive(link, point.output, apply, read=read, sends_once=is_bit)
+
+
+async def _read_state(poller: Poller, point: ModbusPoint) -> Any:
+    """Read a point that is not polled. Return None for a register that can only be written."""
+    try:
+        return await read_back(poller.master, point)
+    except Refused as error:
+        if not error.is_about_address:
+            raise
+        return None
 
 
 async def _locate(point: ModbusPoint, poller: Poller, link: Link) -> ModbusPoint:

@@ -22,7 +22,10 @@ from kvagents.modbus.silence import Unit
 from kvagents.modbus.writes import overlap, write_point
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.sources import Quality
 
+ANSWERS: Final = "answers"
+"""The topic of the doubts about points that their unit has not answered for."""
 GATHER_S: Final = 0.02
 """How long to wait for more new points, as at startup, so that they are read together."""
 RENEW_AFTER: Final = 3
@@ -79,6 +82,7 @@ class Reader:
         """Process a completed read."""
         words, self.words, self.failures = self.words, {}, 0
         self.link.outputs.away(self.point.path, None)
+        self.link.reporter.trust(self.point.path, topic=ANSWERS)
         value = self.point.cell.value(words)
         if value is None:
             self.feed.unavailable()
@@ -130,12 +134,16 @@ class Poller:
             yield
             return
         self._readers[point.path] = Reader(point, link, Feed(link, point.input))
+        cause = link.reporter.cause_at(point.path)
+        if cause is not None and cause.quality is Quality.LOST:  # only an answer ends that, not a new connection
+            link.reporter.doubt(point.path, cause.quality, cause.reason, topic=ANSWERS)
         self._schedule.add(point.path, point.interval_s)
         self._changed.set()
         try:
             yield
         finally:
             del self._readers[point.path]
+            link.reporter.trust(point.path, topic=ANSWERS)
             self._schedule.drop(point.path)
             if link.is_needed or self.master.is_lost:
                 link.outputs.away(point.path, f"the connection to {point.line} is lost")
@@ -286,7 +294,10 @@ class Poller:
         message = error.message if isinstance(error, Refused) else "does not answer"
         for reader in readers:
             reader.words = {}
-            reader.link.outputs.away(reader.point.path, f"unit {request.unit} at {reader.point.line}: {message}")
+            reason = f"unit {request.unit} at {reader.point.line}: {message}"
+            reader.link.outputs.away(reader.point.path, reason)
+            # The unit's error may be at the entry of its connection, which resolves it by staying open.
+            reader.link.reporter.doubt(reader.point.path, Quality.LOST, reason, topic=ANSWERS)
         for path, reader in {reader.point.unit_path: reader for reader in readers}.items():
             self._reported.setdefault(request.unit, set()).add(path)
             reader.link.failed(path, error.code, f"unit {request.unit} at {reader.point.line}: {message}")

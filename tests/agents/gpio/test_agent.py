@@ -287,3 +287,12 @@ async def test_a_bouncing_contact_counts_once_with_debounce(chip: SimulatedChip,
         chip.pull(METER, True, bounces=2)
         await anyio.sleep(2)
         assert kv.at("count") == count
+
+
+async def test_a_lost_edge_is_made_up_for(chip: SimulatedChip):
+    async with running(kv := tree(line=BUTTON, mode="read", dest="open")):
+        chip.is_silent = True
+        chip.pull(BUTTON, True)
+        chip.is_silent = False
+        await anyio.sleep(5)
+        assert kv.at("open") is True

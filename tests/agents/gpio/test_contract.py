@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, of_two_agents_on_one_bus_one_drives
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.gpio.agent import Gpio
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
@@ -18,7 +19,7 @@ class GpioBench(AgentBench):
 
     def __init__(self, node: NodeProcess, name: str) -> None:
         super().__init__(node, name)
-        self.kind = Gpio()
+        self.kind = Gpio(look_s=0.1)
         self.reading = Path(("home", name))
 
     def open(self, stack: ExitStack) -> None:
@@ -33,6 +34,22 @@ class GpioBench(AgentBench):
         self._board.pull(1, self._level)
         return self._level
 
+    def truth(self) -> bool:
+        return self._level
+
+    def power_on(self) -> None:
+        self._board.unplug()
+        self._board.chip.power_on()
+        self._level = not self._level
+        self._board.chip.pull(1, self._level)
+        self._board.plug()
+
+    def fall_silent(self) -> None:
+        self._board.chip.is_silent = True
+
+    def override(self, command: bool) -> None:
+        self._board.chip.override(2, command)
+
     def obeyed(self) -> bool:
         return self._board.chip.level(2)
 
@@ -46,5 +63,7 @@ class GpioBench(AgentBench):
 class TestContract(AgentContract):
     bench_type = GpioBench
     checks = tuple(
-        check for check in (*CONTRACT, *OUTPUT_CONTRACT) if check is not of_two_agents_on_one_bus_one_drives
+        check
+        for check in (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)
+        if check is not of_two_agents_on_one_bus_one_drives
     )  # agents share a chip, and the kernel lets only one have a line

@@ -5,10 +5,11 @@ from __future__ import annotations
 from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.modbus.agent import Modbus
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
-from tests.agents.modbus.counterparts import Server, Unit
+from tests.agents.modbus.counterparts import SIZE, Server, Unit
 from tests.support.agents import AgentBench, AgentContract
 from tests.support.cables import leaves_nothing_for_tcp_to_deliver
 
@@ -29,6 +30,22 @@ class ModbusBench(AgentBench):
         self.good = {"host": self._server.address, "register": 7, "dest": str(self.reading), "interval": 0.1}
         self.bad = {**self.good, "register": -1}
         self.output = {"register": 8, "src": f"set.{self.name}"}
+        self.prompt = {"timeout": 0.5}
+
+    def truth(self) -> int:
+        return self._unit.holding.get(7, 0)
+
+    def power_on(self) -> None:
+        """The unit restarts behind a gateway, so the connection stays."""
+        self.change()
+        self._unit.holding[8] = 0
+        self._unit.mute.clear()
+
+    def fall_silent(self) -> None:
+        self._unit.mute.update(range(SIZE))
+
+    def override(self, command: int) -> None:
+        self._unit.holding[8] = command
 
     def change(self) -> int:
         self._unit.holding[7] = self._unit.holding.get(7, 100) + 1
@@ -49,5 +66,5 @@ class ModbusBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = ModbusBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
     backend = ("asyncio", {"use_uvloop": True})

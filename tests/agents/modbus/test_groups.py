@@ -9,6 +9,7 @@ import pytest
 from kvagents.framework.driving.turns import Turn
 from kvagents.framework.planning.config import Config
 from kvagents.modbus import agent
+from kvagents.modbus.bus import NoAnswer
 from kvagents.modbus.descriptions import DescriptionError, describe
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -123,3 +124,40 @@ def test_commands_must_state_the_time_out_of_the_device():
 def test_an_agent_may_do_nothing_but_serve():
     root = Path.parse("agent.modbus.home")
     assert agent.Modbus().plan(Config(root, {root / "unit": {"serve": 1, "register": 0, "src": "a"}})).bindings
+
+
+async def test_the_other_bits_of_a_register_do_not_count_as_another_master(device):
+    async def set_bits(unit, address, keep, set, needs_multiple):
+        device.words[address] = device.words[address] & keep | set
+
+    device.set_bits, device.words[7] = set_bits, 0x34
+    write = [{"register": 7, "bit": "8-15", "expr": "power or 0"}]
+    group = {"read": {"word": {"register": 7}}, "commands": {"power": "battery.set.power"}, "write": write}
+    group |= {"contested": "contested", "device_timeout": None, "after_timeout": "idle"}
+    own = {"title": "t", "manual": "m", "revision": "1", "groups": {"g": group}}
+    async with running({**HYBRID, "device": own}) as (kv, _):
+        for power in (1, 2, 3):
+            await command(kv, power=power)
+        assert (device.words[7], kv.at("home.contested")) == (0x0334, False)
+        device.words[7] = 0x0934
+        await command(kv, power=4)
+        assert kv.at("home.contested") is True
+
+
+async def test_a_state_without_dest_follows_the_device(device):
+    async def no_answer(*_):
+        raise NoAnswer("unit 1")
+
+    async with running({"register": 5, "src": "set", "state": "is"}) as (kv, _):
+        kv.put("set", 7)
+        await anyio.sleep(1)
+        assert kv.at("is") == 7
+        device.words[5] = 0
+        await anyio.sleep(5)
+        assert kv.at("is") == 0
+        device.read = no_answer
+        await anyio.sleep(16)
+        assert kv.errors() == ["unit 1: no answer"]
+        del device.read
+        await anyio.sleep(5)
+        assert not kv.errors()

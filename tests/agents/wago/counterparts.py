@@ -39,6 +39,13 @@ class Listening:
             port = await tasks.start(self._server.listen, "127.0.0.1", self._port)
             task_status.started((tasks.cancel_scope, port))
 
+    def power_on(self, levels: dict[Bit, bool]) -> None:
+        """Restart the controller, with these levels at its inputs."""
+        self.stop()
+        self.daemon = self._server.daemon = Daemon()
+        self.daemon.levels.update(levels)
+        self.start()
+
     def set(self, bit: Bit, level: bool) -> None:
         self._portal.call(self._server.set, bit, level)
 

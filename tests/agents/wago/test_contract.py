@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from unittest.mock import patch
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.wago.agent import Wago
-from kvagents.wago.simulated.daemon import Daemon
+from kvagents.wago.simulated.daemon import Daemon, Monitor
 from kvnode.core.path import Path
 from tests.agents.wago.counterparts import listening
 from tests.support.agents import AgentBench, AgentContract, spy_on
@@ -26,6 +28,23 @@ class WagoBench(AgentBench):
         self.bad = {**self.good, "channel": 0}
         self._spy = stack.enter_context(spy_on(Daemon, "execute"))
         self.output = {"card": 2, "channel": 4, "mode": "write", "src": f"set.{self.name}"}
+        self.prompt = {"ping": 1}
+        self._hang = stack.enter_context(ExitStack())
+
+    def truth(self) -> bool:
+        return self._controller.daemon.levels[1, 2]
+
+    def power_on(self) -> None:
+        self._controller.power_on({(1, 2): not self.truth()})
+        self._hang.close()
+
+    def fall_silent(self) -> None:
+        """The daemon hangs, while its kernel keeps the connections and accepts new ones."""
+        self._hang.enter_context(patch.object(Monitor, "send"))
+        self._hang.enter_context(patch.object(self._controller.daemon, "execute"))
+
+    def override(self, command: bool) -> None:
+        self._controller.set((2, 4), command)
 
     def change(self) -> bool:
         level = not self._controller.daemon.levels[1, 2]
@@ -47,4 +66,4 @@ class WagoBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = WagoBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
