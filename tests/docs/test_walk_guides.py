@@ -275,8 +275,8 @@ def test_serial(open_page: Callable[[str], Walk]) -> None:
     with open_page("serial") as walk:
         house, shed = Host(walk, "house"), Host(walk, "shed")
         walk.actual |= {"/dev/": f"{walk.folder}/", "baud=115200": "baud=115200&key=./line.key"}
-        house.spawn("socat pty,rawer,link=../ttyUSB0 pty,rawer,link=../ttyAMA0")
-        wait_for((walk.folder / "ttyAMA0").exists, "the cable")
+        house.spawn("socat pty,rawer,link=../ttyUSB0 pty,rawer,link=../serial0")
+        wait_for((walk.folder / "serial0").exists, "the cable")
         house.type(*walk.commands("(umask"))
         house.run("cp -p line.key ../shed")
         for host, command in zip((house, shed), walk.commands("kv node run"), strict=True):

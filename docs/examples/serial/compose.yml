@@ -1,5 +1,5 @@
 # A node whose only link is a serial line. In this folder, on the host at the far end of the cable:
-#     SERIAL_PORT=/dev/ttyAMA0 docker compose up --build --detach
+#     SERIAL_PORT=/dev/serial0 docker compose up --build --detach
 #     docker compose exec shed kv status
 # A node at the near end needs the same `devices` and `group_add`, and the same address among its peers.
 # docs/how-to/serial.md shows how to protect the line.
