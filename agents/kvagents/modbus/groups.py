@@ -142,9 +142,9 @@ class GroupDriver:
 
     async def _is_overwritten(self) -> bool:
         """Return True if the device no longer holds what was last written, in the bits that belong to it."""
-        found = await self._read(self._written)
+        held = await self._read(self._written)
         for register, words in self._written.items():
-            if [word & register.mask for word in found[register]] != register.placed(words):
+            if [word & register.mask for word in held[register]] != register.placed(words):
                 return True
         return False
 

@@ -1,4 +1,4 @@
-"""Ten tests on a chip: ours here, the kernel's gpio-sim with ``make proof-gpio``, which runs this file in its guest."""
+"""Tests on a chip: ours here, the kernel's gpio-sim with ``make proof-gpio``, which runs this file in its guest."""
 
 from __future__ import annotations
 
@@ -228,3 +228,18 @@ async def test_a_button_switches_a_relay_over_two_nodes(board: Board, nodes: tup
         board.pulses(BUTTON, 1)
         await until(far, lamp, partial(eq, True), patience_s=PATIENCE_S)
     assert not board.level(RELAY), "it is safe once the agent has ended"
+
+
+@pytest.mark.parametrize("was_driven", [False, True])
+async def test_only_a_line_that_is_still_an_input_is_switched_off(
+    board: Board, nodes: tuple[NodeProcess, NodeProcess], was_driven: bool
+):
+    name = "restart" if was_driven else "boot"
+    if was_driven:
+        settings = LineSettings(is_output=True, active_low=True)
+        async with open_chip(board.name) as chip, chip.request(RELAY, settings, "test") as relay:
+            await relay.set(True)
+    valve = {"line": RELAY, "mode": "write", "active_low": True, "src": f"set.{name}", "state": f"home.{name}"}
+    async with agent(nodes[0], name, chip=board.name, valve=valve) as kv:
+        assert await until(kv, HOME / (name,), lambda value: value is not None) is was_driven
+        assert board.level(RELAY) != was_driven
