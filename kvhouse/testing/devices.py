@@ -120,11 +120,16 @@ class Gpio(SimulatedDevice):
         device = self
 
         class Chip(SimulatedChip):
+            def only_takes_hold(self, line: int, active: bool) -> bool:
+                """Return True if an undriven pin is to be held at the level that it has."""
+                return not self._lines[line].is_output and active == self.level(line)
+
             def answer(self, owner: Any, asked: Mapping[str, Any]) -> Any:
                 if asked["do"] == "set" and device.refuses:
                     raise OSError(errno.EIO, "Input/output error")
+                is_write = asked["do"] == "set" and not self.only_takes_hold(asked["line"], asked["active"])
                 answer = super().answer(owner, asked)
-                if asked["do"] == "set" and asked["line"] < len(device.channels):
+                if is_write and asked["line"] < len(device.channels):
                     device.record(device.channels[asked["line"]], self.level(asked["line"]), "agent")
                 return answer
 

@@ -31,7 +31,8 @@ async def define_level(chip: Chip, before: LineInfo, line: GpioLine, pin: Pin) -
     is_driven = lines[before.number].is_output
     is_released = before.is_output and pin.settings.drive != "push-pull"
     if not is_driven and not is_released:
-        await line.set(start_level(pin.output))
+        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
+            await line.set(start_level(pin.output))
 
 
 async def write(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
