@@ -9,7 +9,7 @@ import anyio
 
 from kvagents.framework import NOTHING, Failed, Link, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.read_backs import follow_read_back
+from kvagents.framework.toolbox.read_backs import follow_read_back
 from kvagents.framework.toolbox.start_level import start_level
 from kvagents.gpio.chip import Chip, GpioLine, LineInfo, translating_errors
 from kvagents.gpio.config import Pin

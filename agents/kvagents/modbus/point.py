@@ -9,7 +9,7 @@ import anyio
 
 from kvagents.framework import Failed, Link, Lost
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.driving.read_backs import follow_read_back
+from kvagents.framework.toolbox.read_backs import follow_read_back
 from kvagents.modbus.bus import Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
