@@ -7,10 +7,14 @@ PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; assert sys.version
 unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
 BIN := $(VENV)/bin
-PIP := $(BIN)/python -m pip install --disable-pip-version-check --progress-bar off
+# The versions that the packages and images ship, and those of the tools. Not all of them exist for other systems.
+LOCK := distribution/development.lock
+LOCKED := $(if $(filter Linux,$(shell uname)),PIP_CONSTRAINT=$(LOCK) PIP_BUILD_CONSTRAINT=$(LOCK))
+PIP := $(LOCKED) $(BIN)/python -m pip install --disable-pip-version-check --progress-bar off
 # Installs the project with the extras $(1), and prints one line for each package. pip's errors go to standard error.
 pip_install = { $(PIP) --editable '.[$(1)]' || echo failed; } | while read -r word what rest; do case $$word in \
 	Collecting) echo "  fetching $$what";; Installing) [ $$what != collected ] || echo "  installing them";; failed) exit 1;; esac; done
+COMPILE = $(BIN)/uv pip compile pyproject.toml - --python-version 3.11 --quiet --no-annotate --custom-compile-command 'make lock' $(ARGS)
 COMMA := ,
 # Large parts of the libraries that the tests do not import, or that are native code already.
 NOT_IMPORTED := /site-packages/(.*/(tests|_tests|SelfTest)|mypyc?|pygments/lexers|playwright/async_api)/
@@ -24,7 +28,7 @@ ROUNDS ?= 200
 CHECK ?= bash .ci/run
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all proofs sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor docs build dist release clean install dev
+.PHONY: help demo test test-all proofs sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor lock docs build dist release clean install dev
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { sub("%", "PART", $$1); printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -42,16 +46,16 @@ $(EMPTY):
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 	@touch $@
 
-$(RUN): pyproject.toml | $(EMPTY)
+$(RUN): pyproject.toml $(LOCK) | $(EMPTY)
 	@$(call pip_install,all)
 	@$(BIN)/python -m compileall -q -j0 kvnode kvhouse agents
 	@touch $@
 
 # Collecting the tests compiles them, which each of pytest's workers would otherwise do at the same time.
 # A test that cannot be collected is reported when the tests run.
-$(DEV): pyproject.toml | $(EMPTY)
+$(DEV): pyproject.toml $(LOCK) | $(EMPTY)
 	@echo "make: installing the development tools; this takes a minute"
-	@$(BIN)/python .ci/install.py --editable '.[all,dev]' || { echo "make: using pip instead"; $(call pip_install,all$(COMMA)dev); }
+	@$(LOCKED) $(BIN)/python .ci/install.py --editable '.[all,dev]' || { echo "make: using pip instead"; $(call pip_install,all$(COMMA)dev); }
 	@echo "make: compiling the libraries and the tests"
 	@$(BIN)/pytest -n0 --collect-only >/dev/null 2>&1 & \
 	$(BIN)/python -W ignore -m compileall -qq -x '$(NOT_IMPORTED)' kvnode kvhouse agents $(VENV)/lib; wait
@@ -125,8 +129,13 @@ picture: $(DEV) ## run the demo and draw its output as docs/demo.svg
 screenshot: $(DEV) ## photograph the family's house in Chromium, as root: docs/web.png
 	@PYTHONPATH=. $(BIN)/python docs/make_screenshot.py
 
-vendor: ## bundle Lit and uPlot for the web interface from their lock file; needs npm
+vendor: ## bundle Lit, uPlot and Lucide for the web interface from their lock file; needs npm
 	@bash agents/kvagents/web/vendor/build.sh
+
+# It does not depend on $(DEV), which cannot be built while the locks contradict pyproject.toml.
+lock: ## update the lock files after a change of pyproject.toml; ARGS=--upgrade takes the newest versions
+	@echo pip | $(COMPILE) --extra all --python-platform aarch64-manylinux_2_36 -o distribution/requirements.lock
+	@echo editables | $(COMPILE) --all-extras --python-platform x86_64-manylinux_2_36 --constraints distribution/requirements.lock -o $(LOCK)
 
 docs: $(DEV) ## the documentation as a site in site/
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict

@@ -15,6 +15,7 @@ PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check"]
 SECTIONS = ("global", "install", ":env:")
 """Later ones override earlier ones."""
 VARIABLES = {
+    "build-constraint": "UV_BUILD_CONSTRAINT",
     "cert": "SSL_CERT_FILE",
     "constraint": "UV_CONSTRAINT",
     "default-timeout": "UV_HTTP_TIMEOUT",

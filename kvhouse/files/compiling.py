@@ -10,7 +10,6 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import cache
-from importlib.util import find_spec
 from ipaddress import IPv4Address
 from numbers import Real
 from typing import Any, Final
@@ -335,7 +334,7 @@ def _has_zone(kind: AgentKind[Any] | None) -> bool:
 
 
 def _check_icon(name: str | None) -> None:
-    if name is None or find_spec("lucide") is None:  # without the extra web, no page shows it
+    if name is None:
         return
     from kvagents.web.icons import icon_names
 

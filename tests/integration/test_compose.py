@@ -21,7 +21,7 @@ from kvnode.node.config.load import load
 from tests.integration.build_context import ROOT
 from tests.support.command_lines import parsed
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.needs("docker-compose")]
 
 NODES = ("attic", "cellar", "garage")
 
@@ -30,11 +30,10 @@ AGENTS = sorted(file.stem for file in (ROOT / "compose").glob("*.yml") if file.s
 
 
 def compose(*arguments: str, file: str = "docker-compose.yml") -> str:
-    program = str(Path(sys.executable).parent / "docker-compose")
     # Nothing of this machine's own Docker may change the result.
     env = {key: value for key, value in os.environ.items() if not key.startswith(("COMPOSE", "DOCKER"))}
     done = subprocess.run(
-        [program, "-f", file, *arguments],
+        ["docker-compose", "-f", file, *arguments],
         cwd=ROOT,
         env=env,
         capture_output=True,

@@ -16,8 +16,8 @@ from distribution.commands import BuildError, run
 from tests.support.nodes import wait_for
 
 BASE = "docker.io/library/debian:12-slim"
-COMPOSE = Path(sys.executable).with_name("docker-compose")
-PROOF = [pytest.mark.proof, pytest.mark.timeout(1800), pytest.mark.needs("podman", "runc", "mmdebstrap")]
+NEEDED = ("podman", "runc", "mmdebstrap", "docker-compose")
+PROOF = [pytest.mark.proof, pytest.mark.timeout(1800), pytest.mark.needs(*NEEDED)]
 SETTINGS = """
 [containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
@@ -63,7 +63,7 @@ class Podman:
         serve = [*self._command, "system", "service", "--time=0", f"unix://{socket}"]
 
         def compose(*words: str) -> str:
-            return run(COMPOSE, *words, cwd=project, DOCKER_HOST=f"unix://{socket}")
+            return run("docker-compose", *words, cwd=project, DOCKER_HOST=f"unix://{socket}")
 
         with subprocess.Popen(serve, env=os.environ | self._env, stderr=subprocess.DEVNULL) as service:
             try:

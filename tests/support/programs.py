@@ -26,8 +26,9 @@ ROOT = Path(__file__).parents[2]
 NODE_MODULES = ROOT / "build/npm/node_modules"
 PATH = os.pathsep.join([str(ROOT / "build/conda/bin"), os.environ["PATH"], str(NODE_MODULES / ".bin")])
 """All programs, with those that ``.ci/run packages`` installs from conda-forge and npm."""
-NOT_FROM_DEBIAN = {"node", "nodejs", "npm", "npx", "tsc", "micropython"}
+NOT_FROM_DEBIAN = {"node", "nodejs", "npm", "npx", "tsc", "micropython", "docker-compose"}
 PROBES = {
+    "docker-compose": ["--file", str(ROOT / "docker-compose.yml"), "config", "--quiet"],  # Debian 12's is too old
     "unshare": ["--net", "true"],  # takes root, and some containers forbid it
     "node": ["-e", "process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)"],
     "micropython": ["-c", "import sys; sys.exit(int(sys.implementation.version < (1, 25)))"],

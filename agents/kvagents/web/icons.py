@@ -1,13 +1,12 @@
-"""The icons of devices: Lucide's, from the package ``lucide``. Unless the owner has chosen one, it is guessed."""
+"""The icons of devices: Lucide's, which ``make vendor`` bundles. Unless the owner has chosen one, it is guessed."""
 
 from __future__ import annotations
 
+import json
 import re
 from functools import cache, lru_cache
 from importlib.resources import files
-from io import BytesIO
 from typing import Final
-from zipfile import ZipFile
 
 from kvnode.data.device_model import Device
 from kvnode.data.device_model.types import words_of
@@ -87,6 +86,10 @@ _KINDS_BY_ICON: Final = {
 _BY_KIND: Final = {kind: icon for icon, kinds in _KINDS_BY_ICON.items() for kind in kinds.split()}
 _ANY_OTHER: Final = "gauge"
 _REMEMBERED: Final = 4096
+_SVG: Final = (
+    "<svg xmlns='http://www.w3.org/2000/svg' width='24' height='24' viewBox='0 0 24 24' fill='none' "
+    "stroke='currentColor' stroke-width='2' stroke-linecap='round' stroke-linejoin='round'>{shapes}</svg>"
+)
 
 OFFERED: Final = tuple(
     dict.fromkeys([*_LAMPS, *_APPLIANCES, *_OPENINGS, *_BY_TYPE.values(), *_KINDS_BY_ICON, _ANY_OTHER])
@@ -120,14 +123,16 @@ def _guess(type: str, kind: str, words: str) -> str:
 @cache
 def icon_names() -> frozenset[str]:
     """Return the names of all icons of the set."""
-    return frozenset(name.removesuffix(".svg") for name in _archive().namelist())
+    return frozenset(_shapes())
 
 
 def picture(name: str) -> bytes | None:
     """Return an icon as SVG, or None if the set has none of that name."""
-    return _archive().read(f"{name}.svg") if name in icon_names() else None
+    shapes = _shapes().get(name)
+    return None if shapes is None else _SVG.format(shapes=shapes).encode()
 
 
 @cache
-def _archive() -> ZipFile:
-    return ZipFile(BytesIO((files("lucide") / "lucide.zip").read_bytes()))
+def _shapes() -> dict[str, str]:
+    by_name: dict[str, str] = json.loads((files("kvagents.web") / "lucide.json").read_bytes())
+    return by_name

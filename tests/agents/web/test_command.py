@@ -49,5 +49,8 @@ def test_the_modules_pass_the_type_check():
 @pytest.mark.needs("npm")
 def test_the_bundled_libraries_match_the_lock_file(tmp_path):
     subprocess.run(["bash", STATIC.parent / "vendor/build.sh", tmp_path], check=True)
-    built, shipped = ({file.name: file.read_bytes() for file in at.iterdir()} for at in (tmp_path, STATIC / "vendor"))
+    built, shipped = (
+        {file.name: file.read_bytes() for file in [package / "lucide.json", *package.glob("static/vendor/*")]}
+        for package in (tmp_path, STATIC.parent)
+    )
     assert built == shipped

@@ -3,6 +3,7 @@
 from datetime import UTC, datetime
 from importlib.resources import files
 from pathlib import Path as FilePath
+from xml.etree import ElementTree
 
 import pytest
 import yaml
@@ -10,7 +11,7 @@ import yaml
 from kvagents.rules.engine.state import PendingSteps
 from kvagents.rules.runtime.outline import timers_of
 from kvagents.web.descriptions import device_row
-from kvagents.web.icons import OFFERED, icon_of, picture
+from kvagents.web.icons import OFFERED, icon_names, icon_of, picture
 from kvagents.web.outline import Outline
 from kvnode.core.path import Path
 from kvnode.data.device_model import find_devices
@@ -51,6 +52,13 @@ def test_an_icon_is_guessed_from_type_and_name(kind, name, icon):
 
 def test_the_set_has_each_icon_that_the_page_uses():
     assert [name for name in (*OFFERED, "lock-open", "door-open") if picture(name) is None] == []
+
+
+def test_each_icon_name_that_a_release_accepted_has_a_picture():
+    names = (FilePath(__file__).parents[2] / "fixtures/icon-names.txt").read_text().split()
+    assert [name for name in names if picture(name) is None] == []
+    for name in icon_names():
+        assert len(ElementTree.fromstring(picture(name))) > 0, name
 
 
 def test_the_values_of_a_new_house_are_samples_until_they_get_a_device():
