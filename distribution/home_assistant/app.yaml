@@ -21,6 +21,8 @@ schema:
   name: str
   peers: [str]
   join_code: password?
+  mosquitto: list(replace|restore)?
   logins:
     - username: str
       password: password
+      password_pre_hashed: bool?

@@ -16,6 +16,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Final
 
+from kvagents.mqtt.passwords import SALT_BYTES, Hash, name_problem, password_file
 from kvhouse.runtime.supervisor import Program, Supervisor, external, kv
 from kvnode.cli.errors import CliError
 from kvnode.data.system.private_files import write_private
@@ -28,29 +29,86 @@ NODE_PORT: Final = 27590
 MQTT_PORT: Final = 1883
 OWN_USERS: Final = ("homeassistant", "addons")
 TIMEOUT_S: Final = 10.0
+PRE_HASHED: Final = "PBKDF2$sha512$"
+"""The start of a hash from the Mosquitto app's ``pw``. The rest is as in a password file."""
+REPLACED: Final = "replaced-mosquitto"
+"""This file exists while the newer retained messages are ours."""
 
 
-def write_logins(folder: Path, logins: Sequence[Mapping[str, str]]) -> dict[str, str]:
+def write_logins(folder: Path, logins: Sequence[Mapping[str, Any]]) -> dict[str, str]:
     """Write the broker's password file. Return the passwords of Home Assistant and its apps, which never change."""
     kept, users = folder / "passwords.json", folder / "users"
     if not kept.exists():
         write_private(kept, json.dumps({name: secrets.token_urlsafe() for name in OWN_USERS}).encode())
     own: dict[str, str] = json.loads(kept.read_text())
-    given = {login["username"]: login["password"] for login in logins}
+    given = {login["username"]: _hash_of(login) for login in logins}
     if reserved := own.keys() & given.keys():
         sys.exit(f"kvnode: the MQTT user name {min(reserved)} is reserved; choose another one")
-    users.unlink(missing_ok=True)
-    for name, password in (own | given).items():
-        if not _kv("mqtt", "user", "add", "--users", str(users), "--", name, secret=password):
-            sys.exit(f"kvnode: cannot add the MQTT login {name!r}")
+    hashes = {name: _hash_of({"username": name, "password": password}) for name, password in own.items()}
+    write_private(users, password_file(hashes | given).encode())
     return own
+
+
+def _hash_of(login: Mapping[str, Any]) -> Hash:
+    """Return the hash of a login's password. Exits if the login is invalid."""
+    name = login["username"]
+    password = login["password"]
+    problem = name_problem(name) if password else "the password must not be empty"
+    if problem:
+        sys.exit(f"kvnode: cannot add the MQTT login {name!r}: {problem}")
+    if not login.get("password_pre_hashed"):
+        return Hash.of(password.encode(), os.urandom(SALT_BYTES))
+    try:
+        return Hash.parse(password.replace(PRE_HASHED, "$7$", 1))
+    except ValueError as error:
+        sys.exit(f"kvnode: cannot add the MQTT login {name!r}: {error}")
+
+
+def _ask(supervisor: str, token: str, method: str, path: str, body: str | None = None) -> bytes:
+    """Send a request to the Supervisor, and return the answer. Raises OSError, HTTPException."""
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    with closing(HTTPConnection(supervisor, timeout=TIMEOUT_S)) as connection:
+        connection.request(method, path, body, headers)
+        with connection.getresponse() as response:
+            if response.status != 200:
+                raise HTTPException(f"status {response.status}")
+            return response.read()
+
+
+def other_broker(supervisor: str, token: str | None) -> dict[str, Any] | None:
+    """Return the address and login of the broker that another app offers, if there is one."""
+    if not token:
+        return None
+    try:
+        service: dict[str, Any] = json.loads(_ask(supervisor, token, "GET", "/services/mqtt"))["data"]
+    except (OSError, HTTPException):  # it answers with an error if no app offers one
+        return None
+    return None if service["host"] == socket.gethostname() else service
+
+
+def hand_over(folder: Path, direction: str | None, service: Mapping[str, Any] | None) -> None:
+    """Copy the retained messages once, as the option ``mosquitto`` says. Exits if that fails."""
+    mark = folder / REPLACED
+    is_due = direction == ("restore" if mark.exists() else "replace")
+    if not is_due:
+        if service is not None and direction != "restore":
+            print("kvnode: Mosquitto is running too; see Replace Mosquitto in this app's documentation", flush=True)
+        return
+    if service is None:
+        sys.exit("kvnode: Mosquitto offers no broker. Start or restart it without port 1883, and then this app.")
+    command = [sys.executable, str(Path(__file__).with_name("handover.py")), str(direction), f"unix:{SOCKET}"]
+    if subprocess.run(command, input=json.dumps(service), text=True, check=False).returncode:
+        sys.exit("kvnode: could not copy the retained messages. Start this app again to repeat that.")
+    if direction == "replace":
+        write_private(mark, b"")
+    else:
+        mark.unlink()
 
 
 def announce(supervisor: str, token: str, passwords: Mapping[str, str]) -> None:
     """Offer the broker to Home Assistant and to other apps. A refusal is logged: the broker works without it."""
     broker = {"host": socket.gethostname(), "port": MQTT_PORT, "ssl": False, "protocol": "3.1.1"}
     core, apps = (broker | {"username": name, "password": passwords[name]} for name in OWN_USERS)
-    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
     calls = (
         ("POST", "/discovery", json.dumps({"service": "mqtt", "config": core})),
         ("DELETE", "/services/mqtt", None),  # an offer from our last start would block the new one
@@ -58,14 +116,10 @@ def announce(supervisor: str, token: str, passwords: Mapping[str, str]) -> None:
     )
     for method, path, body in calls:
         try:
-            with closing(HTTPConnection(supervisor, timeout=TIMEOUT_S)) as connection:
-                connection.request(method, path, body, headers)
-                with connection.getresponse() as response:
-                    problem = "" if response.status == 200 else f"status {response.status}"
+            _ask(supervisor, token, method, path, body)
         except (OSError, HTTPException) as error:
-            problem = str(error)
-        if problem and body:
-            print(f"kvnode: cannot announce the broker at {path}: {problem}", file=sys.stderr)
+            if body:
+                print(f"kvnode: cannot announce the broker at {path}: {error}", file=sys.stderr)
 
 
 def serve(folder: Path, options: Mapping[str, Any], token: str | None) -> None:
@@ -83,6 +137,11 @@ def serve(folder: Path, options: Mapping[str, Any], token: str | None) -> None:
         code = None if (folder / "node/key.pem").exists() else options.get("join_code")
         if code and not _kv("node", "join", node, *peers, secret=code):
             sys.exit("kvnode: could not join. A code works only while kv cluster invite is waiting.")
+        direction = options.get("mosquitto")
+        hand_over(folder, direction, other_broker("supervisor", token))
+        if direction == "restore":
+            print("kvnode: the option Mosquitto is set to restore, so this app stops", flush=True)
+            return
         files = (f"--users={folder}/users", f"--data={folder}/mqtt")
         broker = start("broker", 1, "mqtt", "serve", node, f"--listen=0.0.0.0:{MQTT_PORT}", *files)
         start("web", 1, "web", node)

@@ -17,6 +17,7 @@ IMAGE: Final = "needs a container engine; tests/package/test_containers.py runs 
 OWSERVER: Final = "changes the system's owserver; tests/agents/onewire starts one of its own"
 ESPTOOL: Final = "flashes MicroPython, which needs a real board"
 PLUG_IN: Final = "needs the example to be installed; tests/agents/dimmer installs it in a folder of its own"
+MOVE: Final = "replaces a system service; tests/package/test_mosquitto_move.py runs it from the page, in a container"
 RUN_NODE: Final = "docker run --detach --name attic --env KVNODE_NAME=attic --volume attic:/var/lib/kvnode"
 
 UNRUN: Final = {
@@ -38,7 +39,13 @@ UNRUN: Final = {
     "how-to/house": {
         "kv up house --install": SERVICES,
         "docker build --target house --tag kvnode-house .": IMAGE,
-        "docker run --network host --volume ./house:/house:ro --volume kvnode:/var/lib/house kvnode-house": IMAGE,
+        "docker run --detach --name house --restart unless-stopped --stop-timeout 60 --network host \\\n"
+        '  --user "$(stat -c %u:%g house)" --volume ./house:/house:ro --volume kvnode:/var/lib/house'
+        " kvnode-house": IMAGE,
+    },
+    "how-to/replace-mosquitto": {
+        "kv hass setup --from /etc/mosquitto/mosquitto.conf": MOVE,
+        "kv hass setup --undo": MOVE,
     },
     "how-to/store": {
         "kv node install --name attic --secure --invite cellar --invite garage": SERVICES,
@@ -63,7 +70,7 @@ UNRUN: Final = {
         f"{RUN_NODE} --network none kvnode": IMAGE,
         "docker exec attic kv cluster provision /run/kvnode/attic.sock --timeout 60": IMAGE,
         "docker rm --force attic": IMAGE,
-        f"{RUN_NODE} --env KVNODE_INSECURE=false --publish 27590:27590 kvnode": IMAGE,
+        f"{RUN_NODE} --env KVNODE_INSECURE=false --publish 27590:27590 --restart unless-stopped kvnode": IMAGE,
         "docker compose ps": COMPOSE,
         "docker compose --profile '*' config --format json"
         " | python3 compose/secure.py docker-compose.override.yml": COMPOSE,

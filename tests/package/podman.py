@@ -30,6 +30,12 @@ runtime = "runc"
 network_backend = "netavark"
 network_config_dir = "{folder}/networks"
 """
+BUILD_OPTIONS = ("--format=docker", "--layers", "--pull-never", "--network=host")
+DOCKER = """
+docker() {{
+    if [ "$1" = build ]; then shift; podman build {build} "$@"; else {engine} "$@"; fi
+}}
+"""
 STORAGE = '[storage]\ndriver = "overlay"\ngraphroot = "{folder}/storage"\nrunroot = "{folder}/run"\n'
 
 
@@ -53,8 +59,12 @@ class Podman:
 
     def build(self, tag: str, context: str | Path, *options: str) -> None:
         """Only builds have this machine's network, for apt and pip."""
-        how = ("--format=docker", "--layers", "--pull-never", "--network=host", f"--tag={tag}")
-        run("podman", "build", *how, *options, context, **self._env)
+        run("podman", "build", *BUILD_OPTIONS, f"--tag={tag}", *options, context, **self._env)
+
+    def typed(self, line: str, folder: Path) -> str:
+        """Run a line of the manual in a shell, whose ``docker`` is this Podman."""
+        docker = DOCKER.format(build=" ".join(BUILD_OPTIONS), engine=" ".join(self._command))
+        return run("sh", "-ec", docker + line, cwd=folder, **self._env)
 
     @contextmanager
     def compose(self, project: Path) -> Iterator[Callable[..., str]]:
@@ -87,3 +97,13 @@ def eventually(command: Callable[..., str], *words: str, timeout_s: float = 120)
             if time.monotonic() > deadline:
                 raise
         time.sleep(1)
+
+
+def mosquitto_image(podman: Podman, folder: Path) -> str:
+    """Build the base image with Debian's mosquitto, and return its name."""
+    context = folder / "mosquitto-image"
+    context.mkdir()
+    install = "apt-get update && apt-get install -y --no-install-recommends mosquitto mosquitto-clients"
+    (context / "Dockerfile").write_text(f"FROM {BASE}\nRUN {install}\n")
+    podman.build("with-mosquitto", context)
+    return "with-mosquitto"

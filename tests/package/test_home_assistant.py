@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from base64 import b64encode
+from hashlib import pbkdf2_hmac
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
@@ -23,6 +25,17 @@ def test_logins_follow_the_options_and_generated_passwords_stay(tmp_path: Path) 
     assert "plug" not in users.load()
     with pytest.raises(SystemExit, match="reserved"):
         write_logins(tmp_path, [{"username": "addons", "password": "x"}])
+
+
+@pytest.mark.slow
+def test_a_login_that_the_mosquitto_app_has_as_a_hash_still_works(tmp_path: Path) -> None:
+    salt = bytes(range(16))
+    salt_text, digest_text = (b64encode(data).decode() for data in (salt, pbkdf2_hmac("sha512", b"old", salt, 1000)))
+    login = {"username": "plug", "password": f"PBKDF2$sha512$1000${salt_text}${digest_text}"}
+    write_logins(tmp_path, [login | {"password_pre_hashed": True}])
+    assert PasswordFile(tmp_path / "users").check("plug", b"old")
+    with pytest.raises(SystemExit, match="'plug': the password is not hashed"):
+        write_logins(tmp_path, [login | {"password": "plain", "password_pre_hashed": True}])
 
 
 def test_the_broker_is_announced_even_if_another_app_provides_mqtt(capsys: pytest.CaptureFixture[str]) -> None:

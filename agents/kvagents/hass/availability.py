@@ -12,13 +12,13 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.toolbox.topics import levels, message_path
+from kvagents.framework.toolbox.topics import AVAILABILITY, levels, message_path
 from kvagents.hass.values import Value
 from kvnode.core.path import Path
 from kvnode.data.points import Points
 from kvnode.data.sources import Source, agent_path
 
-AGENTS: Final = "kvnode"
+AGENTS: Final = AVAILABILITY
 TROUBLED: Final = "troubled"
 _ROOT: Final = "agent"
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
@@ -12,6 +13,7 @@ from kvagents.hass.view import View
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.sources import STATUS, state_of
+from kvnode.data.text.plural import counted
 
 BROKERS: Final = STATUS / ("broker",)
 CLIENTS: Final = Path(("@", "mqtt", "wills"))
@@ -35,12 +37,25 @@ async def problems_of(client: Client, view: View, agent: str, now: datetime) -> 
     if not any(state_of(value, now) == "running" for value in (await values_below(client, BROKERS)).values()):
         found.append(Problem("broker", "no broker is running: kv mqtt serve"))
     elif not any(map(_is_home_assistant, (await values_below(client, CLIENTS)).values())):
-        found.append(
-            Problem("Home Assistant", "it is not connected: add its MQTT integration, with this host as broker")
-        )
+        remedy = "add its MQTT integration, or reconfigure it, with this host as broker"
+        found.append(Problem("Home Assistant", f"it is not connected: {remedy}"))
     if not view.devices:
-        found.append(Problem("values", "nothing is shown: kv hass on"))
+        found.append(Problem("values", f"nothing is shown: {_why_empty(view)}"))
     return found + [Problem(str(item.path), item.reason) for item in view.hidden]
+
+
+def opt_in_advice(paths: Sequence[Path]) -> str:
+    """Explain how to show the MQTT values at `paths`."""
+    how = f"give {paths[0]} hass: true in the house's file, or run kv hass expose {paths[0]}"
+    return f"{counted(len(paths), 'MQTT value')} left out, since Home Assistant may read the same topic; {how}"
+
+
+def _why_empty(view: View) -> str:
+    if not view.is_on:
+        return "kv hass on"
+    if view.opt_in:
+        return opt_in_advice(view.opt_in)
+    return "no value of a known kind matches the pattern; change it with kv hass on PATTERN, or use kv hass expose"
 
 
 def _is_home_assistant(value: Any) -> bool:

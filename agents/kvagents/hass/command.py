@@ -13,7 +13,7 @@ from kvagents.framework.cli.console import AgentGroup, Console, PathParam, comma
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.systemd import DRY_RUN, MODE, START
 from kvagents.hass.adopted.command import adopt
-from kvagents.hass.checks import problems_of
+from kvagents.hass.checks import opt_in_advice, problems_of
 from kvagents.hass.config import Spec, read_plan
 from kvagents.hass.devices import Entity, HassDevice
 from kvagents.hass.moving import moved
@@ -41,12 +41,22 @@ hass: Final = AgentGroup(
             lazily("kvagents.hass.setup:setup"),
             help="Install a node, a broker and the agent as services, "
             "and print the settings to enter in Home Assistant. Existing services are left alone.",
-            examples=("sudo kv hass setup", "kv hass setup --dry-run"),
+            examples=(
+                "sudo kv hass setup",
+                "kv hass setup --dry-run",
+                "sudo kv hass setup --from /etc/mosquitto/mosquitto.conf",
+            ),
             params=(
                 _AGENT,
                 MODE,
                 START,
                 click.Option(["--new-password"], is_flag=True, help="Generate a new password for Home Assistant."),
+                click.Option(
+                    ["--from", "conf"],
+                    metavar="FILE",
+                    help="Replace this host's mosquitto, whose configuration is FILE. Its clients keep their settings.",
+                ),
+                click.Option(["--undo"], is_flag=True, help="Bring the replaced mosquitto back."),
                 DRY_RUN,
             ),
         ),
@@ -250,5 +260,8 @@ async def _check(console: Console, agent: str) -> int:
         found = await problems_of(client, view, agent, datetime.now(UTC))
     rows = [{"about": item.about, "message": item.message} for item in found]
     entities = counted(sum(len(device.entities) for device in view.devices), "value")
-    console.show({"ABOUT": "about", "PROBLEM": "message"}, rows, empty=f"no problems; Home Assistant shows {entities}")
+    summary = f"no problems; Home Assistant shows {entities}"
+    if view.opt_in:
+        summary = f"{summary}\n{opt_in_advice(view.opt_in)}"
+    console.show({"ABOUT": "about", "PROBLEM": "message"}, rows, empty=summary)
     return 1 if found else 0

@@ -8,12 +8,9 @@ from __future__ import annotations
 
 import platform
 import secrets
-import shlex
 import shutil
 import subprocess
-import sys
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -22,29 +19,19 @@ import asyncclick as click
 from kvagents.framework import values_below
 from kvagents.framework.cli.console import Console
 from kvagents.framework.cli.systemd import folder_of, is_secured
+from kvagents.hass import takeover
+from kvagents.hass.setup_step import STEP_TIMEOUT_S, SetupStep, pass_on_hints
 from kvnode.client import KvError, parse_address
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data._dialling import BROKERS, house_address
 from kvnode.data.applied import RECORD
-from kvnode.service import install
+from kvnode.service import install, mosquitto
 from kvnode.service.install import Places
 
 USER: Final = "homeassistant"
 PORT: Final = 1883
 PASSWORD_BYTES: Final = 12
-STEP_TIMEOUT_S: Final = 180.0
-
-
-@dataclass(frozen=True, slots=True)
-class SetupStep:
-    """A ``kv`` command and its standard input."""
-
-    words: Sequence[str]
-    input: str | None = None
-
-    def __str__(self) -> str:
-        return f"kv {shlex.join(self.words)}"
 
 
 Step = SetupStep  # its former name
@@ -109,7 +96,7 @@ async def _set_up_house(console: Console, agent: str, *, new_password: bool, dry
     if dry_run:
         console.answer({"commands": [str(step) for step in todo]}, "\n".join(map(str, todo)))
         return
-    printed = {step: _run(step, console.node) for step in todo}
+    printed = {step: step.run(console.node) for step in todo}
     listeners = [parse_address(text, PORT) for text in brokers.get(BROKERS / (host,), {}).get("listen", ())]
     listener = min(listeners, key=lambda one: one.is_loopback, default=parse_address("127.0.0.1", PORT))
     address = house_address(brokers.values()) or options.get("address")
@@ -124,17 +111,63 @@ async def _set_up_house(console: Console, agent: str, *, new_password: bool, dry
         click.echo(f"only this machine reaches the broker; for another one, write {line} and run kv apply", err=True)
 
 
+async def _replace_mosquitto(console: Console, agent: str, conf: str, *, is_house: bool, dry_run: bool) -> None:
+    """Set up all but the broker as usual, and give the broker mosquitto's place."""
+    first = []
+    if is_house:
+        root = Path(("agent", "hass", agent))
+        async with console.client() as client:
+            if not await values_below(client, root):
+                first.append(SetupStep(("set", str(root), "{}")))
+    else:
+        places = Places.chosen(False)
+        install.refuse_on_house(places, "start it with kv up --install, and repeat this command")
+        if not await _has_node(console, places):
+            first.append(SetupStep(("node", "install", "--name", platform.node().partition(".")[0], "--system")))
+        first.append(SetupStep(("agent", "install", "hass", agent, "--system")))
+    takeover.replace(console, conf, first, is_house=is_house, dry_run=dry_run)
+
+
 async def setup(
-    console: Console, agent: str, user: bool | None, start: bool, new_password: bool, dry_run: bool
+    console: Console,
+    agent: str,
+    user: bool | None,
+    start: bool,
+    new_password: bool,
+    dry_run: bool,
+    conf: str | None = None,
+    undo: bool = False,
 ) -> None:
     """Run ``kv hass setup``."""
-    if await _is_house(console):
+    is_usual = start and not user and not new_password
+    if (conf or undo) and not is_usual:
+        raise click.UsageError("--from and --undo cannot be combined with --user, --no-start or --new-password")
+    is_house = await _is_house(console)
+    if undo:
+        takeover.undo(console, conf or mosquitto.CONF, is_house=is_house, dry_run=dry_run)
+    elif conf:
+        await _replace_mosquitto(console, agent, conf, is_house=is_house, dry_run=dry_run)
+    elif is_house:
         await _set_up_house(console, agent, new_password=new_password, dry_run=dry_run)
-        return
-    places = Places.chosen(user)
+    else:
+        places = Places.chosen(user)
+        await _set_up_host(console, agent, places, start=start, new_password=new_password, dry_run=dry_run)
+
+
+async def _set_up_host(
+    console: Console, agent: str, places: Places, *, start: bool, new_password: bool, dry_run: bool
+) -> None:
+    """Install a node, a broker and the agent, and add the login."""
     install.refuse_on_house(places, "start it with kv up --install, and repeat this command")
     users = folder_of(places, "mqtt", "") / "users"
-    has_node = any(places.units.glob("kvnode-*.service")) or await _answers(console)
+    if mosquitto.is_replaced() and not places.user:  # a new broker would lock its clients out
+        how = f"kv mqtt user add NAME --users {users}"
+        text = f"the broker has replaced mosquitto, and has its logins; to set one: {how}"
+        if new_password:
+            raise click.ClickException(text)
+        console.answer({"notes": [text]}, text)
+        return
+    has_node = await _has_node(console, places)
     host = platform.node()
     more = ("--user" if places.user else "--system", *(() if start else ("--no-start",)))
     if await is_secured(console):
@@ -150,15 +183,15 @@ async def setup(
         return
     if start and not install.RUNNING.is_dir():
         raise click.ClickException("systemd is not running; use --no-start to only write the files")
+    if start:
+        takeover.refuse_beside_mosquitto(PORT)
     try:
         users.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise click.ClickException(f"{users.parent}: {error.strerror}; run sudo kv hass setup, or add --user") from None
-    printed = {step: _run(step) for step in todo}
+    printed = {step: step.run() for step in todo}
     password = printed.get(_NEW_TOKEN) or next((step.input.strip() for step in todo if step.input), None)
-    for line in "\n".join(printed.values()).splitlines():
-        if "kv user invite" in line or "user join" in line:  # without an admin's key, services get theirs by hand
-            click.echo(line, err=True)
+    pass_on_hints("\n".join(printed.values()))
     fields = {"broker": host, "addresses": _addresses(), "port": PORT, "username": USER, "password": password}
     console.answer(fields, _instructions(fields))
 
@@ -168,7 +201,9 @@ def _instructions(fields: dict[str, Any]) -> str:
     where = " or ".join([fields["broker"], *fields["addresses"]])
     password = fields["password"] or "unchanged; --new-password generates a new one"
     lines = {"Broker": where, "Port": fields["port"], "Username": fields["username"], "Password": password}
-    return "\n".join(["In Home Assistant, add the integration MQTT:", "", *(f"  {k:<10}{v}" for k, v in lines.items())])
+    table = "\n".join(f"  {label:<10}{value}" for label, value in lines.items())
+    existing = "If it has that integration already, choose Reconfigure there. Deleting it would delete its entities."
+    return f"In Home Assistant, add the integration MQTT:\n\n{table}\n\n{existing}"
 
 
 def _has_login(users: FilePath) -> bool:
@@ -178,8 +213,10 @@ def _has_login(users: FilePath) -> bool:
         return False
 
 
-async def _answers(console: Console) -> bool:
-    """Return True if a node answers, even if it was not installed as a service."""
+async def _has_node(console: Console, places: Places) -> bool:
+    """Return True if a node is installed as a service, or answers."""
+    if any(places.units.glob("kvnode-*.service")):
+        return True
     try:
         async with console.client() as client:
             await client.status()
@@ -195,13 +232,3 @@ def _addresses() -> list[str]:
         return []
     done = subprocess.run([program, "-I"], capture_output=True, text=True, timeout=STEP_TIMEOUT_S, check=False)
     return [address for address in done.stdout.split() if "." in address][:1]
-
-
-def _run(step: SetupStep, node: str | None = None) -> str:
-    command = [sys.executable, "-m", "kvnode", *step.words, *(["--node", node] if node else [])]
-    done = subprocess.run(
-        command, input=step.input or "", capture_output=True, text=True, timeout=STEP_TIMEOUT_S, check=False
-    )
-    if done.returncode:
-        raise click.ClickException(f"{step}: {done.stderr.strip().removeprefix('kv: ')}")
-    return done.stdout.strip()

@@ -92,6 +92,17 @@ def read_values(
     return values, hidden
 
 
+def opt_in_values(sources: Sources, abouts: Abouts, patterns: Collection[Pattern]) -> list[Path]:
+    """Return the MQTT values of no announced device that `patterns` select, unless users have decided on them."""
+    paths = []
+    for path, source in sources.items():
+        is_loose = source.agent.startswith("mqtt/") and source.device is None and source.relay is None
+        is_undecided = abouts.get(path, _NOTHING).hass is None
+        if is_loose and is_undecided and any(pattern.matches(path) for pattern in patterns):
+            paths.append(path)
+    return sorted(paths, key=lambda path: path.key)
+
+
 def _is_chosen(path: Path, source: Source | None, abouts: Abouts, patterns: Collection[Pattern]) -> bool:
     about = abouts.get(path, _NOTHING)
     if value_topic(path) is None:

@@ -13,7 +13,7 @@ from kvagents.hass.config import Spec
 from kvagents.hass.devices import HassDevice, devices_of
 from kvagents.hass.messages import DEVICE, DiscoveryMessage, messages_of, read_message
 from kvagents.hass.removed import REMOVED, Removed, Sent, show_again
-from kvagents.hass.values import Hidden, read_values
+from kvagents.hass.values import Hidden, opt_in_values, read_values
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
@@ -76,6 +76,16 @@ class View:
     def hidden(self) -> list[Hidden]:
         """The values that cannot be shown, with reasons."""
         return self._found()[1]
+
+    @property
+    def is_on(self) -> bool:
+        """True unless the agent has been told to show nothing."""
+        return bool(self._spec.patterns)
+
+    @property
+    def opt_in(self) -> list[Path]:
+        """The selected values that are shown only with ``hass: true``."""
+        return opt_in_values(self._points.sources, self._points.abouts, self._spec.patterns)
 
     def _found(self) -> tuple[tuple[HassDevice, ...], list[Hidden]]:
         if self._known is None:

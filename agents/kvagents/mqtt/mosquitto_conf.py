@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import shlex
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -86,6 +87,15 @@ class Imported:
     acl_files: list[str] = field(default_factory=list)
     not_taken: list[tuple[int, str, str]] = field(default_factory=list)
     """The line number, name and reason for each setting that was not imported."""
+    persistence: dict[str, str] = field(default_factory=dict)
+    """The settings that say if and where mosquitto saves its messages."""
+
+    @property
+    def database(self) -> str | None:
+        """The file in which mosquitto saves its retained messages, if there is a known one."""
+        name = self.persistence.get("persistence_file", "mosquitto.db")
+        file = posixpath.join(self.persistence.get("persistence_location", ""), name)
+        return file if self.persistence.get("persistence") == "true" and posixpath.isabs(file) else None
 
 
 Folder = Callable[[str], Mapping[str, bytes]]
@@ -230,6 +240,8 @@ def _of_listener(listener: Listener, key: str, value: str) -> bool:
 
 def _of_broker(found: Imported, key: str, value: str) -> bool:
     """Apply or ignore a global setting. Return False if `key` is unsupported."""
+    if key.startswith("persistence"):
+        found.persistence[key] = value
     if key == "password_file":
         found.serve += ["--users", value]
     elif key == "persistence_location":

@@ -116,6 +116,22 @@ def test_check_says_what_is_missing(kv, house):
     assert (done.code, done.out) == (0, "no problems; Home Assistant shows 2 values\n")
 
 
+def test_check_advises_what_shows_a_hand_written_mqtt_value(kv, fake):
+    def advice() -> str:
+        rows = kv("hass", "check", "--format", "json").json
+        return next((row["message"] for row in rows if row["about"] == "values"), "")
+
+    assert kv("hass", "on").code == 0
+    assert "no value of a known kind matches" in advice()
+    fake.put(reading(str(source_of(P("home.plug"))), source("switch", agent="mqtt/house").value()))
+    assert "hass: true" in advice()
+    assert "kv hass on" not in advice()
+    assert kv(*advice().rpartition("run kv ")[2].split()).code == 0
+    assert advice() == ""
+    kv("hass", "off")
+    assert advice() == "nothing is shown: kv hass on"
+
+
 def test_move_takes_along_what_was_said(kv, house):
     house.put(reading("@.about.home.attic", {"name": "Loft"}))
     assert kv("hass", "move", "home.attic", "home.loft").code == 0

@@ -11,6 +11,8 @@ EXACT: Final = "mqtt"
 """The subtree that holds the verbatim payloads of retained messages."""
 TYPED: Final = "kv/"
 """The topic prefix for typed values."""
+AVAILABILITY: Final = "kvnode"
+"""The first level of the topics on which Home Assistant learns if an agent is online."""
 NOT_TYPED: Final = frozenset({"@", "agent", EXACT})
 _ESCAPES: Final = str.maketrans({"/": ":u002f", "+": ":u002b", "#": ":u0023"})
 

@@ -18,28 +18,48 @@ if TYPE_CHECKING:
 @command("import", examples=("kv mqtt import /etc/mosquitto/mosquitto.conf --dry-run",))
 @click.argument("file")
 @click.option("--agent", metavar="NAME", default="house", show_default=True, help="The agent for bridges.")
+@click.option(
+    "--replace",
+    is_flag=True,
+    help="Also stop this host's mosquitto for good, and copy its logins and retained messages.",
+)
+@click.option("--undo", is_flag=True, help="Copy them back to the replaced mosquitto, and start it.")
 @click.option("--dry-run", is_flag=True, help="Write nothing.")
-async def import_(console: Console, file: str, agent: str, dry_run: bool) -> None:
+async def import_(console: Console, file: str, agent: str, replace: bool, undo: bool, dry_run: bool) -> None:
     """Import a mosquitto.conf: print the equivalent kv mqtt serve command, configure its bridges, and list unsupported
     settings.
 
-    To copy retained messages, bridge to the running broker. See the how-to 'Replace mosquitto'.
+    To copy the retained messages of another host's broker, bridge to it. See the how-to 'Replace mosquitto'.
     """
+    from kvagents.mqtt.commands import replace as replacing
     from kvagents.mqtt.mosquitto_conf import command_line, read_conf
 
+    if replace and undo:
+        raise click.UsageError("--replace and --undo exclude each other")
     try:
         found = await to_thread.run_sync(lambda: read_conf(FilePath(file).read_bytes(), _included))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"{file}: {error.strerror if isinstance(error, OSError) else error}") from None
     for name, entry in list(found.bridges.items()):
         _drop_bad_topics(name, entry, found)
+    if undo:
+        rows = await replacing.undo(console, found, dry_run=dry_run)
+    else:
+        rows = [("broker", command_line(found))]
+        if replace:
+            rows = await replacing.replace(console, found, dry_run=dry_run)
+        rows += await _import_rest(console, found, agent, dry_run=dry_run)
+    console.show({"WHAT": "what", "": "text"}, [{"what": what, "text": text} for what, text in rows])
+
+
+async def _import_rest(console: Console, found: Imported, agent: str, *, dry_run: bool) -> list[tuple[str, str]]:
+    """Configure the bridges. Return the output rows for all but the broker."""
     root = Path(("agent", "mqtt", agent))
     rows = []
 
     def say(what: str, text: str) -> None:
-        rows.append({"what": what, "text": text})
+        rows.append((what, text))
 
-    say("broker", command_line(found))
     if found.bridges and not dry_run:
         async with console.client() as client:
             for name, entry in found.bridges.items():
@@ -54,7 +74,7 @@ async def import_(console: Console, file: str, agent: str, dry_run: bool) -> Non
             say(what, text)
     for number, key, why in found.not_taken:
         say("not taken", f"line {number}, {key}: {why}" if number else f"{key}: {why}")
-    console.show({"WHAT": "what", "": "text"}, rows)
+    return rows
 
 
 def _drop_bad_topics(name: str, entry: dict[str, Any], found: Imported) -> None:

@@ -40,10 +40,12 @@ def parsed(properties: bytes) -> Properties:
 
 def named(properties: bytes) -> dict[str, Any]:
     """Decode properties into a map with readable keys."""
-    if not properties:
-        return {}
-    found = parsed(properties)
-    return {name: found[key] for name, key in _NAMES.items() if key in found}
+    return named_properties(parsed(properties)) if properties else {}
+
+
+def named_properties(properties: Properties) -> dict[str, Any]:
+    """Return the properties that are stored with a message, under readable keys."""
+    return {name: properties[key] for name, key in _NAMES.items() if key in properties}
 
 
 def properties_of(record: Mapping[Any, Any]) -> bytes:

@@ -124,6 +124,14 @@ class HomeAssistant:
         done = self.post(f"/api/config/config_entries/flow/{flow['flow_id']}", answers)
         assert done["type"] == "create_entry", done
 
+    def reconfigure_mqtt(self, host: str, port: int, **login: str) -> None:
+        """Give the MQTT integration another broker, as its menu item Reconfigure does."""
+        (entry,) = self.get("/api/config/config_entries/entry?domain=mqtt")
+        flow = self.post("/api/config/config_entries/flow", {"handler": "mqtt", "entry_id": entry["entry_id"]})
+        answers = {**_untouched(flow["data_schema"]), "broker": host, "port": port, **login}
+        done = self.post(f"/api/config/config_entries/flow/{flow['flow_id']}", answers)
+        assert done.get("reason") == "reconfigure_successful", done
+
     # -- ask -------------------------------------------------------------------------------------------------
 
     def get(self, path: str) -> Any:

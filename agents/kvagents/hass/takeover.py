@@ -1,0 +1,95 @@
+"""The part of ``kv hass setup`` that replaces this host's mosquitto, and brings it back.
+
+The broker gets mosquitto's ports and logins, so Home Assistant and the devices keep their settings.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import Console
+from kvagents.hass.setup_step import SetupStep, pass_on_hints
+from kvnode.service import mosquitto
+from kvnode.service.install import Places
+
+_BROKER_UNIT: Final = "kvagent-mqtt.service"
+_UNINSTALL: Final = SetupStep(("mqtt", "uninstall", "--system"))
+
+
+def _import(conf: str, *options: str) -> SetupStep:
+    return SetupStep(("mqtt", "import", conf, *options))
+
+
+def _rows(step: SetupStep, node: str | None) -> list[dict[str, str]]:
+    rows: list[dict[str, str]] = json.loads(SetupStep((*step.words, "--format", "json")).run(node))
+    return rows
+
+
+def _text(rows: Sequence[dict[str, str]], what: str) -> str:
+    return next(row["text"] for row in rows if row["what"] == what)
+
+
+def refuse_beside_mosquitto(port: int) -> None:
+    """Raise ClickException if mosquitto has the port, or will take it at the next boot."""
+    if not mosquitto.is_in_use():
+        return
+    with suppress(click.ClickException):  # an unreadable configuration probably has the usual port
+        words = shlex.split(_text(_rows(_import(mosquitto.CONF, "--dry-run"), None), "broker"))
+        ports = {word.rpartition(":")[2] for word in words if ":" in word}
+        if ports and str(port) not in ports:
+            return
+    how = f"sudo kv hass setup --from {mosquitto.CONF}"
+    raise click.ClickException(f"mosquitto uses port {port}; to replace it, and keep its logins and messages: {how}")
+
+
+def replace(console: Console, conf: str, first: Sequence[SetupStep], *, is_house: bool, dry_run: bool) -> None:
+    """Run the steps in `first`, and then replace mosquitto. A house's broker is left to the house's file."""
+    node = console.node if is_house else None
+    take_over = _import(conf, "--replace")
+    planned = _rows(_import(conf, "--replace", "--dry-run"), node)
+    install = SetupStep(shlex.split(_text(planned, "broker"))[1:])
+    line = f"write this under the host in the house's file, and run kv apply:\n  {_text(planned, 'house')}"
+    if dry_run:
+        commands = [str(step) for step in (*first, take_over, *([] if is_house else [install]))]
+        console.answer({"commands": commands}, "\n".join([*commands, line] if is_house else commands))
+        return
+    for step in first:
+        pass_on_hints(step.run(node))
+    rows = _rows(take_over, node)
+    if not is_house:
+        try:
+            pass_on_hints(install.run())
+        except click.ClickException as error:
+            _bring_back(conf, node, is_house=False)
+            raise click.ClickException(f"{error.message}; mosquitto runs again") from None
+    notes = [_note(row) for row in rows if row["what"] not in ("broker", "house", "acl", "rights", "no grant")]
+    last = line if is_house else "Home Assistant and the devices reconnect by themselves, with the same settings."
+    console.answer({"replaced": conf, "notes": notes, "house": _text(planned, "house")}, "\n".join([*notes, last]))
+
+
+def _note(row: dict[str, str]) -> str:
+    return row["text"] if row["what"] == "mosquitto" else f"{row['what']}: {row['text']}"
+
+
+def undo(console: Console, conf: str, *, is_house: bool, dry_run: bool) -> None:
+    """Bring mosquitto back, with the present retained messages. The node and the agent stay."""
+    node = console.node if is_house else None
+    _import(conf, "--undo", "--dry-run").run(node)
+    if dry_run:
+        commands = [str(step) for step in (*([] if is_house else [_UNINSTALL]), _import(conf, "--undo"))]
+        console.answer({"commands": commands}, "\n".join(commands))
+        return
+    text = _bring_back(conf, node, is_house=is_house)
+    console.answer({"restored": conf, "notes": [text]}, text)
+
+
+def _bring_back(conf: str, node: str | None, *, is_house: bool) -> str:
+    if not is_house and (Places.chosen(False).units / _BROKER_UNIT).is_file():
+        _UNINSTALL.run()
+    return _text(_rows(_import(conf, "--undo"), node), "mosquitto")
