@@ -63,13 +63,14 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build-home-assistant /opt/kvnode /opt/kvnode
 COPY --from=program /program/opt/kvnode /opt/kvnode
-COPY distribution/home_assistant/run.py distribution/home_assistant/ingress.conf /app/
+COPY distribution/home_assistant/*.py distribution/home_assistant/ingress.conf /app/
 ENTRYPOINT ["/opt/kvnode/bin/python", "/app/run.py"]
 
 FROM base AS house
 COPY --from=build-agent /opt/kvnode /opt/kvnode
 COPY --from=program /program/opt/kvnode /opt/kvnode
-RUN install -d -o kvnode -g kvnode /var/lib/house
+# With --user, the house runs as the owner of its files, who can read secrets.yaml. Any user can start an empty volume.
+RUN install -d -o kvnode -g kvnode -m 1777 /var/lib/house
 ENV XDG_STATE_HOME=/var/lib/house/state \
     XDG_CONFIG_HOME=/var/lib/house/config \
     XDG_RUNTIME_DIR=/dev/shm

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import re
-import shlex
 import shutil
 import subprocess
 import sys
@@ -19,6 +19,7 @@ from distribution.commands import ROOT, BuildError, run
 from kvnode.testing.cable import Cable
 from kvnode.testing.processes import NodeProcess
 from tests.docs.unrun import commands_of
+from tests.house.test_moving_in import folder_of, stored
 from tests.package.podman import PROOF, Podman, eventually
 from tests.support.nodes import wait_for
 
@@ -27,6 +28,7 @@ pytestmark = PROOF
 PROFILES = os.environ.get("PROFILES", "*")
 """Which agents to build and run, besides onewire; separated by commas."""
 NODES = ("attic", "cellar", "garage")
+BOARD_KEY = base64.b64encode(bytes(range(32))).decode()
 SIMULATED = {"meter": "home.grid.power", "ocpp": "home.car.power"}
 """A value that these agents get from their simulated devices."""
 
@@ -106,12 +108,10 @@ def test_readings_and_commands_go_on_when_any_one_node_stops(podman: Podman, tmp
 
 def test_a_single_node_warns_until_it_is_secured_as_the_manual_says(podman: Podman) -> None:
     lines = [line for line in commands_of("install") if line.startswith("docker ") and "compose" not in line]
-    build, *steps = (shlex.split(line)[1:] for line in lines)
-    podman.build(build[2], ROOT)
-    for step in steps:
-        if step[0] == "rm":
+    for line in lines:
+        if line.startswith("docker rm"):
             assert "THIS STORE IS OPEN" in podman.log("attic")
-        podman(*step)
+        podman.typed(line, ROOT)
     eventually(podman, "exec", "attic", "kv", "set", "x", "1")
     assert "OPEN" not in podman.log("attic")
     with pytest.raises(BuildError, match="secured"):
@@ -153,24 +153,37 @@ def test_the_example_with_two_hosts_survives_the_loss_of_one(podman: Podman, tmp
 
 
 def test_the_house_image_runs_as_the_manual_says_and_keeps_its_state(podman: Podman, tmp_path: Path) -> None:
-    build, start = (shlex.split(line)[2:] for line in commands_of("how-to/house") if line.startswith("docker "))
-    podman.build(build[build.index("--tag") + 1], ROOT, *build[:-1])
-    run(sys.executable, "-m", "kvnode", "init", tmp_path / "house")
-    start = ["run", "--detach", "--name=house", *(word.replace("./", f"{tmp_path}/") for word in start)]
+    build, start = (line for line in commands_of("how-to/house") if line.startswith("docker "))
+    podman.typed(build, ROOT)
+    board = {"host": "127.0.0.1", "device_name": "porch", "noise_psk": BOARD_KEY}
+    files = {
+        "configuration.yaml": "input_boolean: {guests: {}}\n",
+        ".storage/core.config_entries": stored("entries", {"domain": "esphome", "title": "porch", "data": board}),
+    }
+    old = folder_of(tmp_path / "homeassistant", files)
+    run(sys.executable, "-m", "kvnode", "init", tmp_path / "house", "--from", old, "--zone", "UTC")
+    run("chown", "-R", "1234:1234", tmp_path / "house")  # an ordinary user, who has no account in the image
+    assert (tmp_path / "house/secrets.yaml").stat().st_mode & 0o777 == 0o600
     kv = partial(podman, "exec", "house", "kv")
 
     def up() -> None:
-        podman(*start)
-        wait_for(lambda: " up: node " in podman("logs", "house"), "the house")
+        podman.typed(start, tmp_path)
+        wait_for(lambda: " up: node " in podman.log("house"), "the house")
+
+    def inspect(field: str) -> str:
+        return podman("inspect", "--type=container", f"--format={{{{.{field}}}}}", "house")
 
     up()
-    kv("set", "home.hall.motion", "true")
-    wait_for(lambda: "true" in eventually(kv, "get", "home.hall.lamp"), "the rule")
-    podman("stop", "--time=60", "house")
-    assert podman("inspect", "--type=container", "--format={{.State.ExitCode}}", "house") == "0"
+    assert BOARD_KEY in podman("exec", "house", "sh", "-c", "cat /var/lib/house/state/kvagents/esphome-*/secrets.yaml")
+    kv("set", "home.note", "kept")
+    podman("exec", "house", "sh", "-c", "kill 1")  # Docker's policy is to start it again, whatever the exit code
+    wait_for(lambda: inspect("RestartCount") == "1", "the restart")
+    assert eventually(kv, "get", "home.note") == "kept"
+    podman("stop", "house")
+    assert inspect("State.ExitCode") == "0"
     podman("rm", "house")
     up()
-    assert kv("get", "home.hall.motion") == "true"
+    assert kv("get", "home.note") == "kept"
     podman("rm", "--force", "house")
 
 
