@@ -90,7 +90,7 @@ async def replace(console: Console, found: Imported, *, dry_run: bool) -> list[R
     _check_service()
     assert found.database is not None
     with _as_one_line():
-        files = {key: _checked(key, FilePath(theirs[key])) for key in _FILES if key in theirs}
+        files: dict[str, bytes] = {key: _checked(key, FilePath(theirs[key])) for key in _FILES if key in theirs}
         async with console.client() as client:
             with _stopped():
                 async with opened_database(FilePath(found.database)) as broker:
