@@ -1031,6 +1031,7 @@ components:
         quality: {type: string, enum: [fresh, stale, fault, lost, missing, unknown]}
         reason: {type: string}
         since: {$ref: "#/components/schemas/Time"}
+        remembered: {$ref: "#/components/schemas/Time"}
         point: {type: object, description: "The meaning of the value, and its place in its device."}
         timer: {$ref: "#/components/schemas/Time"}
         explanation: {type: object, required: [detail, page, subject], description: An error in words for people.}

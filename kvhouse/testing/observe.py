@@ -132,7 +132,7 @@ async def look_at(house: House, host: str) -> Look:
 
 def _decider(source: Source, readings: Mapping[Path, Reading]) -> str | None:
     place = record_of(source)
-    decision = Decision.from_record(readings[place].value) if place in readings else None
+    decision = Decision.from_record(readings[place].value) if place is not None and place in readings else None
     if decision is None:
         return None
     if decision.safety is not None:
