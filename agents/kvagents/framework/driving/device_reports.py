@@ -168,6 +168,7 @@ def operated(device: DeviceState, part: PartState) -> None:
         sibling.reports.group_effect = ExpectedChange()
     if device.safety.ruling is not None:
         device.safety.correct(part, reports.value)
+        device.safety.turn_back()
         return
     _end_retries(device)
     device.sender.close_error(part, only=STOPPED)

@@ -19,6 +19,7 @@ from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import SETTLE_S, Loss, PartState, Traits, Write
 from kvagents.framework.driving.records import recalled_part
+from kvagents.framework.driving.repetition import resume_repeat
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.habits import MAIN
 from kvnode.core.path import Path
@@ -102,6 +103,7 @@ def caught_up(device: DeviceState, part: PartState) -> None:
         _end_missing_lease(device, part, is_first_start=is_first_start)
     if is_first_start:
         _recall_stopped_door(device, part)
+        resume_repeat(device, part)
         return
     may_have_lost_value = traits.resumes or (traits.is_restored and not traits.is_read)
     has_target = part.slots.fail_safe is not None or part.slots.request is not None

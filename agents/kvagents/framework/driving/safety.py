@@ -58,6 +58,13 @@ class Safety:
         part.overrule(command, self.ruling.refusal)
         restore_after_hold(part)
 
+    def turn_back(self) -> None:
+        """Send a held blind its position again after a key has set it off. It may not report until it has stopped."""
+        for part in self._parts.values():
+            habits = part.traits.habits
+            if part.slots.safety is not None and habits.kind == "cover" and not habits.opens_a_way:
+                self._sender.correct(part, part.slots.safety)
+
     def correct(self, moved: PartState, before: Any) -> None:
         """Undo changes against a safety hold. A door is brought back only if it had arrived, and its relay never."""
         for part in self._parts.values():
