@@ -123,7 +123,7 @@ class _Settings:
 
         Like Home Assistant, it asks only a state address for its value, since actuators may obey other answers.
         """
-        address, state_address = self.address(command), self.address(state)
+        address, state_address = self.addresses(command), self.addresses(state)
         if address is None and state_address is None:
             return
         known = kinds().get(kind or "")
@@ -142,7 +142,13 @@ class _Settings:
         }
         yield DraftPart(name, _present(own), "knx", _present(binding) | more, shown_unit)
 
+    def addresses(self, key: str) -> str | list[str] | None:
+        """Return the address at a key, or its list if it has passive addresses too."""
+        found = [str(address) for address in listed(self.get(key)) if address is not None]
+        return found if len(found) > 1 else next(iter(found), None)
+
     def address(self, key: str) -> str | None:
+        """Return the first address at a key, and note that any others are left out."""
         first, *passive = listed(self.get(key)) or [None]
         if passive and (note := f"does not listen to {', '.join(map(str, passive))}") not in self.notes:
             self.notes.append(note)
@@ -255,8 +261,8 @@ def _cover(settings: _Settings) -> Iterator[DraftPart]:
     direction, position = settings.inverted("invert_updown"), settings.inverted("invert_position")
     if settings.given.keys().isdisjoint(_pair("position")):
         times = {way: number(settings.given, f"travelling_time_{way}", _TRAVEL_S) for way in ("down", "up")}
-        step = settings.address("move_short_address") if stop == "stop_address" else None
-        travel = _present(times | {"stop": settings.address(stop), "step": step})
+        step = settings.addresses("move_short_address") if stop == "stop_address" else None
+        travel = _present(times | {"stop": settings.addresses(stop), "step": step})
         yield from settings.part("position", "move_long_address", "", "cover", "5.001", travel=travel, **direction)
     else:
         yield from settings.part("position", *_pair("position"), "cover", "5.001", **position)

@@ -168,13 +168,17 @@ class KnxConnection:
         """Request the value at an address. Any response arrives like other telegrams. Raises :class:`Failed`."""
         await self._send(address, GroupValueRead(), Urgency.READ)
 
-    def keep_reading(self, address: int, again_s: Callable[[Failed | None], float | None]) -> Callable[[], None]:
-        """Request the value at an address soon, and return a function that ends this.
+    def keep_reading(
+        self, address: int, again_s: Callable[[Failed | None], float | None], first_s: float | None = 0.0
+    ) -> Callable[[], None]:
+        """Request the value at an address after `first_s`, and return a function that ends this.
 
         After each request, `again_s` gets its error or None. It returns the time until the next, or None to stop.
         """
+        if first_s is None:
+            return lambda: None
         self._count += 1
-        poll = _Poll(anyio.current_time(), self._count, address, again_s)
+        poll = _Poll(anyio.current_time() + first_s, self._count, address, again_s)
         heapq.heappush(self._polls, poll)
         self._polls_changed.set()
         return partial(self._end_poll, poll)

@@ -238,10 +238,10 @@ async def _import(
     there = {} if into is not None else await _entries(console, root)
     groups = as_before(groups, there)
     wanted = entries(groups, root, src)
-    found = changes(wanted, there)
+    found = changes(wanted, there, knows_links=any(group.objects for group in groups))
     lights = lamps(groups)
     for path, entry in found.items():
-        if path not in there and entry.get("address") in lights:
+        if path not in there and "address" in entry and addresses(entry)[0] in lights:
             entry["kind"] = "light"  # only once, because the user may know better
     if into is not None and not dry_run:
         named = {} if dest is None else labels(groups, Config(root, {root: {"dest": dest}} | found), {})

@@ -3,6 +3,8 @@
 Lights, covers and thermostats have several addresses. One map lists them, and expands to a child entry for each::
 
     agent.knx.house.kitchen   {"light": {"switch": "1/0/1", "switch_state": "1/1/1", "brightness": "1/2/1"}}
+
+An address can be a list. The point then uses the first, and only listens to the others.
 """
 
 from __future__ import annotations
@@ -96,6 +98,14 @@ class Travel:
     up_s: float
     stop: int | None
     step: int | None = None
+    further_stops: tuple[int, ...] = ()
+    """The other addresses that stop it."""
+
+    @property
+    def stops(self) -> tuple[int, ...]:
+        """All addresses that stop it."""
+        own = (address for address in (self.stop, self.step) if address is not None)
+        return *own, *self.further_stops
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +141,10 @@ class KnxPoint:
     reset_after_s: float = 0.0
     travel: Travel | None = None
     shift: Shift | None = None
+    listens_to: tuple[int, ...] = ()
+    """The other addresses that its device obeys like `address`, such as central ones."""
+    further_states: tuple[int, ...] = ()
+    """The other addresses at which its state is reported."""
 
 
 Point = KnxPoint  # its former name
@@ -245,7 +259,7 @@ def _parts(given: Any, parts: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple
         if address is None and state is None:
             continue
         found = {**attributes, "address": address if address is not None else state}
-        if state is not None:
+        if state is not None and address is not None:
             found["state_address"] = state
         if address is None:
             found["src"] = False  # a status address takes no commands
@@ -261,8 +275,8 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
     has_bus = "host" in own or "routing" in own
     bus_path, bus = config.read_once(read_bus, path if has_bus else config.parent(path))
     datapoint, meaning = _read_type(attributes)
-    address = _read_address(attributes, "address")
-    state = _read_address(own, "state_address") if own.get("state_address") is not None else address
+    address, *listens_to = _read_addresses(own["address"], "address")
+    state, *further_states = _read_addresses(own.get("state_address"), "state_address") or [address]
     main_type = datapoint.number.partition(".")[0]
     is_action = main_type in ACTION_TYPES or datapoint.number in ACTION_TYPES
     input = read_input(config, path, speaks=True)
@@ -305,6 +319,8 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
         reset_after_s=_read_reset(own, datapoint, has_input=input is not None),
         travel=_read_travel(own, meaning, has_input=input is not None),
         shift=_read_shift(own, is_reported=input is not None and state != address),
+        listens_to=tuple(listens_to),
+        further_states=tuple(further_states),
     )
 
 
@@ -320,10 +336,15 @@ def _read_travel(own: Mapping[str, Any], meaning: str | None, *, has_input: bool
         return None
     if meaning != "cover" or not has_input:
         raise AttributeProblem("travel", "needs a value of the kind cover")
-    with attribute_errors("travel"):
-        stop = address_number(str(given["stop"])) if "stop" in given else None
-        step = address_number(str(given["step"])) if "step" in given else None
-    return Travel(given["down"], given.get("up", given["down"]), step if stop is None else stop, step)
+    stops = _read_addresses(given.get("stop"), "travel")
+    steps = _read_addresses(given.get("step"), "travel")
+    return Travel(
+        down_s=given["down"],
+        up_s=given.get("up", given["down"]),
+        stop=next(iter(stops or steps), None),
+        step=next(iter(steps), None),
+        further_stops=(*stops[1:], *steps[1:]),
+    )
 
 
 def _read_shift(own: Mapping[str, Any], *, is_reported: bool) -> Shift | None:
@@ -370,9 +391,13 @@ def _read_type(attributes: Mapping[str, Any]) -> tuple[Datapoint, str | None]:
     return Datapoint.of(number, found, inverted=attributes.get("invert", False)), name
 
 
-def _read_address(attributes: Mapping[str, Any], key: str) -> int:
+def _read_addresses(given: Any, key: str) -> list[int]:
+    """Parse an address or a list of them, and drop repetitions."""
+    if given is None:
+        return []
     with attribute_errors(key):
-        return address_number(str(attributes[key]))
+        numbers = [address_number(str(text)) for text in (given if isinstance(given, list) else [given])]
+    return list(dict.fromkeys(numbers))
 
 
 def read_bus(config: Config, path: Path) -> tuple[Path, Bus]:

@@ -167,8 +167,10 @@ def _project(path: FilePath, password: str | None) -> list[Group]:
     ranges = dict(_ranges(project["group_ranges"], ()))
     objects, rooms = project["communication_objects"], _rooms(project)
     functions = _functions(project)
+    numbers = {text: group["raw_address"] for text, group in project["group_addresses"].items()}
+    parsed = {id: _linked(found, numbers) for id, found in objects.items()}
     linked = {
-        text: tuple(_linked(objects[id]) for id in group["communication_object_ids"] if id in objects)
+        text: tuple(parsed[id] for id in group["communication_object_ids"] if id in objects)
         for text, group in project["group_addresses"].items()
     }
     return [
@@ -218,7 +220,7 @@ def _functions(project: Mapping[str, Any]) -> dict[str, Function]:
     }
 
 
-def _linked(found: Mapping[str, Any]) -> Linked:
+def _linked(found: Mapping[str, Any], addresses: Mapping[str, int]) -> Linked:
     text, flags = found["text"] or found["name"] or "", found["flags"]
     numbers = re.findall(r"\d+", text)  # gateways keep many outputs in one channel
     return Linked(
@@ -227,6 +229,7 @@ def _linked(found: Mapping[str, Any]) -> Linked:
         size=found["object_size"] or "",
         listens=bool(flags["write"]),
         sends=bool(flags["transmit"]),
+        addresses=tuple(addresses[link] for link in found["group_address_links"] if link in addresses),
     )
 
 

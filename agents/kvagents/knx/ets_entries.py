@@ -22,18 +22,19 @@ def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path,
         if group.dpt is None:
             continue
         address = address_text(group.address)
+        obeyed = [address, *map(address_text, group.listens_to)] if group.listens_to else address
         if group.device is None:
             path = group.path
             if root / path in found:
                 path = Path((*path[:-1], f"{path[-1]}_{address}"))
-            entry = found[root / path] = {"address": address, "dpt": group.dpt}
+            entry = found[root / path] = {"address": obeyed, "dpt": group.dpt}
             if group.state is not None:
                 entry["state_address"] = address_text(group.state)
         else:
             path = path_of(group.device.names)
             entry = found.setdefault(root / path, {})
             parts = entry.setdefault(group.device.type, {})
-            parts[group.part if group.is_set else f"{group.part}{STATE}"] = address
+            parts[group.part if group.is_set else f"{group.part}{STATE}"] = obeyed
             if group.state is not None:
                 parts[f"{group.part}{STATE}"] = address_text(group.state)
         if src is not None and group.is_set:
@@ -41,13 +42,19 @@ def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path,
     return found
 
 
+def _first(given: Any) -> Any:
+    """Return an address without those that are only listened to."""
+    return given[0] if isinstance(given, list) and given else given
+
+
 def addresses(entry: Any) -> list[str]:
-    """Return the address of an entry, or all addresses of its map."""
+    """Return the address of an entry, or all addresses of its map. Those that it only listens to are left out."""
     if not isinstance(entry, Mapping):
         return []
     if "address" in entry:
-        return [str(entry["address"])]
-    return [str(one) for type in DEVICES if isinstance(entry.get(type), Mapping) for one in entry[type].values()]
+        return [str(_first(entry["address"]))]
+    maps = [entry[type] for type in DEVICES if isinstance(entry.get(type), Mapping)]
+    return [str(_first(given)) for parts in maps for given in parts.values()]
 
 
 def commands(entry: Mapping[str, Any]) -> list[dict[str, str | None]]:
@@ -55,9 +62,9 @@ def commands(entry: Mapping[str, Any]) -> list[dict[str, str | None]]:
     if not entry.get("src"):
         return []
     if "address" in entry:
-        return [{"part": None, "address": entry["address"], "status": entry.get("state_address")}]
+        return [{"part": None, "address": _first(entry["address"]), "status": _first(entry.get("state_address"))}]
     return [
-        {"part": part, "address": entry[type][part], "status": entry[type].get(part + STATE)}
+        {"part": part, "address": _first(entry[type][part]), "status": _first(entry[type].get(part + STATE))}
         for type, parts in DEVICES.items()
         for part in parts
         if isinstance(entry.get(type), Mapping) and part in entry[type]
@@ -66,7 +73,7 @@ def commands(entry: Mapping[str, Any]) -> list[dict[str, str | None]]:
 
 def as_before(groups: list[Group], there: Mapping[Path, Any]) -> list[Group]:
     """Dissolve the devices of which an address already has its own entry, so that no value moves."""
-    single = {str(entry["address"]) for entry in there.values() if isinstance(entry, dict) and "address" in entry}
+    single = {addresses(entry)[0] for entry in there.values() if isinstance(entry, dict) and "address" in entry}
     dissolved = {group.device for group in groups if group.device and address_text(group.address) in single}
     return [replace(group, device=None) if group.device in dissolved else group for group in groups]
 
@@ -80,8 +87,13 @@ def lamps(groups: Iterable[Group]) -> set[str]:
     }
 
 
-def changes(wanted: Mapping[Path, Mapping[str, Any]], there: Mapping[Path, Any]) -> dict[Path, dict[str, Any]]:
-    """Return the differences from the existing entries, preserving changed paths and other manual edits."""
+def changes(
+    wanted: Mapping[Path, Mapping[str, Any]], there: Mapping[Path, Any], *, knows_links: bool = False
+) -> dict[Path, dict[str, Any]]:
+    """Return the differences from the existing entries, preserving changed paths and other manual edits.
+
+    A file that `knows_links` is a project, which also decides what an address listens to.
+    """
     known = {address: path for path, entry in there.items() for address in addresses(entry)}
     found: dict[Path, dict[str, Any]] = {}
     places = {path: next((known[a] for a in addresses(entry) if a in known), None) for path, entry in wanted.items()}
@@ -93,10 +105,10 @@ def changes(wanted: Mapping[Path, Mapping[str, Any]], there: Mapping[Path, Any])
         old = there.get(place)
         if places[path] is not None and _form(old) != _form(entry):
             continue  # the user has arranged these addresses differently
-        new = {**(old if isinstance(old, dict) else {}), **entry}
+        new = _updated(old if isinstance(old, dict) else {}, entry, knows_links=knows_links)
         for type in DEVICES.keys() & entry.keys():
             if isinstance(old, dict) and isinstance(old.get(type), dict):
-                new[type] = old[type] | entry[type]
+                new[type] = _updated(old[type], entry[type], knows_links=knows_links)
         if isinstance(old, dict) and "src" in old and "src" in entry:
             new["src"] = old["src"]
         elif "src" in entry and place == free != path:  # the address that had this name still obeys that path
@@ -104,6 +116,16 @@ def changes(wanted: Mapping[Path, Mapping[str, Any]], there: Mapping[Path, Any])
         if new != old:
             found[place] = new
     return found
+
+
+def _updated(old: Mapping[str, Any], new: Mapping[str, Any], *, knows_links: bool) -> dict[str, Any]:
+    """Merge two maps. A list of addresses stays if the file names only its first, and cannot know the others."""
+    updated = {**old, **new}
+    for key, given in new.items():
+        is_status = key == "state_address" or key.endswith(STATE)
+        if _first(old.get(key)) == given and (is_status or not knows_links):
+            updated[key] = old[key]
+    return updated
 
 
 def _form(entry: Any) -> set[str]:

@@ -34,6 +34,8 @@ class Linked:
     size: str
     listens: bool
     sends: bool
+    addresses: tuple[int, ...] = ()
+    """All group addresses that it is linked to."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +67,8 @@ class Group:
     is_status: bool = False
     is_sensor: bool = False
     device: Member | None = None
+    listens_to: tuple[int, ...] = ()
+    """The other addresses that its actuators obey, such as central ones."""
     guesses: tuple[str, ...] = ()
     """The conclusions that the file does not state, for the user to check."""
 

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from kvagents.knx.datapoints import address_text
-from kvagents.knx.ets_group import Group, Member, path_of
+from kvagents.knx.ets_group import Group, Linked, Member, path_of
 from kvagents.knx.ets_purpose import TYPES, main_type, trade_of, with_purpose
 from kvagents.knx.ets_words import STATUS, subject, title, words
 from kvnode.core.path import Path
@@ -39,7 +39,26 @@ def with_states(groups: Iterable[Group]) -> list[Group]:
         replace(group, dpt=None, guesses=()) if group.is_status and group.address in blank else group
         for group in _paired([with_purpose(group) for group in given])
     ]  # only a command can vouch for the type of a blank status, which may be a mere placeholder
-    return _with_unique_paths(_with_devices(found))
+    return _with_unique_paths(_with_devices(_with_listening(found)))
+
+
+def _actuators(group: Group) -> list[Linked]:
+    """The objects that obey an address. Keys that follow it for their own state count only if nothing else does."""
+    objects = [one for one in group.objects if one.listens and STATUS not in words(one.text)]
+    return [one for one in objects if not one.sends] or objects
+
+
+def _with_listening(groups: list[Group]) -> list[Group]:
+    """Give each command the other commands that all of its actuators are linked to."""
+    commands = {group.address for group in groups if not group.is_status}
+
+    def listened_to(group: Group) -> tuple[int, ...]:
+        links = [set(actuator.addresses) for actuator in _actuators(group)]
+        if not links or not group.is_set:
+            return ()
+        return tuple(sorted((set.intersection(*links) & commands) - {group.address}))
+
+    return [replace(group, listens_to=listened_to(group)) for group in groups]
 
 
 def _function(group: Group) -> Hashable:
@@ -48,11 +67,8 @@ def _function(group: Group) -> Hashable:
 
 def _channel(group: Group) -> Hashable:
     """The one actuator channel behind an address. Central addresses have several."""
-    if group.is_status:
-        objects = [one for one in group.objects if one.sends and not one.listens]
-    else:
-        objects = [one for one in group.objects if one.listens and STATUS not in words(one.text)]
-        objects = [one for one in objects if not one.sends] or objects
+    reporters = [one for one in group.objects if one.sends and not one.listens]
+    objects = reporters if group.is_status else _actuators(group)
     channels = {one.channel for one in objects}
     return min(channels) if len(channels) == 1 and group.part is not None else None
 

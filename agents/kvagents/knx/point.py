@@ -14,10 +14,15 @@ from kvagents.framework.planning.habits import PATIENCE_S
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload, address_text
+from kvagents.knx.listening import Effect
+from kvagents.knx.running_points import points_on
+from kvagents.knx.state_reader import StateReader
 from kvnode.client import Change
 
 ANSWER_S: Final = 3.0
 """How long to wait for an actuator to report its new state."""
+SCENE_S: Final = 1.0
+"""How long an actuator gets to carry out a scene before its state is read."""
 TRIGGER: Final = "1.017"
 """The type of which both values mean the same."""
 
@@ -38,17 +43,25 @@ class ServedPoint:
         self._heard: anyio.Event | None = None
         self._asked: anyio.Event | None = None
         self._ends: Final[list[Callable[[], None]]] = []
-        self._failed_reads = 0
+        self._reader: StateReader | None = None
         is_reported = point.input is not None and point.state_address != point.address
         kind = point.input.kind if point.input is not None and is_reported else None
         is_slow = kind == ("lock" if point.confirm else "cover")
         self._patience_s: Final = PATIENCE_S[kind] if kind is not None and is_slow else 0.0
         """For a slow device. No write waits for its report."""
 
+    @property
+    def point(self) -> KnxPoint:
+        """Its configuration."""
+        return self._point
+
     def begin(self) -> Callable[[], None]:
         """Subscribe to the point's addresses, and have its state read. Returns the function that ends this."""
         point, ends = self._point, self._ends
-        ends.append(self._bus.on(point.state_address, self._hear))
+        running = points_on(self._bus, point.bus)
+        ends.append(running.add(self, self._link, self._bus))
+        for address in (point.state_address, *point.further_states):
+            ends.append(self._bus.on(address, self._hear_state))
         if point.output is not None or point.siblings:
             ends.append(self._bus.on(point.address, self._hear_command))
         if point.respond:
@@ -56,8 +69,10 @@ class ServedPoint:
             ends.append(self._bus.on(point.address, self._hear_question))
             if point.output is not None:
                 ends.append(self._link.subscribe(point.output.src, self._hear_tree, config=point.path))
-        if self._feed is not None and point.read_s is not None:
-            ends.append(self._bus.keep_reading(point.state_address, self._next_read_s))
+        if point.input is not None and point.read_s is not None:
+            answers = None if point.input.is_event else running.answers
+            self._reader = StateReader(point, self._link, self._bus, point.state_address, answers)
+            ends.append(self._reader.end)
         return self._end
 
     def _end(self) -> None:
@@ -88,8 +103,40 @@ class ServedPoint:
 
     # -- from the bus ------------------------------------------------------------------------------------------
 
+    def overhear(self, heard: Heard, effect: Effect, *, is_manual: bool) -> None:
+        """Handle a write to an address that the point listens to. If it `is_manual`, it counts as a wall switch."""
+        has_status = self._point.state_address != self._point.address
+        if effect is Effect.COMMAND and not has_status:
+            self._hear(heard)
+        elif effect is Effect.UNKNOWN and not has_status:
+            self._forget_state()
+        if is_manual:
+            self._note_wall_switch()
+        if effect is Effect.COMMAND and not heard.is_own:
+            self._show_in_trial(heard)
+
+    def _forget_state(self) -> None:
+        self._state = self._reported = None
+        if self._feed is not None:
+            self._feed.withdraw()
+        if self._reader is not None:
+            self._reader.read_in(SCENE_S)
+
+    def _hear_state(self, heard: Heard) -> None:
+        """Handle a telegram at a state address. Where commands go too, only an answer shows that the device works."""
+        point = self._point
+        is_command = point.output is not None and heard.address == point.address and not heard.is_answer
+        is_from_device = heard.payload is not None and not is_command and not heard.is_own
+        if self._reader is not None and is_from_device:
+            self._reader.heard_device(is_answer=heard.is_answer and heard.address == point.state_address)
+        self._hear(heard)
+
+    @property
+    def _is_lost(self) -> bool:
+        return self._reader is not None and self._reader.is_lost
+
     def _hear(self, heard: Heard) -> None:
-        if heard.payload is None:
+        if heard.payload is None or self._is_lost:
             return
         try:
             value = self._point.datapoint.decode(heard.payload)
@@ -109,28 +156,25 @@ class ServedPoint:
             self._feed.tell(value)
 
     def _hear_command(self, heard: Heard) -> None:
-        """A wall switch has spoken to the device, so no earlier command may be repeated."""
         if heard.payload is not None and not heard.is_answer:
-            for entry in (self._point.path, *self._point.siblings):
-                self._link.outputs.operated(entry)
-            if self._feed is None and self._point.output is not None:
-                with suppress(ValueError, Failed):
-                    self._link.overheard(self._point.output, self._point.datapoint.decode(heard.payload))
+            self._note_wall_switch()
+            self._show_in_trial(heard)
+
+    def _note_wall_switch(self) -> None:
+        """A wall switch has spoken to the device, so no earlier command may be repeated."""
+        for entry in (self._point.path, *self._point.siblings):
+            self._link.outputs.operated(entry)
+
+    def _show_in_trial(self, heard: Heard) -> None:
+        if self._feed is None and self._point.output is not None and heard.payload is not None:
+            with suppress(ValueError, Failed):
+                self._link.overheard(self._point.output, self._point.datapoint.decode(heard.payload))
 
     @property
     def _is_button(self) -> bool:
         """True if a repeated value means another press. The answer to a periodic read must not look like one."""
         given = self._point.input
         return given is not None and given.filter.heartbeat_s == 0 and given.stale_after_s is None
-
-    def _next_read_s(self, error: Failed | None) -> float | None:
-        """Return when to request the state again. Many addresses do not respond, which is not an error."""
-        link, every_s = self._link, self._point.read_s
-        self._failed_reads = 0 if error is None else self._failed_reads + 1
-        if error is not None:
-            link.failed(self._point.path, error.code, error.message, error.severity)
-            return link.policy.delay_s(self._failed_reads, link.random)
-        return every_s * (0.9 + 0.2 * link.random()) if every_s else None
 
     # -- to the bus --------------------------------------------------------------------------------------------
 
@@ -145,7 +189,7 @@ class ServedPoint:
         await self._send(payload)
         if point.state_address == point.address:
             self._state = self._reported = payload
-            if self._feed is not None:
+            if self._feed is not None and not self._is_lost:
                 self._feed.tell(value)  # the bus does not echo our own telegrams
             return None
         is_action = point.output is not None and point.output.rules.is_action

@@ -16,6 +16,7 @@ import anyio
 from anyio.abc import TaskStatus, UDPSocket
 from xknx.cemi.cemi_frame import CEMIFrame, CEMILData
 from xknx.cemi.const import CEMIMessageCode
+from xknx.dpt.payload import DPTArray, DPTBinary
 from xknx.exceptions import XKNXException
 from xknx.knxip import (
     HPAI,
@@ -58,12 +59,30 @@ class _Tunnel:
 
 @dataclass
 class Installation:
-    """The values at group addresses. `reports` holds the address on which each actuator reports its state."""
+    """The values at group addresses. `reports` holds the address on which each actuator reports its state.
+
+    As in ETS by default, the command address of an actuator has no read flag.
+    """
 
     values: dict[int, Payload] = field(default_factory=dict)
     reports: Mapping[int, int] = field(default_factory=dict)
     telegrams: list[tuple[int, Payload | None]] = field(default_factory=list)
     """All telegrams received from tunnels. The payload of a read request is None."""
+    silent: set[int] = field(default_factory=set)
+    """The addresses whose devices are dead."""
+
+    def answer(self, address: int) -> Payload | None:
+        """Return the answer to a read request, if a device gives one."""
+        return None if address in self.silent or address in self.reports else self.values.get(address)
+
+    def power_on(self) -> None:
+        """Restart all devices. The actuators come back switched off, and do not say so."""
+        self.silent.clear()
+        for command, status in self.reports.items():
+            last = self.values.get(status)
+            off = DPTArray((0,) * len(last.value)) if isinstance(last, DPTArray) else DPTBinary(0)
+            self.values[command] = off
+            self.values[status] = off
 
 
 class Gateway:
@@ -74,6 +93,8 @@ class Gateway:
         self.heartbeats = 0
         self.loses_every: int | None = None
         """With 2, every other heartbeat is lost, as on a poor wireless link."""
+        self.repeats_frames = False
+        """If set, each frame is sent twice, as when its acknowledgement was lost."""
         self._tunnels: Final[dict[int, _Tunnel]] = {}
         self._udp: UDPSocket | None = None
         self._bus: Final = anyio.Lock()
@@ -97,8 +118,15 @@ class Gateway:
             await self._say(address, payload)
 
     async def _say(self, address: int, payload: Payload) -> None:
-        self.house.values[address] = payload
         await self._broadcast(Telegram(GroupAddress(address), payload=GroupValueWrite(payload), source_address=DEVICE))
+        await self._obey(address, payload)
+
+    async def _obey(self, address: int, payload: Payload) -> None:
+        """Take a write, whoever has sent it."""
+        self.house.values[address] = payload
+        report = self.house.reports.get(address)
+        if report is not None and report not in self.house.silent:
+            await self._say(report, payload)
 
     async def _take(self, body: KNXIPBody, where: tuple[str, int], own: HPAI) -> None:
         if isinstance(body, ConnectRequest):
@@ -150,16 +178,13 @@ class Gateway:
             return
         if isinstance(telegram.payload, GroupValueRead):
             self.house.telegrams.append((address.raw, None))
-            value = self.house.values.get(address.raw)
+            value = self.house.answer(address.raw)
             if value is not None:
                 await self._broadcast(Telegram(address, payload=GroupValueResponse(value), source_address=DEVICE))
         elif isinstance(telegram.payload, GroupValueWrite):
             payload = telegram.payload.value
             self.house.telegrams.append((address.raw, payload))
-            self.house.values[address.raw] = payload
-            report = self.house.reports.get(address.raw)
-            if report is not None:
-                await self._say(report, payload)
+            await self._obey(address.raw, payload)
 
     async def _broadcast(self, telegram: Telegram, besides: _Tunnel | None = None) -> None:
         data = CEMILData.init_from_telegram(telegram)
@@ -170,7 +195,8 @@ class Gateway:
 
     async def _tunnel(self, tunnel: _Tunnel, cemi: bytes) -> None:
         channel = next(number for number, known in self._tunnels.items() if known is tunnel)
-        await self._send(TunnellingRequest(channel, tunnel.sequence, cemi), tunnel.where)
+        for _ in range(2 if self.repeats_frames else 1):
+            await self._send(TunnellingRequest(channel, tunnel.sequence, cemi), tunnel.where)
         tunnel.sequence = (tunnel.sequence + 1) & 255
 
     async def _send(self, body: KNXIPBody, where: tuple[str, int]) -> None:

@@ -17,7 +17,10 @@ from kvagents.framework.toolbox.checks import within
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, Payload, address_text
+from kvagents.knx.listening import Effect
 from kvagents.knx.point import ANSWER_S, ServedPoint
+from kvagents.knx.running_points import points_on
+from kvagents.knx.state_reader import StateReader
 from kvnode.client import KvError
 from kvnode.data.sources import Quality
 from kvnode.data.system.wakeup import Wakeup
@@ -90,7 +93,8 @@ class ShiftedSetpoint(ServedPoint):
     def begin(self) -> Callable[[], None]:
         """Follow the shift too."""
         self._ends.append(self._bus.on(self._shift.state_address, self._hear_shift))
-        self._ends.append(self._bus.keep_reading(self._shift.state_address, self._next_read_s))
+        reader = StateReader(self._point, self._link, self._bus, self._shift.state_address, answers=None)
+        self._ends.append(reader.end)
         return super().begin()
 
     def _hear_shift(self, heard: Heard) -> None:
@@ -158,6 +162,11 @@ class TimedBlind:
         self._arrival: Final = _Alarm()
         self._has_started: Final = Wakeup()
 
+    @property
+    def point(self) -> KnxPoint:
+        """Its configuration."""
+        return self._point
+
     async def run(self) -> None:
         """Serve the blind until cancelled."""
         with suppress(KvError):
@@ -167,6 +176,7 @@ class TimedBlind:
             elif is_number(stored.value):
                 self._position = stored.value
         end = self._bus.on(None, self._hear)  # also what the blind's other parts send
+        leave = points_on(self._bus, self._point.bus).add(self, self._link, self._bus)
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._arrive)
@@ -177,24 +187,40 @@ class TimedBlind:
                     await drive(self._link, self._point.output, self._set, patience_s=patience_s)
         finally:
             end()
+            leave()
             if self._move is not None and self._link.is_needed:
                 self._feed.withdraw()
             self._link.reporter.trust(self._point.path)
 
     def _hear(self, heard: Heard) -> None:
-        if not isinstance(heard.payload, DPTBinary) or heard.is_answer:
+        if heard.payload is None or heard.is_answer:
             return
         if heard.address == self._point.address:
+            self.overhear(heard, Effect.COMMAND, is_manual=not heard.is_own)
+        elif heard.address in (self._travel.stop, self._travel.step):
+            self.overhear(heard, Effect.STOP, is_manual=not heard.is_own)
+
+    def overhear(self, heard: Heard, effect: Effect, *, is_manual: bool) -> None:
+        """Handle a write to an address that the blind obeys. If it `is_manual`, it counts as a wall switch."""
+        if effect is Effect.UNKNOWN:
+            self._rest_at(None)
+        elif not isinstance(heard.payload, DPTBinary):
+            return
+        elif effect is Effect.COMMAND:
             self._head_for(0 if self._direction.decode(heard.payload) else 100)
-        elif heard.address in (self._travel.stop, self._travel.step) and self._move is not None:
+        elif self._move is not None:
             self._rest_at(self._present())
         else:
             return
-        if not heard.is_own:
+        if is_manual:
             self._link.outputs.operated(self._point.path)
 
     def _present(self) -> float | None:
-        return self._position if self._move is None else self._move.position(anyio.current_time())
+        """Return the position. A group that rests is where its members are, which may have moved on their own."""
+        if self._move is not None:
+            return self._move.position(anyio.current_time())
+        position: float | None = self._link.outputs.derived.get(self._point.path, self._position)
+        return position
 
     def _head_for(self, goal: float) -> None:
         start = self._present()

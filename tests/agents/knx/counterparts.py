@@ -13,7 +13,8 @@ from kvagents.knx.simulated import Gateway, Installation
 
 
 class Simulated:
-    def __init__(self, house: Installation | None = None) -> None:
+    def __init__(self, house: Installation | None = None, *, repeats_frames: bool = False) -> None:
+        self._repeats_frames = repeats_frames
         self.port = 0
         self.house = house or Installation(reports={address_number("4/0/2"): address_number("4/0/3")})
         self._running: Future[None] | None = None
@@ -34,6 +35,7 @@ class Simulated:
 
     def start(self) -> None:
         self._gateway = Gateway(self.house)
+        self._gateway.repeats_frames = self._repeats_frames
         self._running, self.port = self._portal.start_task(self._gateway.run, "127.0.0.1", self.port)
 
     def stop(self) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.knx.agent import Knx
 from kvagents.knx.datapoints import Datapoint, address_number
 from kvnode.core.path import Path
@@ -24,7 +25,9 @@ class KnxBench(AgentBench):
         self._level = 100
 
     def open(self, stack: ExitStack) -> None:
-        self._bus = stack.enter_context(Simulated())
+        self._bus = stack.enter_context(Simulated(repeats_frames=True))
+        self._bus.house.values[address_number("4/0/3")] = Datapoint("7.001").encode(0)
+        self.prompt = {"read": 0.2}
         self.good = {"host": self._bus.address, "address": "4/0/1", "dpt": "7.001", "dest": str(self.reading)}
         self.bad = {**self.good, "dpt": "99.123"}
         self.output = {"address": "4/0/2", "state_address": "4/0/3", "dpt": "7.001", "src": f"set.{self.name}"}
@@ -33,6 +36,20 @@ class KnxBench(AgentBench):
         self._level += 1
         self._bus.say("4/0/1", Datapoint("7.001").encode(self._level))
         return self._level
+
+    def truth(self) -> int:
+        return self._level
+
+    def power_on(self) -> None:
+        self._level += 1
+        self._bus.house.values[address_number("4/0/1")] = Datapoint("7.001").encode(self._level)
+        self._bus.house.power_on()
+
+    def fall_silent(self) -> None:
+        self._bus.house.silent.add(address_number("4/0/1"))
+
+    def override(self, command: int) -> None:
+        self._bus.say("4/0/2", Datapoint("7.001").encode(command))
 
     def writes(self) -> int:
         return sum(payload is not None for _, payload in self._bus.house.telegrams)
@@ -50,5 +67,5 @@ class KnxBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = KnxBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)
     backend = ("asyncio", {"use_uvloop": True})

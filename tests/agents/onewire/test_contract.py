@@ -32,6 +32,7 @@ class OneWireBench(AgentBench):
         self._bus = stack.enter_context(simulated())
         self.good = {"server": self._bus.address, "dest": str(self.dest), "interval": 0.1, "precision": 9}
         self.bad = {**self.good, "interval": "often"}
+        self.prompt = {"rescan": 1}
         self._spy = stack.enter_context(spy_on(SimulatedBus, "write"))
         self.output = {"device": str(PINS), "attr": "PIO.B", "src": f"set.{self.name}"}
         self._switch = Switch2(PINS)

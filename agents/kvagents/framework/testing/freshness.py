@@ -26,7 +26,9 @@ from kvagents.framework.testing.contract import (
     _until,
 )
 from kvnode.client import Client, Quality
+from kvnode.client.points import PointState
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.sources import STATUS
 
 POLL_S: Final = 0.02
@@ -102,10 +104,10 @@ async def reading_is_true_after_power_on(bench: DeviceBench) -> None:
 async def silent_device_is_not_fresh(bench: DeviceBench) -> None:
     """The value of a device that has fallen silent stops being fresh, and a restart of the agent does not renew it."""
     bench.start_node()
+    bench.change()
     async with _client(bench) as kv:
         async with _running(bench, **bench.prompt):
-            await _follows(bench, kv)
-            await _quality(bench, kv, Quality.FRESH)
+            await _agrees(bench, kv, bench.reading, bench.truth)
             former = bench.truth()
             bench.fall_silent()
             verdict = await _quality(bench, kv, Quality.LOST, Quality.STALE, Quality.FAULT, Quality.MISSING)
@@ -122,11 +124,17 @@ async def _stays_distrusted(bench: Bench, kv: Client) -> None:
     settled_at = anyio.current_time() + SETTLE_S
     with anyio.fail_after(_patience_s(bench)):
         while True:
-            verdict = (await kv.point(bench.reading)).verdict
-            assert not verdict.is_fresh, "a restart has made the value of a silent device fresh"
-            if anyio.current_time() >= settled_at and not verdict.reason.endswith("is starting"):
+            state = await kv.point(bench.reading)
+            assert not state.verdict.is_fresh, "a restart has made the value of a silent device fresh"
+            is_decided = not state.verdict.reason.endswith("is starting") or _is_too_old(state)
+            if anyio.current_time() >= settled_at and is_decided:
                 return
             await anyio.sleep(POLL_S)
+
+
+def _is_too_old(state: PointState) -> bool:
+    source = state.point.source
+    return source is not None and state.reading is not None and source.is_stale(state.reading.time, SYSTEM.now())
 
 
 async def _switch(bench: DeviceOutputBench, kv: Client, point: Path) -> None:

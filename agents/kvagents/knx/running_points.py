@@ -1,0 +1,86 @@
+"""The points that run on one open bus, and the state that they share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final, Protocol
+from weakref import WeakKeyDictionary
+
+from kvagents.framework import Link, WatchItem
+from kvagents.knx.answers import Answers
+from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.config import Bus, KnxPoint
+from kvagents.knx.listening import Effect, Listener, listeners_by_address
+from kvnode.client import Change
+from kvnode.core.path import Path
+from kvnode.data.about import ABOUT, About
+
+
+class Runner(Protocol):
+    """The running side of a point."""
+
+    @property
+    def point(self) -> KnxPoint:
+        """Its configuration."""
+
+    def overhear(self, heard: Heard, effect: Effect, *, is_manual: bool) -> None:
+        """Handle a write to an address that the point listens to. If it `is_manual`, it counts as a wall switch."""
+
+
+class RunningPoints:
+    """Passes telegrams on to the points that listen to them. It follows the tree for as long as any point runs."""
+
+    def __init__(self, bus: Bus) -> None:
+        self.answers: Final = Answers(bus)
+        self._runners: Final[dict[Path, Runner]] = {}
+        self._groups: Final[dict[Path, tuple[Path, ...]]] = {}
+        self._listeners: dict[int, list[Listener]] | None = None
+        """By address. None if it has to be computed again."""
+        self._ends: Final[list[Callable[[], None]]] = []
+
+    def add(self, runner: Runner, link: Link, connection: KnxConnection) -> Callable[[], None]:
+        """Add a point, and return the function that removes it."""
+        if not self._runners:
+            config = runner.point.bus_path / "tree"
+            self._groups.clear()
+            self._ends.append(connection.on(None, self._hear))
+            self._ends.append(link.subscribe(ABOUT, self._take_about, config=config, below=True))
+            self._ends.append(link.subscribe(self.answers.place, self.answers.load, config=config, below=True))
+        self._runners[runner.point.path] = runner
+        self._listeners = None
+        return partial(self._remove, runner.point.path)
+
+    def _remove(self, entry: Path) -> None:
+        del self._runners[entry]
+        self._listeners = None
+        while self._ends and not self._runners:
+            self._ends.pop()()
+
+    def _take_about(self, item: WatchItem) -> None:
+        if not isinstance(item, Change):
+            return
+        path = Path(item.path[len(ABOUT) :])
+        members = About.from_value(item.value).members
+        if members != self._groups.pop(path, ()):
+            self._listeners = None
+        if members:
+            self._groups[path] = members
+
+    def _hear(self, heard: Heard) -> None:
+        if heard.payload is None or heard.is_answer:
+            return
+        if self._listeners is None:
+            self._listeners = listeners_by_address([runner.point for runner in self._runners.values()], self._groups)
+        for entry, effect, is_member in self._listeners.get(heard.address, ()):
+            self._runners[entry].overhear(heard, effect, is_manual=not (heard.is_own and is_member))
+
+
+_ON_CONNECTION: Final = WeakKeyDictionary[KnxConnection, RunningPoints]()
+
+
+def points_on(connection: KnxConnection, bus: Bus) -> RunningPoints:
+    """Return the running points of a connection."""
+    if connection not in _ON_CONNECTION:
+        _ON_CONNECTION[connection] = RunningPoints(bus)
+    return _ON_CONNECTION[connection]
