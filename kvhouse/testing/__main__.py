@@ -25,6 +25,7 @@ from kvnode.testing.console import add_seed_options, command_parser, each_seed, 
 
 from . import (
     generate_ailments,
+    generate_derived,
     generate_gateways,
     generate_mechanisms,
     generate_meetings,
@@ -49,6 +50,7 @@ _FAMILIES: Final = {
     "ailments": generate_ailments.generate,
     "rivals": generate_rivals.generate,
 }
+_ON_REQUEST: Final = _FAMILIES | {"derived": generate_derived.generate}
 
 
 def generate_any(seed: int) -> str:
@@ -64,7 +66,7 @@ def main(argv: list[str] | None = None) -> int:
     add_seed_options(parser, "1..20")
     parser.add_argument("--seed", type=int, help="run this house alone, or play the files with this seed")
     parser.add_argument(
-        "--only", choices=_FAMILIES, help="use houses of this family; by default, each seed chooses its family"
+        "--only", choices=_ON_REQUEST, help="use houses of this family; by default, each seed chooses its family"
     )
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
@@ -81,7 +83,7 @@ def main(argv: list[str] | None = None) -> int:
         return max([_compare_twins(file) for file in args.files])
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
-    make = _FAMILIES.get(args.only, generate_any)
+    make = _ON_REQUEST.get(args.only, generate_any)
     if args.seed is not None:
         return _one(make(args.seed), args.seed, args.shrink)
     return _many(make, seeds, args.jobs)

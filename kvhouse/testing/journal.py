@@ -87,6 +87,8 @@ class Journal:
     kinds: dict[str, str] = field(default_factory=dict)
     """The kind of each device."""
     rules: list[Rule] = field(default_factory=list)
+    derived: dict[str, list[str]] = field(default_factory=dict, kw_only=True)
+    """The points that each group or computed value follows from."""
     commands: list[Command] = field(default_factory=list)
     events: list[Command] = field(default_factory=list)
     """The events that people have sent."""

@@ -94,8 +94,8 @@ async def active_rules(house: House) -> dict[str, bool]:
         return {str(row.path[-1]): bool(row.value.get("active")) async for row in rows}
 
 
-async def look_at(house: House, host: str) -> Look:
-    """Read all wired points and the errors at a host. Raises KvError."""
+async def look_at(house: House, host: str, more: Iterable[str] = ()) -> Look:
+    """Read all wired points, `more` values and the errors at a host. Raises KvError."""
     async with house.client(host) as kv, kv.tree() as rows:
         readings = {row.path: row async for row in rows}
         now = SYSTEM.now()
@@ -104,8 +104,9 @@ async def look_at(house: House, host: str) -> Look:
     points = Points()
     for path, reading in readings.items():
         points.take(path, reading.value)
-    paths = {text: Path.parse(text) for text in house.channels}
+    paths = {text: Path.parse(text) for text in (*house.channels, *more)}
     declared = {text: path for text, path in paths.items() if path in points.sources}  # an empty card knows none
+    declared |= {text: paths[text] for text in more if paths[text] in readings}
     verdicts = {text: points.judge(path, readings.get(path), now) for text, path in declared.items()}
     errors = _open_errors(reading for path, reading in readings.items() if path.is_below(ERRORS))
     own = readings.get(HOSTS / (host,))

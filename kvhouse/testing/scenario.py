@@ -24,7 +24,17 @@ from kvnode.data.outcomes import Outcome
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.yaml_text import native_documents
 
-from . import cause_laws, device_laws, failover_laws, fitness_laws, mechanism_laws, merge_laws, people, silence_laws
+from . import (
+    cause_laws,
+    derived_laws,
+    device_laws,
+    failover_laws,
+    fitness_laws,
+    mechanism_laws,
+    merge_laws,
+    people,
+    silence_laws,
+)
 from .controller import Controller
 from .devices import SimulatedDevice
 from .house import NOON, House, run_house
@@ -52,6 +62,7 @@ MORE_LAWS: Final = (
     *silence_laws.LAWS,
     *merge_laws.LAWS,
     *mechanism_laws.LAWS,
+    *derived_laws.LAWS,
 )
 
 _PARTS: Final = {
@@ -287,6 +298,12 @@ class _Player:
         names = {} if rule.form == "unlocks" else {"use": {"input": rule.input}}
         await self._house.load({f"{RULES}.rule{len(self.journal.rules)}": names | entry})
 
+    @_step("derive NAME from TEXT")
+    async def _derive(self, path: str, names: str) -> None:
+        sources = [self._house.channel(name) for name in names.split()]
+        self.journal.derived[path] = names.split()
+        await self._house.load(derived_laws.entries(path, sources, is_group=path in self._house.channels))
+
     @_step("controller NAME TEXT on NAME")
     async def _controller(self, path: str, value: str, host: str) -> None:
         name, turn = f"number{len(self._house.programs)}", self._house.channel(path).attributes["turn"]
@@ -326,7 +343,8 @@ class _Player:
         """Look from each running host in turn."""
         if hosts := self._awake_hosts():
             with suppress(KvError):
-                self.journal.looks.append(await look_at(self._house, hosts[len(self.journal.looks) % len(hosts)]))
+                host = hosts[len(self.journal.looks) % len(hosts)]
+                self.journal.looks.append(await look_at(self._house, host, self.journal.derived))
 
     @_step("turn NAME TEXT")
     async def _turn(self, path: str, value: str) -> None:

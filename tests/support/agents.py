@@ -102,9 +102,9 @@ class AgentBench(ABC):
     def restore_bus(self) -> None: ...
 
 
-def _marked(check: Check) -> Any:
+def _marked(check: Check, *, is_proof: bool) -> Any:
     speed = pytest.mark.slow if check.__name__ in SLOW_CHECKS else pytest.mark.smoke
-    return pytest.param(check, id=check.__name__, marks=speed)
+    return pytest.param(check, id=check.__name__, marks=pytest.mark.proof if is_proof else speed)
 
 
 @pytest.mark.anyio
@@ -117,10 +117,12 @@ class AgentContract:
     """One is enough: asyncio where a library needs it."""
     checks: ClassVar[tuple[Check, ...]] = CONTRACT
     """And OUTPUT_CONTRACT, if the agent sets something; and the two of ``testing.freshness``, if it has devices."""
+    proofs: ClassVar[tuple[Check, ...]] = ()
+    """The checks that wait too long for the gate."""
 
     def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
         if "check" in metafunc.fixturenames:
-            metafunc.parametrize("check", [_marked(check) for check in self.checks])
+            metafunc.parametrize("check", [_marked(check, is_proof=check in self.proofs) for check in self.checks])
 
     @pytest.fixture
     def anyio_backend(self) -> tuple[str, dict[str, Any]]:

@@ -152,8 +152,20 @@ class ServedPoint:
             is_echo = heard.is_answer
             if self._point.datapoint.number == TRIGGER:
                 value = True
-        if self._feed is not None and not is_echo:
+        if self._feed is None:
+            self._show_read_back(value)
+        elif not is_echo:
             self._feed.tell(value)
+
+    def _show_read_back(self, raw: Any) -> None:
+        """Keep the ``state`` of an output without a reading in step with what others have sent."""
+        output = self._point.output
+        link = self._link
+        if output is None or output.state is None or output.rules.is_action or output.path in link.outputs.derived:
+            return
+        with suppress(Failed):
+            link.tell(output.state, output.converter.to_tree(raw), config=output.path)
+            link.reporter.filled(output.state)
 
     def _hear_command(self, heard: Heard) -> None:
         if heard.payload is not None and not heard.is_answer:

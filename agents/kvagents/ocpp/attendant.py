@@ -6,7 +6,7 @@ A limit is the first request. Everything optional comes after it, in tasks of it
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -22,6 +22,7 @@ from kvagents.ocpp.limiter import Limiter
 from kvagents.ocpp.messages import Load
 from kvnode.data.clock import CLOCK, SYSTEM, until_next
 from kvnode.data.errors import Severity
+from kvnode.data.sources import Quality
 from kvnode.data.system.wakeup import Wakeup
 
 BOOT_S: Final = 2.0
@@ -53,6 +54,7 @@ class Attendant:
         self._can_switch_phases = True
         """False if the box says that it cannot. Many boxes that can do not say so."""
         self._phases_kept_at = SYSTEM.steady()
+        self._reported_at = SYSTEM.steady()
 
     async def run(self) -> None:
         """Run until cancelled."""
@@ -91,10 +93,24 @@ class Attendant:
                 if part not in self._feeds:
                     self._feeds[part] = Feed(self._link, self._charger.input(part))
                 self._feeds[part].tell(value)
+                self._link.reporter.trust(self._charger.path / (part,))
+            self._check_totals(news)
             if box.faults:
                 faults = " and ".join(sorted(set(filter(None, box.faults.values()))))
                 self._condition("fault", faults and f"{box.id} reports the fault {faults}")
             await box.changed.wait(IDLE_EVERY_S)
+
+    def _check_totals(self, news: Mapping[str, Any]) -> None:
+        """Distrust the readings without an age limit if the box charges in silence, or the car has left."""
+        reporter = self._link.reporter
+        path = self._charger.path
+        if news or self._box.state != "Charging":
+            self._reported_at = SYSTEM.steady()
+        elif SYSTEM.steady() - self._reported_at > LIVE_STALE_S:
+            for part in ("energy", "soc"):
+                reporter.doubt(path / (part,), Quality.LOST, f"{self._box.id} is charging, but sends no readings")
+        if news.get("connected") is False:
+            reporter.doubt(path / ("soc",), Quality.MISSING, "no car is plugged in")
 
     async def _renew(self) -> None:
         """Renew the profile well before the box ends it."""

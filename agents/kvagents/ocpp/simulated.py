@@ -57,11 +57,18 @@ class Wallbox:
         self.state = "Preparing" if "needs-start" in habits else "Charging"
         self.energy_wh = 1000.0
         self.soc = 40
+        self.has_meter = True
+        """False while its meter has failed. It then sends no readings, but goes on charging."""
         self.triggered: Final[set[str]] = set()
         self._credentials: Final = b64encode(f"{id}:{password}".encode()).decode()
         self.behind = timedelta(hours=2 if "wrong-clock" in habits else 0)
         if "old-profile" in habits:
             self.store(lasting_profile(RATED_A, "A") | default_use(TOP_LEVEL) | {"charging_profile_id": 20})
+
+    def power_on(self) -> None:
+        """Forget all profiles, as many wallboxes do in a power cut. Call it while the wallbox is not running."""
+        self._keep([])
+        self.has_meter = True
 
     def limit(self, now: datetime) -> float:
         """The current that its profile allows at this time."""
@@ -155,7 +162,7 @@ class Wallbox:
             if state != reported or "StatusNotification" in triggered:
                 reported = state
                 await peer.demand(call.StatusNotification(1, "NoError", state))
-            if "no-interval" not in self.habits or "MeterValues" in triggered:
+            if self.has_meter and ("no-interval" not in self.habits or "MeterValues" in triggered):
                 entry = {"timestamp": time_text(SYSTEM.now() - self.behind), "sampled_value": self._samples()}
                 await peer.demand(call.MeterValues(1, [entry]))
             await anyio.sleep(self.every_s)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
-from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT, silent_device_is_not_fresh
 from kvagents.knx.agent import Knx
 from kvagents.knx.datapoints import Datapoint, address_number
 from kvnode.core.path import Path
@@ -68,4 +68,5 @@ class KnxBench(AgentBench):
 class TestContract(AgentContract):
     bench_type = KnxBench
     checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)
+    proofs = (silent_device_is_not_fresh,)  # test_silence.py has it in virtual time
     backend = ("asyncio", {"use_uvloop": True})

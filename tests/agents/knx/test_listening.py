@@ -68,11 +68,11 @@ async def test_a_storm_hold_turns_a_blind_back_at_once(wire: Wire, make):
     hold = SafetyHold(Path.parse("home.blind.set"), "rules/house.storm", 100, 0)
     async with running(kv := make()):
         kv.put(hold.path, hold.entry())
-        await anyio.sleep(600)
+        await anyio.sleep(90)
         wire.sent.clear()
         await press(wire, "0/0/2", DOWN, then_s=2)
         assert commands(wire) == [UP]
-        await anyio.sleep(600)
+        await anyio.sleep(90)
         assert (kv.at("home.blind"), commands(wire), kv.errors()) == (100, [UP], [])
 
 
@@ -131,3 +131,22 @@ async def test_a_scene_makes_its_members_unknown_and_has_them_read(wire: Wire):
         wire.sent.clear()
         await press(wire, "5/0/1", write("17.001", 3))
         assert (kv.at("home.lamp"), kv.at("home.blind"), wire.sent) == (None, None, [GroupValueRead()])
+
+
+async def test_a_group_shows_its_lamps_and_not_its_last_telegram(wire: Wire):
+    lamp = LAMP | {"state_address": "1/1/1"}
+    async with running(kv := house({"all": ["lamp"]}, lamp=lamp, all=ALL_LAMPS)):
+        await press(wire, "1/1/1", OFF)
+        await press(wire, "0/0/1", ON)  # its actuator is locked
+        assert kv.at("home.all") is False
+        await press(wire, "1/1/1", ON)
+        assert kv.at("home.all") is True
+
+
+async def test_the_read_back_of_an_output_follows_other_senders(wire: Wire):
+    lamp = {"address": ["1/0/1", "0/0/1"], "kind": "light", "state": "v", "src": "set"}
+    async with running(kv := VirtualNode({"agent.knx.t": {"routing": True}, "agent.knx.t.lamp": lamp})):
+        kv.put("set", True)
+        await anyio.sleep(1)
+        await press(wire, "0/0/1", OFF)
+        assert kv.at("v") is False

@@ -134,3 +134,20 @@ def test_the_dry_run_shows_what_takes_commands(tmp_path: FilePath, kv: Kv):
     lamp, motion = kv(*command, "--src", "home.set").out.splitlines()[-2:]
     assert lamp.endswith("switch 1/0/1 (status 1/0/2), brightness 1/0/3 (no status)")
     assert motion.split()[-1] == "-"
+
+
+def test_an_address_listens_to_the_others_of_its_actuator(tmp_path: FilePath, kv: Kv) -> None:
+    """The fan's address also switches the lamp, and a second channel."""
+    channel = '<ComObjectInstanceRef RefId="O-3_R-3" WriteFlag="Enabled" TransmitFlag="Disabled" Links="GA-4" />'
+    house = HOUSE.replace('Links="GA-1" />', f'Links="GA-1 GA-4" />{channel}')
+
+    def imported(file: FilePath, name: str) -> object:
+        assert kv("knx", "import", str(file), "house").code == 0
+        return json.loads(kv("get", f"agent.knx.house.lights.attic.{name}").out)["address"]
+
+    central = project(tmp_path / "central.knxproj", house)
+    assert (imported(central, "lamp"), imported(central, "fan")) == (["1/0/1", "1/0/4"], "1/0/4")
+    export = tmp_path / "export.csv"
+    export.write_text("Lamp;1/0/1;DPST-1-1\n")
+    assert imported(export, "lamp") == ["1/0/1", "1/0/4"], "an export does not know the links"
+    assert imported(project(tmp_path / "unlinked.knxproj"), "lamp") == "1/0/1"

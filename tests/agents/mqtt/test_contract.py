@@ -9,9 +9,12 @@ from contextlib import ExitStack
 
 import anyio
 import pytest
+from anyio.abc import TaskStatus
+from anyio.from_thread import start_blocking_portal
 
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import CONTRACT, QUICK, of_two_agents_on_one_bus_one_drives
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.framework.tree.reads import reading_at, value_at, values_below
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.codec import Connect, Subscription
@@ -43,6 +46,7 @@ class DeviceBench(AgentBench):
         topics = {"topic": f"{self.name}/value", "available": f"{self.name}/there"}
         self.good = {**topics, "field": "n", "dest": str(self.reading)}
         self.bad = {**self.good, "topic": "a/#"}
+        self.prompt = {"stale_after": 3}
 
     def start_node(self) -> None:
         super().start_node()
@@ -63,6 +67,22 @@ class DeviceBench(AgentBench):
         self._say("value", json.dumps({"n": self._count}))
         return self._count
 
+    def truth(self) -> int:
+        return self._count
+
+    def override(self, command: int) -> None:
+        self._count = command
+        self._say("value", json.dumps({"n": command}))
+
+    def power_on(self) -> None:
+        """Its will, its birth, and its first state."""
+        self.lose_bus()
+        self.restore_bus()
+        self.override(0)
+
+    def fall_silent(self) -> None:
+        """A sensor with an empty battery leaves its retained message, and its gateway stays online."""
+
     def lose_bus(self) -> None:
         self._say("there", "offline")
 
@@ -70,10 +90,38 @@ class DeviceBench(AgentBench):
         self._say("there", "online")
 
 
+class DimmerBench(DeviceBench):
+    """Such a device that also takes commands. It listens in a thread, so its node must stay up."""
+
+    commands = (70, 30)
+    obeyed = DeviceBench.truth
+
+    def open(self, stack: ExitStack) -> None:
+        super().open(stack)
+        self.output = {"command_topic": f"{self.name}/set", "src": f"set.{self.name}"}
+        self.start_node()
+        listening, _ = stack.enter_context(start_blocking_portal()).start_task(self._obey)
+        stack.callback(listening.cancel)
+
+    async def _obey(self, *, task_status: TaskStatus[None]) -> None:
+        async with connect(self.address) as kv, kv.events(Path(("mqtt", self.name, "set"))) as commands:
+            task_status.started()
+            async for command in commands:
+                if isinstance(command, EventItem):
+                    self._count = json.loads(command.value)
+                    await kv.set(Path(("mqtt", self.name, "value")), json.dumps({"n": self._count}))
+
+
+class TestOutputs(AgentContract):
+    bench_type = DimmerBench
+    backend = ("asyncio", {"use_uvloop": True})
+    checks = DEVICE_OUTPUT_CONTRACT
+
+
 class TestContract(AgentContract):
     bench_type = DeviceBench
     backend = ("asyncio", {"use_uvloop": True})
-    checks = tuple(check for check in CONTRACT if check is not of_two_agents_on_one_bus_one_drives)
+    checks = tuple(check for check in (*CONTRACT, *DEVICE_CONTRACT) if check is not of_two_agents_on_one_bus_one_drives)
 
     async def test_a_bridge_brings_both_sides_together(self, node: HouseNode, caplog: pytest.LogCaptureFixture) -> None:
         if not node.is_running:

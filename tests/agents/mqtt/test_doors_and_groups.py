@@ -179,3 +179,22 @@ async def test_a_member_that_changes_its_group_is_not_a_person() -> None:
         await anyio.sleep(0.1)
         await says(tree, left="ON", all="ON")
         assert record(tree, "home.all.light")["choice"] is None
+
+
+async def test_a_gateway_s_group_is_not_trusted_while_its_only_lit_lamp_is_offline() -> None:
+    lights = entity("light", "left", availability_topic="z/left/there") | entity("light", "right")
+    lights |= entity("light", "all", group=["left", "right"])
+    tree = house(lights, {"z/left": "ON", "z/right": "OFF", "z/all": "ON", "z/left/there": "online"})
+
+    def doubts() -> list[str]:
+        return [row["reason"] for row in tree.at("@.status.agent.mqtt.house")["down"] if row["quality"] == "missing"]
+
+    async with running(Mqtt(), tree):
+        await anyio.sleep(20)
+        assert doubts() == []
+        tree.put("mqtt.z.left.there", "offline")
+        await anyio.sleep(5)
+        assert doubts() == ["its member home.left.light is lost"]
+        await says(tree, right="ON")
+        await anyio.sleep(5)
+        assert doubts() == []

@@ -7,6 +7,8 @@ from unittest.mock import patch
 from anyio.from_thread import start_blocking_portal
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, output_is_true_after_power_on
+from kvagents.ocpp import attendant
 from kvagents.ocpp.agent import Ocpp
 from kvagents.ocpp.simulated import Wallbox
 from kvnode.cli.ports import free_port
@@ -18,8 +20,10 @@ from tests.support.agents import AgentBench, AgentContract
 class OcppBench(AgentBench):
     bad_key = "listen"
     commands = (10, 8)
+    can_read_output = False
 
     def open(self, stack):
+        self._stack = stack
         folder = stack.enter_context(TemporaryDirectory())
         secrets = FilePath(folder, "secrets.yaml")
         secrets.write_text("garage: {password: sesame}")
@@ -39,6 +43,19 @@ class OcppBench(AgentBench):
         self._box.soc += 1
         return self._box.soc
 
+    def truth(self):
+        return self._box.soc
+
+    def power_on(self):
+        self.lose_bus()
+        self._box.power_on()
+        self.change()
+        self.restore_bus()
+
+    def fall_silent(self):
+        self._stack.enter_context(patch.multiple(attendant, LIVE_STALE_S=2.0, IDLE_EVERY_S=0.2))
+        self._box.has_meter = False
+
     def obeyed(self):
         return self._box.limit(SYSTEM.now())
 
@@ -52,4 +69,5 @@ class OcppBench(AgentBench):
 class TestContract(AgentContract):
     bench_type = OcppBench
     backend = ("asyncio", {})
-    checks = (*CONTRACT, *OUTPUT_CONTRACT)
+    # A wallbox has one central system, so no other master sets its limit.
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, output_is_true_after_power_on)

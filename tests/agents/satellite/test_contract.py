@@ -7,6 +7,11 @@ from contextlib import ExitStack
 from pathlib import Path as FilePath
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT, of_two_agents_on_one_bus_one_drives
+from kvagents.framework.testing.freshness import (
+    DEVICE_CONTRACT,
+    output_is_true_after_power_on,
+    silent_device_is_not_fresh,
+)
 from kvagents.satellite.agent import Satellite
 from kvagents.satellite.layout import Wiring, encode
 from kvagents.satellite.simulated import SimulatedBoard
@@ -34,6 +39,20 @@ class SatelliteBench(AgentBench):
         self._board[1] ^= 1
         return bool(self._board[1])
 
+    def truth(self) -> bool:
+        return bool(self._board[1])
+
+    def power_on(self) -> None:
+        self._board.unplug()
+        self._board.cut = False
+        self._board[2] = 0
+        self.change()
+        self._board.plug()
+
+    def fall_silent(self) -> None:
+        """Its USB adapter stays."""
+        self._board.cut = True
+
     def obeyed(self) -> bool:
         return bool(self._board[2])
 
@@ -48,3 +67,5 @@ class TestContract(AgentContract):
     bench_type = SatelliteBench
     # A board answers only to the agent in its name.
     checks = tuple(one for one in (*CONTRACT, *OUTPUT_CONTRACT) if one is not of_two_agents_on_one_bus_one_drives)
+    checks += (*DEVICE_CONTRACT, output_is_true_after_power_on)
+    proofs = (silent_device_is_not_fresh,)

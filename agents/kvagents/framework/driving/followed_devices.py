@@ -35,6 +35,8 @@ class GroupWiring(NamedTuple):
 
     members: tuple[Path, ...]
     is_cover: bool
+    is_reported: bool = False
+    """True if its gateway tells whether it is on. The members then only say whether that can be trusted."""
 
 
 class Relatives(NamedTuple):
@@ -180,7 +182,7 @@ class FollowedDevices:
         is_cover = kind == "cover"
         if not is_cover and kind not in ("light", "switch"):
             return None
-        members = self._listed_members(entry) if is_cover else self._annotated_members(entry)
+        members = self._listed_members(entry)
         self._follow_declarations(members, entry)
         points = [self._points.point(self._points.main_of(member)) for member in members]
         kinds = ("cover",) if is_cover else ("light", "switch", "fan")
@@ -188,7 +190,8 @@ class FollowedDevices:
             return None
         own = self._outputs[entry].point
         paths = tuple(point.path for point in points if point.path != own)
-        return GroupWiring(paths, is_cover) if paths else None
+        is_reported = not is_cover and not self._annotated_members(entry)
+        return GroupWiring(paths, is_cover, is_reported) if paths else None
 
     def relatives(self, entry: Path) -> Relatives | None:
         """Return the outputs that a write to this one changes too, or None if there are none."""

@@ -6,7 +6,7 @@ gives a group of blinds the position that any member has reported last.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final
 
@@ -14,10 +14,12 @@ from kvagents.framework.driving.followed_devices import GroupWiring
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.readings.feed import Feed
 from kvnode.core.path import Path
+from kvnode.data.quality import Verdict
 from kvnode.data.sources import Quality
 
 if TYPE_CHECKING:
     from kvagents.framework.link import Link
+    from kvagents.framework.readings.inputs import Known
 
 _MEMBERS: Final = "members"
 
@@ -39,45 +41,95 @@ async def follow_members(link: Link, entry: Path, wiring: GroupWiring, on_value:
             feed.show(value)
         on_value(value)
 
-    if wiring.is_cover:
-        await _follow_blinds(link, entry, wiring.members, show)
-    else:
-        await _follow_switches(link, wiring.members, show)
+    try:
+        if wiring.is_cover:
+            await _follow_blinds(link, entry, wiring.members, show)
+        elif wiring.is_reported:
+            await _check_switches(link, entry, wiring.members)
+        else:
+            await _follow_switches(link, entry, wiring.members, show)
+    finally:
+        link.outputs.derived.pop(entry, None)
+        _set_doubt(link, entry, None)
 
 
 async def _follow_blinds(link: Link, entry: Path, members: Sequence[Path], show: Callable[[Any], None]) -> None:
     """Show the members' position in place of the one that the bus reports for the group, until cancelled."""
-    try:
-        async with link.inputs({str(path): path for path in members}) as inputs:
-            while True:
-                blinds = inputs.now()
-                unknown = [name for name, blind in blinds.items() if not (blind.is_fresh and is_number(blind.value))]
-                if unknown:
-                    link.reporter.doubt(
-                        entry, Quality.UNKNOWN, f"the position of {unknown[0]} is not known", topic=_MEMBERS
-                    )
-                else:
-                    link.outputs.derived[entry] = position_of([blind.value for blind in blinds.values()])
-                    show(link.outputs.derived[entry])
-                    link.reporter.trust(entry, topic=_MEMBERS)
-                await inputs.changed_or_aged()
-    finally:
-        link.outputs.derived.pop(entry, None)
-        link.reporter.trust(entry, topic=_MEMBERS)
+    async with link.inputs({str(path): path for path in members}) as inputs:
+        while True:
+            blinds = inputs.now()
+            unknown = [name for name, blind in blinds.items() if not (blind.is_fresh and is_number(blind.value))]
+            if unknown:
+                _set_doubt(link, entry, Verdict(Quality.UNKNOWN, f"the position of {unknown[0]} is not known"))
+            else:
+                link.outputs.derived[entry] = position_of([blind.value for blind in blinds.values()])
+                show(link.outputs.derived[entry])
+                _set_doubt(link, entry, None)
+            await inputs.changed_or_aged()
 
 
-async def _follow_switches(link: Link, members: Sequence[Path], show: Callable[[Any], None]) -> None:
-    """Show a group as on when a member comes on, and as off when the last one goes off, until cancelled.
+async def _follow_switches(link: Link, entry: Path, members: Sequence[Path], show: Callable[[Any], None]) -> None:
+    """Show a group as on while a member is known to be on, and as off while all are known to be off, until cancelled.
 
-    In between, a write to the group counts, because a member without a state address does not report its effect.
+    If a member has no reading, it cannot report the effect of a write to the group. Then that write counts, until a
+    member comes on or the last one goes off.
     """
+    derived = link.outputs.derived
     async with link.inputs({str(path): path for path in members}) as inputs:
         were_on: set[str] = set()
         while True:
-            are_on = {name for name, member in inputs.now().items() if member.value is True}
-            if are_on - were_on:
-                show(True)
-            elif were_on and not are_on:
-                show(False)
-            were_on = are_on
-            await inputs.changed()
+            switches = inputs.now()
+            has_unread_member = _has_unread_member(link, entry)
+            if has_unread_member:
+                switches = {name: switch for name, switch in switches.items() if switch.value is not None}
+            are_on = _known_to_be_on(switches)
+            doubt = _doubt_about(switches)
+            before = derived.pop(entry, None)
+            if doubt is None and has_unread_member:
+                if are_on - were_on or (were_on and not are_on):
+                    show(bool(are_on))
+                were_on = are_on
+            elif doubt is None:
+                derived[entry] = bool(are_on)
+                if derived[entry] != before:
+                    show(derived[entry])
+            _set_doubt(link, entry, doubt)
+            await inputs.changed_or_aged()
+
+
+async def _check_switches(link: Link, entry: Path, members: Sequence[Path]) -> None:
+    """Distrust a gateway's reading of a group while it depends on a lost member, until cancelled."""
+    async with link.inputs({str(path): path for path in members}) as inputs:
+        while True:
+            _set_doubt(link, entry, _doubt_about(inputs.now()))
+            await inputs.changed_or_aged()
+
+
+def _has_unread_member(link: Link, entry: Path) -> bool:
+    relatives = link.outputs.devices.relatives(entry)
+    return relatives is not None and not relatives.members <= link.outputs.inputs.keys()
+
+
+def _known_to_be_on(switches: Mapping[str, Known]) -> set[str]:
+    return {name for name, switch in switches.items() if switch.is_fresh and switch.value is True}
+
+
+def _doubt_about(switches: Mapping[str, Known]) -> Verdict | None:
+    """Return why it is open whether any member is on, or None if that is known.
+
+    A lost member makes the group ``missing``, so that a rule can still toggle it by its last command.
+    """
+    doubtful = {name: switch.freshness for name, switch in switches.items() if not switch.is_fresh}
+    if not doubtful or _known_to_be_on(switches):
+        return None
+    for name, quality in doubtful.items():
+        if quality is not Quality.UNKNOWN:
+            return Verdict(Quality.MISSING, f"its member {name} is {quality}")
+    return Verdict(Quality.UNKNOWN, f"its member {min(doubtful)} is unknown")
+
+
+def _set_doubt(link: Link, entry: Path, doubt: Verdict | None) -> None:
+    if doubt is None:
+        link.reporter.trust(entry, topic=_MEMBERS)
+    else:
+        link.reporter.doubt(entry, doubt.quality, doubt.reason, topic=_MEMBERS)

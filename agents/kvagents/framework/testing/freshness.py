@@ -56,7 +56,10 @@ class DeviceBench(Bench, Protocol):
 
 
 class DeviceOutputBench(DeviceBench, OutputBench, Protocol):
-    """A bench whose device also has an output. Its power-on state differs from the first of the `commands`."""
+    """A bench whose device also has an output. Its power-on state differs from the first of the `commands`.
+
+    Set `can_read_output` to false if the protocol has no way to ask. The output then has no value before a command.
+    """
 
     def override(self, command: Any) -> object:
         """Set the output as another master would: a wall switch, the maker's app, or a second client."""
@@ -151,7 +154,10 @@ async def output_is_true_after_power_on(bench: DeviceOutputBench) -> None:
     bench.power_on()
     async with _running(bench, **{**bench.output, **bench.prompt}), _client(bench) as kv:
         point = await _commanded_point(bench, kv)
-        await _agrees(bench, kv, point, bench.obeyed)
+        if getattr(bench, "can_read_output", True):
+            await _agrees(bench, kv, point, bench.obeyed)
+        else:
+            assert not (await kv.point(point)).verdict.is_fresh
         await _switch(bench, kv, point)
         await _agrees(bench, kv, point, bench.obeyed, former=_power_on(bench, bench.obeyed))
 
