@@ -46,6 +46,7 @@ class SimulatedDevice(Program):
         """The content of its agent's secrets file."""
         self.refuses = False
         self.garbles = False
+        self.sleeps = False
         self.habit = ""
         """An MQTT device `loses` every other command, `lags` behind them, `stutters` its old state first, or
         `jams` its doors.
@@ -89,6 +90,10 @@ class SimulatedDevice(Program):
         if self.is_running or channel.role not in ("relay", "action", "setpoint"):
             self.record(channel, value, "hand")
 
+    def wake(self) -> None:
+        """Stop sleeping."""
+        self.sleeps = False
+
     def _keep_state(self) -> None:
         for channel in self.channels:
             if channel.role in ("relay", "group"):
@@ -120,11 +125,16 @@ class Gpio(SimulatedDevice):
         device = self
 
         class Chip(SimulatedChip):
+            def only_takes_hold(self, line: int, active: bool) -> bool:
+                """Return True if an undriven pin is to be held at the level that it has."""
+                return not self._lines[line].is_output and active == self.level(line)
+
             def answer(self, owner: Any, asked: Mapping[str, Any]) -> Any:
                 if asked["do"] == "set" and device.refuses:
                     raise OSError(errno.EIO, "Input/output error")
+                is_write = asked["do"] == "set" and not self.only_takes_hold(asked["line"], asked["active"])
                 answer = super().answer(owner, asked)
-                if asked["do"] == "set" and asked["line"] < len(device.channels):
+                if is_write and asked["line"] < len(device.channels):
                     device.record(device.channels[asked["line"]], self.level(asked["line"]), "agent")
                 return answer
 
