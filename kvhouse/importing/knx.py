@@ -123,7 +123,8 @@ class _Settings:
 
         Like Home Assistant, it asks only a state address for its value, since actuators may obey other answers.
         """
-        address, state_address = self.addresses(command), self.addresses(state)
+        address = self.addresses(command)
+        state_address = self.addresses(state)
         if address is None and state_address is None:
             return
         known = kinds().get(kind or "")
@@ -144,8 +145,8 @@ class _Settings:
 
     def addresses(self, key: str) -> str | list[str] | None:
         """Return the address at a key, or its list if it has passive addresses too."""
-        found = [str(address) for address in listed(self.get(key)) if address is not None]
-        return found if len(found) > 1 else next(iter(found), None)
+        texts = [str(address) for address in listed(self.get(key)) if address is not None]
+        return texts if len(texts) > 1 else next(iter(texts), None)
 
     def address(self, key: str) -> str | None:
         """Return the first address at a key, and note that any others are left out."""

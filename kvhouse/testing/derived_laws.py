@@ -73,12 +73,12 @@ def _has_no_rules(journal: Journal, path: str, troubles: Sequence[Fault]) -> boo
 
 def _derivations(journal: Journal) -> dict[str, list[Channel]]:
     """Return the channels that each derived value follows from. A door's contacts show the door itself."""
-    found = {door.path: [door] for door in _channels(journal, "door") if "contacts" in door.attributes}
+    of_wiring = {door.path: [door] for door in _channels(journal, "door") if "contacts" in door.attributes}
     for group in _channels(journal, "group"):
         relays = [relay for relay in _channels(journal, "relay") if _is_switched_by(relay, group)]
         if relays:
-            found[group.path] = relays
-    return found | {path: [journal.channels[name] for name in names] for path, names in journal.derived.items()}
+            of_wiring[group.path] = relays
+    return of_wiring | {path: [journal.channels[name] for name in names] for path, names in journal.derived.items()}
 
 
 def _is_switched_by(relay: Channel, group: Channel) -> bool:

@@ -17,6 +17,7 @@ import kvagents.framework
 from kvagents.framework import AgentKind
 from kvagents.framework.running import registry
 from kvagents.framework.testing.contract import OUTPUT_CONTRACT, survives_a_loss_of_its_bus
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, output_is_true_after_power_on
 from kvnode.data.schemas import read_schema
 from kvnode.data.system.entry_points import COMMANDS, installed
 from tests.docs.console import steps_of
@@ -57,6 +58,14 @@ def test_it_keeps_the_contract(kind: str):
     assert kind in CONTRACTS
     if kind in WITH_DEVICE and "src" in attributes_of(kind):
         assert set(OUTPUT_CONTRACT) <= set(contract_of(kind).checks), "it sets something"
+
+
+@pytest.mark.parametrize("kind", WITH_DEVICE)
+def test_its_fresh_values_are_checked_and_its_guide_has_the_bound(kind: str):
+    checks = contract_of(kind).checks
+    assert set(DEVICE_CONTRACT) <= set(checks)
+    assert "src" not in attributes_of(kind) or output_is_true_after_power_on in checks
+    assert "# Freshness\n" in page_of(kind).read_text()
 
 
 @pytest.mark.parametrize("kind", KINDS)

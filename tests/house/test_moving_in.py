@@ -147,6 +147,20 @@ def test_the_type_of_a_knx_sensor_decides_its_unit(tmp_path: Path, entity: str, 
     assert made.pop("knx") | made == {"name": "X", "address": "1/2/3"} | value
 
 
+def test_passive_knx_addresses_are_listened_to(tmp_path: Path) -> None:
+    configuration = """
+    knx:
+      light: {name: A, address: [1/0/1, 0/0/1], state_address: [1/1/1, 1/1/2]}
+      cover: {name: B, move_long_address: [2/0/1, 0/0/2], stop_address: [2/1/1, 0/0/3]}
+    """
+    found = imported(tmp_path, configuration)
+    values = values_of(found, "knx.yaml")
+    assert values["home.light.a"]["knx"] == {"address": ["1/0/1", "0/0/1"], "state_address": ["1/1/1", "1/1/2"]}
+    blind = values["home.cover.b.position"]["knx"]
+    assert (blind["address"], blind["travel"]["stop"]) == (["2/0/1", "0/0/2"], ["2/1/1", "0/0/3"])
+    assert found.left == []
+
+
 def test_the_other_platforms_of_knx(tmp_path: Path) -> None:
     configuration = """
     knx:

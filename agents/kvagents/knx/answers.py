@@ -3,7 +3,7 @@
 The silence of such an address is a loss. Any other may simply lack the read flag. The addresses are stored by middle
 group, so that a new one causes a small write::
 
-    @.buses.knx.gateway:.lan.3671.4.0   [1, 2, 7]       4/0/1, 4/0/2 and 4/0/7 have answered
+    @.buses.knx.gateway:.lan.:3671.:4.:0   [1, 2, 7]       4/0/1, 4/0/2 and 4/0/7 have answered
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ class Answers:
         if isinstance(item, Change):
             match item.path[len(self.place) :], item.value:
                 case (int(main), int(middle)), list(subgroups):
-                    self._subgroups[main << 3 | middle].update(one for one in subgroups if isinstance(one, int))
+                    self._subgroups[main << 3 | middle].update(sub for sub in subgroups if isinstance(sub, int))
         elif isinstance(item, Uptodate):
             self.is_loaded = True
             while self._unsaved:

@@ -168,7 +168,7 @@ def _project(path: FilePath, password: str | None) -> list[Group]:
     objects, rooms = project["communication_objects"], _rooms(project)
     functions = _functions(project)
     numbers = {text: group["raw_address"] for text, group in project["group_addresses"].items()}
-    parsed = {id: _linked(found, numbers) for id, found in objects.items()}
+    parsed = {id: _linked(described, numbers) for id, described in objects.items()}
     linked = {
         text: tuple(parsed[id] for id in group["communication_object_ids"] if id in objects)
         for text, group in project["group_addresses"].items()

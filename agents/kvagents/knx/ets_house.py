@@ -44,8 +44,8 @@ def with_states(groups: Iterable[Group]) -> list[Group]:
 
 def _actuators(group: Group) -> list[Linked]:
     """The objects that obey an address. Keys that follow it for their own state count only if nothing else does."""
-    objects = [one for one in group.objects if one.listens and STATUS not in words(one.text)]
-    return [one for one in objects if not one.sends] or objects
+    objects = [linked for linked in group.objects if linked.listens and STATUS not in words(linked.text)]
+    return [linked for linked in objects if not linked.sends] or objects
 
 
 def _with_listening(groups: list[Group]) -> list[Group]:
@@ -67,7 +67,7 @@ def _function(group: Group) -> Hashable:
 
 def _channel(group: Group) -> Hashable:
     """The one actuator channel behind an address. Central addresses have several."""
-    reporters = [one for one in group.objects if one.sends and not one.listens]
+    reporters = [linked for linked in group.objects if linked.sends and not linked.listens]
     objects = reporters if group.is_status else _actuators(group)
     channels = {one.channel for one in objects}
     return min(channels) if len(channels) == 1 and group.part is not None else None

@@ -51,20 +51,20 @@ def listeners_by_address(
     points: Collection[KnxPoint], groups: Mapping[Path, Sequence[Path]]
 ) -> dict[int, list[Listener]]:
     """Return the listeners of each address. `groups` has the ``members`` of the annotated paths."""
-    found: defaultdict[int, dict[Path, Listener]] = defaultdict(dict)
+    by_address: defaultdict[int, dict[Path, Listener]] = defaultdict(dict)
     for point in points:
         for address in point.listens_to:
-            found[address][point.path] = Listener(point.path, Effect.COMMAND, is_member=False)
+            by_address[address][point.path] = Listener(point.path, Effect.COMMAND, is_member=False)
         for address in point.travel.further_stops if point.travel else ():
-            found[address][point.path] = Listener(point.path, Effect.STOP, is_member=False)
+            by_address[address][point.path] = Listener(point.path, Effect.STOP, is_member=False)
     at_path = _by_place(points) if groups else {}
     for group in groups.keys() & at_path.keys():
         commanded = [point for point in at_path[group] if point.output is not None or _value_path(point) == group]
         for member in _all_members(group, groups) & at_path.keys():
             for address, listener in _member_listeners(commanded, at_path[member]):
-                if listener.effect is not Effect.UNKNOWN or listener.entry not in found[address]:
-                    found[address][listener.entry] = listener
-    return {address: list(listeners.values()) for address, listeners in found.items()}
+                if listener.effect is not Effect.UNKNOWN or listener.entry not in by_address[address]:
+                    by_address[address][listener.entry] = listener
+    return {address: list(listeners.values()) for address, listeners in by_address.items()}
 
 
 def _value_path(point: KnxPoint) -> Path | None:
@@ -80,12 +80,12 @@ def _kind(point: KnxPoint) -> str | None:
 
 def _by_place(points: Collection[KnxPoint]) -> dict[Path, list[KnxPoint]]:
     """Index the points by the paths that can name them: their own, and that of their device."""
-    found = defaultdict[Path, list[KnxPoint]](list)
+    at_path = defaultdict[Path, list[KnxPoint]](list)
     for point in points:
         if path := _value_path(point):
-            found[path].append(point)
-            found[path.parent].append(point)
-    return found
+            at_path[path].append(point)
+            at_path[path.parent].append(point)
+    return at_path
 
 
 def _all_members(group: Path, groups: Mapping[Path, Sequence[Path]]) -> set[Path]:

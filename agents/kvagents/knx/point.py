@@ -161,7 +161,9 @@ class ServedPoint:
         """Keep the ``state`` of an output without a reading in step with what others have sent."""
         output = self._point.output
         link = self._link
-        if output is None or output.state is None or output.rules.is_action or output.path in link.outputs.derived:
+        if output is None or output.state is None:
+            return
+        if output.rules.is_action or output.path in link.outputs.derived:
             return
         with suppress(Failed):
             link.tell(output.state, output.converter.to_tree(raw), config=output.path)

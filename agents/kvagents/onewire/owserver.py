@@ -13,6 +13,7 @@ from typing import Any, Final, Self
 import anyio
 
 from kvagents.framework import Failed, Feed, Link, shown
+from kvagents.framework.driving.read_backs import show_read_back
 from kvagents.onewire.bindings import Polled, Reads
 from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, OwserverSession, open_session
 from kvagents.onewire.config import DevicePlan, Key
@@ -158,7 +159,7 @@ class Owserver:
             if reading is not None and reader is not None and reader.feed is not None:
                 found.append((reader.feed, reading))
             elif reading is not None and reader is not None:
-                reader.link.works(reader.plan.path)
+                _show_switch(reader, reading)
         for rom, bus in alarmed.items():
             readers = [reader for key, reader in self._readers.items() if key[0] == rom] or self._readers.values()
             if readers and all(reader.reads.may_write for reader in readers):
@@ -228,6 +229,18 @@ class Owserver:
         if outcome.failure is not None:
             self._report(outcome.failure)
         return outcome.reading
+
+
+def _show_switch(reader: _Reader, reading: Any) -> None:
+    """Keep the ``state`` of an output without a feed true."""
+    plan = reader.plan
+    try:
+        if plan.output is not None and plan.output.state is not None:
+            show_read_back(reader.link, plan.output, reading == 1)
+    except Failed as error:
+        reader.link.failed(plan.path, error.code, error.message)
+    else:
+        reader.link.works(plan.path)
 
 
 async def _convert(bus: str, session: OwserverSession) -> bool:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from functools import partial
+from pathlib import Path as FilePath
 from typing import Any
 
 import anyio
@@ -75,6 +77,15 @@ async def test_a_device_that_dies_while_the_agent_is_stopped_is_never_fresh(wire
                 assert await quality(kv) != "fresh"
                 await anyio.sleep(1)
             assert await quality(kv) == "lost"
+
+
+async def test_the_stored_addresses_are_expected_to_answer(wire: Wire):
+    stored = json.loads((FilePath(__file__).parents[2] / "fixtures/house-entries/knx-answers.jsonl").read_text())
+    kv = point("9.001", dest="v")
+    kv.put(stored["path"], stored["value"])
+    async with running(kv):
+        await anyio.sleep(10)
+        assert kv.errors() == ["1/0/1 has stopped answering read requests"]
 
 
 async def test_two_missed_requests_are_no_loss(wire: Wire):

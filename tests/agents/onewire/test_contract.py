@@ -75,6 +75,21 @@ class OneWireBench(AgentBench):
         self._bus.start()
 
 
+class ReadBackBench(OneWireBench):
+    """Its switch has a ``state``, and no ``dest``."""
+
+    def open(self, stack: ExitStack) -> None:
+        super().open(stack)
+        self.good = {key: value for key, value in self.good.items() if key != "dest"}
+        self.output = {**self.output, "state": str(self.dest)}
+
+
+class TestReadBack(AgentContract):
+    bench_type = ReadBackBench
+    checks = DEVICE_OUTPUT_CONTRACT
+    backend = ("asyncio", {"use_uvloop": True})
+
+
 class TestContract(AgentContract):
     bench_type = OneWireBench
     checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)

@@ -30,7 +30,7 @@ async def follow_read_back(link: Link, output: Output, read: Callable[[], Awaita
         try:
             raw = await read()
             if raw is not None:
-                _show(link, output, raw)
+                show_read_back(link, output, raw)
         except Lost:
             raise
         except Failed as error:
@@ -42,7 +42,8 @@ async def follow_read_back(link: Link, output: Output, read: Callable[[], Awaita
             link.works(output.path)
 
 
-def _show(link: Link, output: Output, raw: Any) -> None:
+def show_read_back(link: Link, output: Output, raw: Any) -> None:
+    """Handle a raw state that was read from the device. Raises Failed."""
     driver = cast("OutputDriver | None", link.outputs.drivers.get(output.path))
     if driver is None:
         link.overheard(output, raw)
