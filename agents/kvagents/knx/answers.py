@@ -13,9 +13,12 @@ from collections.abc import Callable
 from typing import Final
 
 from kvagents.framework import Link, WatchItem, network_bus
-from kvagents.framework.claims.buses import BUSES
 from kvagents.knx.config import Bus
 from kvnode.client import ABSENT, Change, Uptodate
+from kvnode.core.path import Path
+
+ANSWERS: Final = Path(("@", "buses", "knx"))
+"""Every agent may write below ``@.buses``, so no house needs a new grant for this."""
 
 
 class Answers:
@@ -23,7 +26,7 @@ class Answers:
 
     def __init__(self, bus: Bus) -> None:
         _, *name = network_bus(bus.host or bus.routing or "", bus.port)
-        self.place: Final = BUSES / ("knx", *name)
+        self.place: Final = ANSWERS / tuple(name)
         self.is_loaded = False
         self._subgroups: Final = defaultdict[int, set[int]](set)
         """By the high byte of the address, which has its main and middle group."""
