@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from kvagents.framework import AttributeProblem, Failed, shown
-from kvagents.framework.planning.convert import Converter
+from kvagents.framework import AttributeProblem, Converter, Failed, shown
 from kvagents.modbus.registers import ALL_BITS, BITS, Register
 
 _RANGE: Final = re.compile(r"([0-9]{1,2})(?: *- *([0-9]{1,2}))?")

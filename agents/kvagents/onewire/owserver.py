@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 import anyio
 
 from kvagents.framework import Failed, Feed, Link, shown
-from kvagents.framework.driving.read_backs import show_read_back
+from kvagents.framework.toolbox.read_backs import show_read_back
 from kvagents.onewire.bindings import Polled, Reads
 from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, OwserverSession, open_session
 from kvagents.onewire.config import DevicePlan, Key
