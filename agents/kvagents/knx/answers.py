@@ -17,7 +17,7 @@ from kvagents.knx.config import Bus
 from kvnode.client import ABSENT, Change, Uptodate
 from kvnode.core.path import Path
 
-ANSWERS: Final = Path(("@", "buses", "knx"))
+ANSWERS: Final = Path(("@", "buses")) / ("knx",)
 """Every agent may write below ``@.buses``, so no house needs a new grant for this."""
 
 
