@@ -32,6 +32,7 @@ class OneWireBench(AgentBench):
         self._bus = stack.enter_context(simulated())
         self.good = {"server": self._bus.address, "dest": str(self.dest), "interval": 0.1, "precision": 9}
         self.bad = {**self.good, "interval": "often"}
+        self.prompt = {"rescan": 1}
         self._spy = stack.enter_context(spy_on(SimulatedBus, "write"))
         self.output = {"device": str(PINS), "attr": "PIO.B", "src": f"set.{self.name}"}
         self._switch = Switch2(PINS)
@@ -72,6 +73,21 @@ class OneWireBench(AgentBench):
 
     def restore_bus(self) -> None:
         self._bus.start()
+
+
+class ReadBackBench(OneWireBench):
+    """Its switch has a ``state``, and no ``dest``."""
+
+    def open(self, stack: ExitStack) -> None:
+        super().open(stack)
+        self.good = {key: value for key, value in self.good.items() if key != "dest"}
+        self.output = {**self.output, "state": str(self.dest)}
+
+
+class TestReadBack(AgentContract):
+    bench_type = ReadBackBench
+    checks = DEVICE_OUTPUT_CONTRACT
+    backend = ("asyncio", {"use_uvloop": True})
 
 
 class TestContract(AgentContract):
