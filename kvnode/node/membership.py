@@ -23,7 +23,7 @@ from kvnode.security.authors import signed
 from kvnode.security.certificates import acceptor, dialler
 from kvnode.security.greeting import Other, Stranger, accept, dial, raw_statements, read_statements
 from kvnode.security.identity import Identity
-from kvnode.security.keys import PrivateKey
+from kvnode.security.keys import PrivateKey, id_of
 from kvnode.security.logins import logins_of
 from kvnode.security.rights import Rights, rights_of, visit_of
 from kvnode.security.statements import GRANT, NODE, SETTING, USER, Statement, StatementError
@@ -60,13 +60,16 @@ class Caller(NamedTuple):
     """The password or token that it logged in with."""
     proxy: str | None = None
     """The user, such as a web server, that acts for `user`."""
+    refusal: str = "this cluster is secured: log in, or use the node's Unix socket (sudo kv, on its host)"
+    """The reason to give a caller that is not known."""
 
 
 OPERATOR: Final = Caller()
 """Any caller of a node that is not in a secured cluster."""
 ALL: Final = Rights((), operator=True)
 STRANGER: Final = Caller(operator=False, is_known=False)
-"""A caller that failed to log in, or did not encrypt although the node requires it."""
+"""A caller that has not logged in, or did not encrypt although the node requires it."""
+_WRONG_LOGIN: Final = STRANGER._replace(refusal="this login is not known here")
 
 
 class Membership:
@@ -118,7 +121,7 @@ class Membership:
             connection, context, self.identity, self._name, first=first, admit=self.invitations.knock
         )
         self._callers[connection] = other
-        return self._caller(other), frames, payload
+        return self._caller(other, self.identity.trust), frames, payload
 
     def take_plain(self, connection: Connection) -> Frames:
         """Continue without encryption for as long as that is allowed."""
@@ -172,10 +175,12 @@ class Membership:
         self._callers.pop(connection, None)
         self._plain.discard(connection)
 
-    def _caller(self, other: Other) -> Caller:
+    def _caller(self, other: Other, trust: TrustSet) -> Caller:
         if other.is_node:
             return Caller(node=other.name, user=f"node {other.name}")
-        return self.user(other.name) if other.kind == USER else Caller(operator=False, is_known=False)
+        if other.kind == USER:
+            return self.user(other.name)
+        return STRANGER._replace(refusal=f"this cluster is secured, and {_why_unknown(other.key, trust)}")
 
     def user(self, name: str) -> Caller:
         """Return the caller for an authenticated user."""
@@ -184,7 +189,9 @@ class Membership:
             return Caller(user=name, operator=False, is_known=False)
         visit = visit_of(value)
         has_left = visit is not None and visit.until_s <= SYSTEM.now().timestamp()
-        return Caller(user=name, operator=value.get("operator") is True, is_known=not has_left)
+        if has_left:
+            return STRANGER._replace(user=name, refusal=f"the visit of the guest {name} has ended")
+        return Caller(user=name, operator=value.get("operator") is True)
 
     async def log_in(self, caller: Caller, auth: Auth, address: str) -> Caller:
         """Authenticate a caller that presents a password or token, or asks to act as another user."""
@@ -194,11 +201,12 @@ class Membership:
             fields = []
         if auth.mechanism == "password" and len(fields) == 2:
             login = await self._logins.check(fields[0], fields[1], address)
-            found = self.user(fields[0])._replace(login=login) if login else STRANGER
-            return found if self.still_admits(found) else STRANGER  # the set may have changed meanwhile
+            found = self.user(fields[0])._replace(login=login) if login else _WRONG_LOGIN
+            return found if self.still_admits(found) else _WRONG_LOGIN  # the set may have changed meanwhile
         if auth.mechanism == "as" and len(fields) == 1 and self._may_act_as(caller, fields[0]):
-            return self.user(fields[0])._replace(proxy=None if caller.node else caller.user)
-        return STRANGER
+            found = self.user(fields[0])
+            return found._replace(proxy=None if caller.node else caller.user) if found.is_known else _WRONG_LOGIN
+        return _WRONG_LOGIN
 
     def still_admits(self, caller: Caller) -> bool:
         """Check that the user of an open session, and the login that opened it, have not been withdrawn."""
@@ -302,6 +310,15 @@ class Membership:
             return None
         trust = self.identity.trust
         return _news(trust, tuple(trust)) if trust.hash != said.set_hash and not said.statements else None
+
+
+def _why_unknown(key: bytes | None, trust: TrustSet) -> str:
+    """Explain why the greeting has not identified the holder of this key."""
+    if key is None:
+        return "the client has presented neither a certificate with a P-256 key nor a password"
+    if trust.whose(key) is not None:
+        return "a client with a key must send a valid `who` before its hello"
+    return f"does not know the key {id_of(key).hex()}: it was removed, or belongs to another cluster"
 
 
 def _news(trust: TrustSet, statements: tuple[Statement, ...]) -> bytes:

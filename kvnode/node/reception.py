@@ -17,14 +17,16 @@ from typing import Final
 
 import anyio
 
+from kvnode.codec import greeting
 from kvnode.codec.client import WireError, first_frame
 from kvnode.codec.client_messages import ClientHello
 from kvnode.codec.framing import FrameError
+from kvnode.security.greeting import Stranger
 from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.frame_reader import Frames
-from kvnode.transport.tls import FIRST_BYTE
+from kvnode.transport.tls import FIRST_BYTE, HANDSHAKE_FAILURE, TlsFailed
 
-from .clients.server import ClientServer
+from .clients.server import ClientServer, refuse
 from .membership import STRANGER, Caller, Membership
 from .peers.manager import Peers
 
@@ -37,7 +39,8 @@ MAX_OF_ONE_PLACE: Final = 8
 """The limits on greetings in progress: in total, and per IPv4 address or IPv6 /64 network."""
 LOG_PERIOD_S: Final = 3600.0
 MAX_LOGGED_PLACES: Final = 16
-"""In each period, the first failed greeting from each place is logged, for this many places."""
+MAX_LOGGED_REASONS: Final = 8
+"""In each period, each reason for a failed greeting is logged once: for this many places, and reasons per place."""
 
 _log: Final = logging.getLogger(__name__)
 
@@ -62,35 +65,47 @@ class Reception:
         """Serve a connection until it closes. `user` is the owner of a per-user socket."""
         self.connections.add(connection)
         try:
-            await self._dispatch(connection, user)
+            refusal = await self._dispatch(connection, user)
+            if refusal is not None:
+                self._failures.add("connection refused", connection.peer, refusal, anyio.current_time())
         except ConnectionClosed as err:
-            self._failures.add("connection ended early", connection.peer, err, anyio.current_time())
+            if connection.peer != LOCAL:
+                self._failures.add("connection ended early", connection.peer, err, anyio.current_time())
         finally:
             self._greeting.done(connection)
             self._membership.forget(connection)
             self.connections.discard(connection)
 
-    async def _dispatch(self, connection: Connection, user: str | None) -> None:
-        caller, frames = Caller(), Frames(connection)
-        hello: ClientHello | bytes | None = None
+    async def _dispatch(self, connection: Connection, user: str | None) -> str | None:
+        """Greet and serve a connection. Return the reason if it was refused, which the caller has then been told."""
         if self._membership.is_secured and connection.peer != LOCAL:
             self._greeting.begins(connection)
-        with anyio.move_on_after(GREETING_TIMEOUT_S):
-            try:
-                data = await connection.receive()
-            except ConnectionClosed:  # a health check or a port scan; every kv command probes the socket, too
-                _log.debug("connection closed without data", extra={"address": connection.peer})
-                return
-            try:
-                caller, frames, first = await self._greet(connection, frames, data, user)
+        data = b""
+        try:
+            with anyio.fail_after(GREETING_TIMEOUT_S):
+                with suppress(ConnectionClosed):
+                    data = await connection.receive()
+                if not data:  # a health check or a port scan; every kv command probes the socket, too
+                    _log.debug("connection closed without data", extra={"address": connection.peer})
+                    return None
+                caller, frames, first = await self._greet(connection, Frames(connection), data, user)
                 hello = first_frame(first)
-            except (FrameError, WireError) as err:
-                self._failures.add("connection refused", connection.peer, err, anyio.current_time())
+        except TimeoutError:
+            if not data:
+                return None
+            return await _refuse_greeting(connection, data, f"no hello within {GREETING_TIMEOUT_S:g} s")
+        except (FrameError, WireError, Stranger, TlsFailed) as err:
+            return await _refuse_greeting(connection, data, str(err))
         self._greeting.done(connection)
         if isinstance(hello, ClientHello):
-            await self._clients.serve(connection, frames, hello, caller)
-        elif hello is not None and self._may_link(caller):
-            await self._peers.serve(connection, frames, hello, caller.node)
+            return await self._clients.serve(connection, frames, hello, caller)
+        if _is_greeting(hello):
+            why = "a `who` is sent once, over TLS, and only by a client that has presented a P-256 key"
+            return await refuse(connection, "login_required", why)
+        if not self._may_link(caller):
+            return "it asks for a link, but has not proved to be a node of this cluster"
+        await self._peers.serve(connection, frames, hello, caller.node)
+        return None
 
     def _may_link(self, caller: Caller) -> bool:
         if caller.is_local and self._membership.is_secured:
@@ -101,7 +116,9 @@ class Reception:
         self, connection: Connection, frames: Frames, data: bytes, user: str | None
     ) -> tuple[Caller, Frames, bytes]:
         """Identify the caller, which has sent `data` so far, and return it with its first payload."""
-        if data[0] == FIRST_BYTE and self._membership.is_secured:
+        if data[0] == FIRST_BYTE:
+            if not self._membership.is_secured:
+                raise Stranger("it speaks TLS, but this node is not in a secured cluster")
             return await self._membership.accept(connection, data)
         connection.unread(data)
         if user is not None:  # before the cluster is secured anyone may do anything, but not afterwards
@@ -115,23 +132,49 @@ class Reception:
         return Caller(is_local=is_local) if is_open else STRANGER, frames, await frames.first()
 
 
+async def _refuse_greeting(connection: Connection, data: bytes, why: str) -> str:
+    """Refuse a caller that began with `data`, in a form that it can read, and return the reason."""
+    if data[0] != FIRST_BYTE or connection.codec is not None:
+        return await refuse(connection, "protocol_error", why)
+    connection.queue(HANDSHAKE_FAILURE)
+    await connection.finish(why)
+    return why
+
+
+def _is_greeting(payload: bytes) -> bool:
+    try:
+        greeting.decode(payload)
+    except greeting.GreetingError:
+        return False
+    return True
+
+
 class FailureLog:
     """Logs failed greetings. Repeats get the level debug, so that strangers cannot fill the log."""
 
     def __init__(self) -> None:
-        self._logged: Final[set[str]] = set()
+        self._reasons: Final[dict[str, set[str]]] = {}
+        """The reasons logged in this period, by place."""
         self._period_ends_s = -math.inf
 
-    def add(self, message: str, peer: str, error: Exception, now_s: float) -> None:
+    def add(self, message: str, peer: str, error: Exception | str, now_s: float) -> None:
         """Log a failed greeting from the address `peer`."""
         if now_s >= self._period_ends_s:
             self._period_ends_s = now_s + LOG_PERIOD_S
-            self._logged.clear()
-        place, level = place_of(peer), logging.DEBUG
-        if peer != LOCAL and place not in self._logged and len(self._logged) < MAX_LOGGED_PLACES:
-            self._logged.add(place)
-            level = logging.INFO
-        _log.log(level, message, extra={"address": peer, "why": str(error)})
+            self._reasons.clear()
+        why = str(error)
+        level = logging.INFO if self._is_news(place_of(peer), why) else logging.DEBUG
+        _log.log(level, message, extra={"address": peer, "why": why})
+
+    def _is_news(self, place: str, why: str) -> bool:
+        """Record a reason, and return False if it is a repeat or beyond the limits."""
+        if place not in self._reasons and len(self._reasons) >= MAX_LOGGED_PLACES:
+            return False
+        reasons = self._reasons.setdefault(place, set())
+        if why in reasons or len(reasons) >= MAX_LOGGED_REASONS:
+            return False
+        reasons.add(why)
+        return True
 
 
 class Unfinished:

@@ -101,7 +101,7 @@ async def accept(
     if isinstance(said, g.Join):
         await _let_in(connection, Knock(identity.key.public, key, said.name, said.proof, connection.peer), admit)
     if not isinstance(said, g.Who):
-        raise Stranger("an unexpected greeting")
+        raise Stranger("an unexpected greeting: `who` must come first")
     other = _identify(identity, key, said)
     if other.is_node:
         frames.known()

@@ -22,6 +22,8 @@ FIRST_BYTE: Final = 0x16
 RECORD_BYTES: Final = 16 * 1024
 """The maximum size of a TLS record, and therefore of one read."""
 HANDSHAKE_TIMEOUT_S: Final = 10.0
+HANDSHAKE_FAILURE: Final = bytes.fromhex("15 0303 0002 02 28")
+"""The fatal alert ``handshake_failure`` as a record, for a listener that cannot speak TLS (RFC 8446, section 6)."""
 
 
 class TlsFailed(ConnectionClosed):
@@ -72,6 +74,10 @@ class TlsCodec(Codec):
             raise TlsFailed(f"TLS: {_plain(error)}") from None
         return self._outgoing.read(), done
 
+    def alert(self) -> bytes:
+        """Return the alert that tells the other side why the handshake has failed, if there is one."""
+        return self._outgoing.read()
+
 
 async def start_tls(
     connection: Connection, context: ssl.SSLContext, *, server: bool, first: bytes = b""
@@ -85,7 +91,9 @@ async def start_tls(
         try:
             answer, done = codec.handshake(data)
         except TlsFailed as error:
-            connection.close(str(error))
+            if alert := codec.alert():
+                connection.queue(alert)
+            await connection.finish(str(error))
             raise
         if answer:
             await connection.send(answer)
@@ -150,5 +158,7 @@ class TlsListener:
 
 def _plain(error: ssl.SSLError) -> str:
     """Return OpenSSL's reason as readable text."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"the certificate is not accepted: {error.verify_message}"
     reason = getattr(error, "reason", None)
     return str(reason).lower().replace("_", " ") if reason else str(error)

@@ -23,7 +23,7 @@ CALLS, STORES = (
     {code: int(exit_code) for code, exit_code in re.findall(r"^\| `([a-z_]+)` \| (\d+) \|", part, re.MULTILINE)}
     for part in PAGE.split("## Store and startup errors")
 )
-RAISED_BY = {"refused": 0, "error": 0, "RequestError": 0, "Refused": 0, "Fail": 1, "_refuse": 1, "unavailable": 2}
+RAISED_BY = {"refused": 0, "error": 0, "RequestError": 0, "Refused": 0, "Fail": 1, "refuse": 1, "unavailable": 2}
 """What makes an error of a call, and at which place it is given the code."""
 T = TypeVar("T")
 FOLDERS = [ROOT / "kvnode" / name for name in ("cli", "client", "core", "node")]

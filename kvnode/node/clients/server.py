@@ -50,23 +50,23 @@ class ClientServer(Shared):
 
     async def serve(
         self, connection: Connection, frames: Frames, hello: p.ClientHello, caller: Caller = OPERATOR
-    ) -> None:
-        """Serve an accepted connection whose first frame is a client's hello, until it closes."""
+    ) -> str | None:
+        """Serve an accepted connection whose first frame is a client's hello, until it closes.
+
+        Return the reason if the client was refused.
+        """
         if hello.auth is not None and self.membership.is_secured:
             caller = await self.membership.log_in(caller, hello.auth, connection.peer)
         if not caller.is_known:
-            why = "this cluster is secured: log in, or use the node's Unix socket (sudo kv, on its host)"
-            await _refuse(connection, "login_required", why if hello.auth is None else "this login is not known here")
-            return
+            return await refuse(connection, "login_required", caller.refusal)
         frames.known()  # a client without a key is held to the greeting's frame size until it has logged in
         version = choose_protocol(hello.protocol_min, hello.protocol_max)
         if version is None:
-            await _refuse(connection, "protocol_error", _no_common_version(hello))
-            return
+            return await refuse(connection, "protocol_error", _no_common_version(hello))
         if len(self._sessions) >= self.limits.connections:
             full = f"this node already serves {counted(self.limits.connections, 'client')}"
-            await _refuse(connection, "limit", f"{full}: close some connections, or raise its limits.max_connections")
-            return
+            advice = "close some connections, or raise its limits.max_connections"
+            return await refuse(connection, "limit", f"{full}: {advice}")
         async with anyio.create_task_group() as tasks:
             session = ClientSession(self, connection, frames, hello, tasks, caller)
             self._sessions[session] = None
@@ -76,6 +76,7 @@ class ClientServer(Shared):
                 del self._sessions[session]
                 session.close()
             tasks.cancel_scope.cancel()
+        return None
 
     def _rights_changed(self) -> None:
         for session in list(self._sessions):
@@ -147,6 +148,8 @@ def _no_common_version(hello: p.ClientHello) -> str:
     return f"the client speaks protocol {theirs}, the node {ours}: upgrade the {older}"
 
 
-async def _refuse(connection: Connection, code: str, message: str) -> None:
+async def refuse(connection: Connection, code: str, message: str) -> str:
+    """Tell a client why it is refused, close the connection, and return the message."""
     connection.queue(framed(p.Fail(0, code, message)))
     await connection.finish(message)
+    return message

@@ -15,6 +15,7 @@ from kvnode.node.membership import Membership
 from kvnode.node.reception import (
     LOG_PERIOD_S,
     MAX_LOGGED_PLACES,
+    MAX_LOGGED_REASONS,
     MAX_OF_ONE_PLACE,
     MAX_UNFINISHED,
     FailureLog,
@@ -104,7 +105,7 @@ async def test_probes_do_not_fill_the_log(logged: list[str], sent: list[bytes], 
     reception = Reception(Membership(None, "a", None), Mock(), Mock())
     for port in range(1, 20):
         receive = AsyncMock(side_effect=[*sent, ConnectionClosed("closed by the other side")])
-        await reception.receive(Mock(peer=f"192.0.2.7:{port}", receive=receive))
+        await reception.receive(Mock(peer=f"192.0.2.7:{port}", receive=receive, finish=AsyncMock()))
     assert len(logged) == lines
 
 
@@ -114,3 +115,10 @@ def test_failed_greetings_are_logged_for_a_few_places_in_each_period(logged: lis
         for peer in peers:
             failures.add("connection refused", peer, ValueError("garbage"), now_s)
     assert logged == 2 * peers[:MAX_LOGGED_PLACES]
+
+
+def test_each_reason_of_a_place_is_logged_once_up_to_a_limit(logged: list[str]) -> None:
+    failures = FailureLog()
+    for number in range(100):
+        failures.add("connection refused", f"192.0.2.7:{number}", f"reason {number // 2}", 0)
+    assert logged == [f"192.0.2.7:{2 * number}" for number in range(MAX_LOGGED_REASONS)]
