@@ -14,7 +14,7 @@ import pytest
 
 from kvnode.codec import admin_messages as ip
 from kvnode.codec import client_messages as p
-from kvnode.codec import peer
+from kvnode.codec import greeting, peer
 from kvnode.codec.client import AnyRequest
 from kvnode.core import entry
 from kvnode.core import messages as m
@@ -33,6 +33,7 @@ PARTS: tuple[type[msgspec.Struct], ...] = (
     *(ip.Recalled, ip.PastRow, ip.Told, ip.Verified, ip.AsideRow),
 )
 STRUCTS = (*PEER_MESSAGES, *CLIENT_MESSAGES, *NODE_MESSAGES, *PARTS)
+GREETINGS: tuple[type[msgspec.Struct], ...] = typing.get_args(greeting.Greeting)
 
 
 def rule_of(kind: type) -> str:
@@ -81,7 +82,7 @@ def test_each_name_that_is_used_is_a_rule() -> None:
     assert CDDL.unknown == set()
 
 
-@pytest.mark.parametrize("kind", STRUCTS, ids=lambda kind: f"{kind.__module__}.{kind.__name__}")
+@pytest.mark.parametrize("kind", STRUCTS + GREETINGS, ids=lambda kind: f"{kind.__module__}.{kind.__name__}")
 def test_fields_are_those_of_the_code(kind: type[msgspec.Struct]) -> None:
     described = CDDL.members[rule_of(kind)]
     tag = kind.__struct_config__.tag
@@ -103,6 +104,7 @@ def test_fields_are_those_of_the_code(kind: type[msgspec.Struct]) -> None:
             CLIENT_MESSAGES,
         ),
         (["node-message"], NODE_MESSAGES),
+        (["greeting"], GREETINGS),
     ],
 )
 def test_each_message_is_a_choice(rules: list[str], kinds: tuple[type, ...]) -> None:
