@@ -48,6 +48,7 @@ from .posted import PostedBatch
 from .saved_watch import SavedWatch
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
+from .time_limits import time_limit
 
 if TYPE_CHECKING:
     from .trust import Trust
@@ -332,7 +333,8 @@ class Client:
         where = path_of(path)
         if isinstance(change, Mapping):
             change = partial(updates.with_keys, where, keys=change)
-        return await updates.update(self, where, change, ack, timeout, author)
+        with time_limit(timeout):
+            return await updates.update(self, where, change, ack, timeout, author)
 
     async def increment(
         self,
@@ -346,12 +348,14 @@ class Client:
         """Add to a counter, and return its total. Each node has an entry of its own below `path`, so additions on both
         sides of a cut all count. Raises the errors of :meth:`update`.
         """
-        total, _ = await updates.increment(self, path_of(path), amount, ack, timeout, author)
+        with time_limit(timeout):
+            total, _ = await updates.increment(self, path_of(path), amount, ack, timeout, author)
         return total
 
     async def counter(self, path: Path | str) -> float:
         """Read the total of a counter, which is 0 until the first :meth:`increment`."""
-        return updates.total_of(await updates.counter_shares(self, path_of(path)))
+        with time_limit(READ_TIMEOUT_S):
+            return updates.total_of(await updates.counter_shares(self, path_of(path)))
 
     def lock(
         self, path: Path | str, *, ttl: float = TTL_S, wait: float | None = None
@@ -389,7 +393,8 @@ class Client:
 
         The path of a device stands for its main part.
         """
-        return await read_point(self, path_of(path))
+        with time_limit(READ_TIMEOUT_S):
+            return await read_point(self, path_of(path))
 
     async def command(
         self,
@@ -406,10 +411,11 @@ class Client:
         requires. With `ttl`, the command is a lease. Raises Refused (``read_only``, ``bad_value``) and the errors of
         :meth:`set`.
         """
-        points, where = await load_commanded(self, path_of(path), value)
-        value = fitted(points, where, value)
-        written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
-        return (await outcomes(self, points, {where: written.dot}, timeout))[where]
+        with time_limit(timeout):
+            points, where = await load_commanded(self, path_of(path), value)
+            value = fitted(points, where, value)
+            written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
+            return (await outcomes(self, points, {where: written.dot}, timeout))[where]
 
     async def hold(
         self,
@@ -424,7 +430,8 @@ class Client:
 
         Another person's command, a change at the device and :meth:`release` end the hold; a safety rule overrules it.
         """
-        return await holding.hold(self, path_of(path), value, seconds, timeout, author or self._author)
+        with time_limit(timeout):
+            return await holding.hold(self, path_of(path), value, seconds, timeout, author or self._author)
 
     async def release(
         self,
@@ -438,13 +445,15 @@ class Client:
 
         With `safety`, delete its safety holds instead. A rule that still runs places its hold again.
         """
-        if safety:
-            return await holding.lift(self, path_of(path))
-        return await holding.release(self, path_of(path), timeout, author or self._author)
+        with time_limit(timeout):
+            if safety:
+                return await holding.lift(self, path_of(path))
+            return await holding.release(self, path_of(path), timeout, author or self._author)
 
     async def holds(self, path: Path | str = ROOT) -> list[Hold]:
         """List the safety holds, hand holds and manual modes at and below `path`."""
-        return await holding.holds(self, path_of(path))
+        with time_limit(READ_TIMEOUT_S):
+            return await holding.holds(self, path_of(path))
 
     # -- history ---------------------------------------------------------------------------------------------
 
@@ -473,13 +482,14 @@ class Client:
         Returns that version and the new write. Raises Refused (``no_history``, ``ambiguous``) and the errors of
         :meth:`set`.
         """
-        found = await self.history(path, limit=MOST_RECALLED)
-        former = found.former(to)
-        expect: Expect = ABSENT if found.reading is None else found.reading.dots
-        if former.deleted:
-            return former, await self.delete(path, ack=ack, timeout=timeout, expect=expect, author=author)
-        written = await self.set(path, former.value, ack=ack, timeout=timeout, expect=expect, author=author)
-        return former, written
+        with time_limit(timeout):
+            found = await self.history(path, limit=MOST_RECALLED)
+            former = found.former(to)
+            expect: Expect = ABSENT if found.reading is None else found.reading.dots
+            if former.deleted:
+                return former, await self.delete(path, ack=ack, timeout=timeout, expect=expect, author=author)
+            written = await self.set(path, former.value, ack=ack, timeout=timeout, expect=expect, author=author)
+            return former, written
 
     # -- events ----------------------------------------------------------------------------------------------
 

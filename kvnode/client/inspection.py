@@ -24,6 +24,7 @@ from .errors import ProtocolError
 from .history import History, history_of, since_ms
 from .items import ABSENT, Sibling, value_of
 from .session import Session
+from .time_limits import time_limit
 
 TIMEOUT_S: Final = 10.0
 EXAMINE_TIMEOUT_S: Final = 30.0
@@ -134,9 +135,10 @@ class Inspection:
         Raises Refused (``occupied``: the path now has another value; ``expired``) unless `force` is set.
         """
         timeout_ms = int(timeout * 1000)
-        dots = await self._ask(
-            lambda id: ip.Restore(id, number, force, ack, timeout_ms), list[Dot], extra_s=timeout, again=False
-        )
+        with time_limit(timeout):
+            dots = await self._ask(
+                lambda id: ip.Restore(id, number, force, ack, timeout_ms), list[Dot], extra_s=timeout, again=False
+            )
         return dots[0] if dots else None
 
     async def discard(self, numbers: Sequence[int] | None) -> int:

@@ -36,6 +36,7 @@ from .items import ABSENT, NO_DOT, Absent, Change, Gap, Uptodate, Written
 from .resume import Item
 from .session import Session
 from .streams import Scope, WatchStream
+from .time_limits import time_left, time_limit
 
 if not TYPE_CHECKING:
     from kvnode.moved import names_of
@@ -44,6 +45,8 @@ if not TYPE_CHECKING:
 
 V = TypeVar("V")
 W = TypeVar("W")
+_TIMEOUT_S: Final = 5.0
+"""The default time limit of a write, including its way back to the mirror."""
 _PLAIN: Final = (bytes, datetime)
 """Types that are stored without conversion, in addition to the JSON types."""
 
@@ -105,6 +108,7 @@ class LiveMirror(Generic[V]):
         self, client: _Writer, session: Session, scope: Scope, type: type[V] | None, types: Mapping[Pattern, Any]
     ) -> None:
         self._client: Final = client
+        self._grace_s: Final = session.options.grace
         self._scope: Final = scope
         self._pattern: Final = None if scope.pattern is None else Pattern(scope.pattern)
         self._type: Final = type
@@ -206,15 +210,15 @@ class LiveMirror(Generic[V]):
         """
         where = self._covered(path)
         plain = self._plain(where, value)
-        with self._following(where):
-            return await self._seen(where, await self._client.set(where, plain, **options), options)
+        with self._following(where), time_limit(options.get("timeout", _TIMEOUT_S)):
+            return await self._seen(where, await self._client.set(where, plain, **options))
 
     async def delete(self, path: Path | str, **options: Any) -> Written:
         """Delete a value; otherwise like :meth:`set`."""
         where = self._covered(path)
-        with self._following(where):
+        with self._following(where), time_limit(options.get("timeout", _TIMEOUT_S)):
             written = await self._client.delete(where, **options)
-            return written if where not in self else await self._seen(where, written, options)
+            return written if where not in self else await self._seen(where, written)
 
     def _type_at(self, path: Path) -> Any:
         """Return the value type at a path, or None for any. The pattern with the most fixed elements wins."""
@@ -252,10 +256,10 @@ class LiveMirror(Generic[V]):
                 del self._followed[path]
                 self._last.pop(path, None)
 
-    async def _seen(self, path: Path, written: Written, options: dict[str, Any]) -> Written:
+    async def _seen(self, path: Path, written: Written) -> Written:
         """Wait until the mirror shows a write, or something newer."""
         before = self._last.get(path)
-        with anyio.move_on_after(options.get("timeout", 5.0)) as scope:
+        with anyio.move_on_after(max(time_left(), self._grace_s)) as scope:
             while not self._shows(path, written, before):
                 await self._next_change()
         if scope.cancelled_caught:
