@@ -32,6 +32,7 @@ from .entries import NodeEntries, reading_or_none
 from .errors import AckTimeout, CasFailed, KvError, LockLost, Unavailable, refused
 from .follow import FollowStream
 from .items import ABSENT, Del, Put, Reading
+from .time_limits import time_limit
 
 TTL_S: Final = 15.0
 MIN_TTL_S: Final = 1.0
@@ -86,16 +87,31 @@ class Lock:
         return self._holder.held_until > -math.inf
 
 
+class LockEvents:
+    """Receives what happens to a :class:`LockHolder`. This base class ignores it."""
+
+    def waiting(self, reason: str) -> None:
+        """Handle the start of the wait for another holder."""
+
+    def contender(self, node: str) -> None:
+        """Handle the first sign that the lock is also used through this other node."""
+
+    def renewed(self, held_until: float) -> None:
+        """Handle a new lease. Without another, work must stop at this time of the steady clock."""
+
+
 class LockHolder:
     """Takes, renews and releases the lock at `path`, once."""
 
-    def __init__(self, client: NodeEntries, path: Path, ttl_s: float) -> None:
+    def __init__(self, client: NodeEntries, path: Path, ttl_s: float, events: LockEvents | None = None) -> None:
         if not MIN_TTL_S <= ttl_s < math.inf:
             raise refused("bad_value", f"a lock needs a time to live of at least {MIN_TTL_S:g} s")
         self._client: Final = client
         self._path: Final = path
         self._token_path: Final = path / ("token",)
         self._ttl_s: Final = ttl_s
+        self._events: Final = events or LockEvents()
+        self._seen_nodes: Final[set[str]] = set()
         self._renew_at = 0.0
         self.claim = _Claim(0, secrets.token_hex(8), f"{platform.node()}:{os.getpid()}")
         self.held_until = -math.inf
@@ -103,6 +119,7 @@ class LockHolder:
     async def acquire(self, wait_s: float) -> None:
         """Take the lock, waiting up to `wait_s` for its holder. Raises Refused."""
         deadline = SYSTEM.steady() + wait_s
+        is_waiting = False
         async with self._client.follow([self._path], events=False) as changes:
             while True:
                 try:
@@ -116,23 +133,39 @@ class LockHolder:
                     continue
                 if rival is None:
                     return
+                reason = f"{self._path} is locked by {rival.holder}"
                 if SYSTEM.steady() >= deadline:
-                    raise refused("contended", f"{self._path} is locked by {rival.holder}")
+                    raise refused("contended", reason)
+                if not is_waiting:
+                    is_waiting = True
+                    self._events.waiting(reason)
                 await _next_change(changes, min(deadline, SYSTEM.steady() + self._ttl_s))
 
     async def _try_to_acquire(self) -> _Claim | None:
         """Take the lock if it is free. Otherwise return the claim that is in the way."""
-        lock = await reading_or_none(self._client, self._path)
+        lock = await self._read(self._path)
         claims = _claims_in(lock)
         rivals = [claim for claim in claims if claim.session != self.claim.session]
         if lock is not None and rivals and not self._is_abandoned(lock):
             return max(rivals)
-        last = await reading_or_none(self._client, self._token_path)
+        last = await self._read(self._token_path)
         highest = max([_token_in(last), *(claim.token for claim in claims)])
         now_us = int(SYSTEM.now().timestamp() * 1_000_000)
         self.claim = msgspec.structs.replace(self.claim, token=max(highest + 1, now_us))
         await self._write(lock, last)
         return None
+
+    async def _read(self, path: Path) -> Reading | None:
+        """Read one of the lock's entries, and report the other nodes through which it was written."""
+        reading = await reading_or_none(self._client, path)
+        if reading is None or not self._client.node:
+            return reading
+        self._seen_nodes.add(self._client.node)
+        for version in reading.siblings:
+            if not version.deleted and version.node not in self._seen_nodes:
+                self._seen_nodes.add(version.node)
+                self._events.contender(version.node)
+        return reading
 
     def _is_abandoned(self, lock: Reading) -> bool:
         """Return True for a lease that has run out, unless this node is going to delete it by its steady clock."""
@@ -146,6 +179,7 @@ class LockHolder:
         await self._client.batch(writes)
         self._renew_at = began + self._ttl_s * RENEW_SHARE
         self.held_until = began + self._ttl_s * (1 - STOP_SHARE)
+        self._events.renewed(self.held_until)
 
     async def keep(self) -> str:
         """Renew the lock until it is lost, and return the reason."""
@@ -166,8 +200,8 @@ class LockHolder:
 
     async def _check_and_renew(self) -> None:
         """Renew the lease if that is due, or to replace a loser's claim. Raises LockLost."""
-        lock = await reading_or_none(self._client, self._path)
-        last = await reading_or_none(self._client, self._token_path)
+        lock = await self._read(self._path)
+        last = await self._read(self._token_path)
         if lock is None:
             raise LockLost("lock_lost", "it was deleted, or has run out")
         winner = max(_claims_in(lock))
@@ -196,10 +230,21 @@ async def _next_change(changes: FollowStream, until: float) -> None:
 
 @asynccontextmanager
 async def locked(
-    client: NodeEntries, path: Path, ttl_s: float, wait_s: float | None, *, cancels: bool = True
+    client: NodeEntries,
+    path: Path,
+    ttl_s: float,
+    wait_s: float | None,
+    *,
+    cancels: bool = True,
+    events: LockEvents | None = None,
+    patience_s: float = 0.0,
 ) -> AsyncIterator[Lock]:
-    """Hold a lock for the block, and raise LockLost after it if the lock was lost. A loss also `cancels` the block."""
-    holder = LockHolder(client, path, ttl_s)
+    """Hold a lock for the block, and raise LockLost after it if the lock was lost. A loss also `cancels` the block.
+
+    The node gets `wait_s` to answer, or `patience_s` if that is longer.
+    """
+    holder = LockHolder(client, path, ttl_s, events)
+    wait_s = math.inf if wait_s is None else wait_s
     reason = "it could not be renewed in time"
 
     async def keep() -> None:
@@ -209,7 +254,8 @@ async def locked(
             block.cancel()
 
     try:
-        await holder.acquire(math.inf if wait_s is None else wait_s)
+        with time_limit(max(wait_s, patience_s)):
+            await holder.acquire(wait_s)
         async with background_tasks() as tasks:
             with anyio.CancelScope() as block:
                 tasks.start_soon(keep)
