@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any, Final
 
@@ -65,6 +66,18 @@ async def review(link: CommandSession, path: Path, value: Any) -> list[str]:
             return await _agent_mistakes(link.client, path)
         except KvError:
             pass
+    return []
+
+
+async def breakage(link: CommandSession, path: Path, value: Any) -> list[str]:
+    """Return the mistakes by which a new value below ``agent`` would stop something that works, as far as is known."""
+    kinds = {entry.name: entry for entry in installed(AGENTS)}
+    if len(path) < 3 or path[1] not in kinds:
+        return []
+    with anyio.move_on_after(link.timeout_s), suppress(KvError, ImportError):
+        agent = kinds[str(path[1])].load()()
+        own, tree = await _configuration(link.client, Path(path[:3]), agent.reads)
+        return list(agent.breakage(path, value, own, tree))
     return []
 
 
@@ -135,11 +148,17 @@ async def _agent_mistakes(client: Client, path: Path) -> list[str]:
         agent = entries[name].load()()
     except ImportError:
         return lines  # the agent runs on a machine that has its libraries
+    own, tree = await _configuration(client, root, agent.reads)
+    return [*lines, *agent.review(path, own, tree)] if path in own else lines
+
+
+async def _configuration(client: Client, root: Path, reads: Iterable[str]) -> tuple[dict[Path, Any], dict[Path, Any]]:
+    """Read an agent's own entries, and those that match its patterns."""
     own = await _values(client, root, None)
     tree: dict[Path, Any] = {}
-    for pattern in agent.reads:
+    for pattern in reads:
         tree |= await _values(client, ROOT, Pattern(pattern))
-    return [*lines, *agent.review(path, own, tree)] if path in own else lines
+    return own, tree
 
 
 async def _values(client: Client, top: Path, pattern: Pattern | None) -> dict[Path, Any]:

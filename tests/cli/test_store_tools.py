@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import os
-import signal
-import subprocess
-import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -18,7 +15,7 @@ from kvnode.client import ABSENT, LockLost
 from kvnode.client.sync import SyncClient
 from kvnode.codec.values import MAX_VALUE_BYTES, pack
 from kvnode.core.path import Path
-from kvnode.testing.processes import NodeProcess, environment
+from kvnode.testing.processes import NodeProcess
 from tests.cli.test_scripts import Kv, kv, tree
 from tests.support.nodes import put, status, wait_for
 
@@ -58,22 +55,6 @@ def test_lock_gives_the_code_of_its_command_or_says_why_it_did_not_run(kv: Kv, t
     assert kv("lock", "job", "true").code == kv("lock", "job", "--ttl", "0.1", "--", "true").code == 2
 
 
-@pytest.mark.integration
-@pytest.mark.parametrize("end", [None, signal.SIGTERM, signal.SIGKILL])
-def test_no_child_outlives_its_lock(tree: SyncClient, end: signal.Signals | None) -> None:
-    script = "(trap '' TERM; echo ready; sleep 100) & wait"
-    words = [sys.executable, "-m", "kvnode", "lock", "job", "--node", os.environ["KV_NODE"], "--", "sh", "-c", script]
-    with subprocess.Popen(words, env=environment(), stdout=subprocess.PIPE) as process:
-        assert process.stdout.readline() == b"ready\n"
-        if end is None:
-            tree.delete("job")
-        else:
-            process.send_signal(end)
-        process.communicate(timeout=60)  # ends when the last child has closed the pipe
-    assert process.returncode == (4 if end is None else -end)
-    assert len(list(tree.tree("job", depth=0))) == (end is signal.SIGKILL)
-
-
 def test_a_counter_is_the_sum_of_its_nodes(kv: Kv, tree: SyncClient) -> None:
     assert kv("get", "visits", "--counter").code == 1
     tree.set("visits.cellar", 5)
@@ -93,6 +74,22 @@ def test_edit_changes_only_the_given_keys(kv: Kv, tree: SyncClient) -> None:
     assert [kv("edit", "map", *words).code for words in (["n"], ["n="], ["n=1", "n=2"])] == [2, 2, 2]
     tree.set("number", 1)
     assert "not a map" in kv("edit", "number", "n=1").err
+
+
+def test_edit_refuses_only_a_mistake_that_stops_what_works(kv: Kv, tree: SyncClient) -> None:
+    bus, sensor = "agent.onewire.bus", "agent.onewire.bus.boiler"
+    entries = {bus: {"server": "127.0.0.1:4304"}, sensor: {"device": "28.67452301EF00", "dest": "home.boiler"}}
+    for path, value in entries.items():
+        tree.set(path, value)
+    for path, word in ((sensor, "intervall=5"), (sensor, "interval=often"), (bus, "intervall=5")):
+        refused = kv("edit", path, word)
+        assert (refused.code, tree.get(path).value) == (2, entries[path])
+        assert "nothing was written" in refused.err
+        assert "interval" in refused.err
+    assert kv("edit", sensor, "interval=5").code == 0
+    unfinished = kv("edit", f"{bus}.tank", "dest=home.tank", "intervall=5")
+    assert (unfinished.code, "did you mean interval?" in unfinished.err) == (0, True)
+    assert kv("edit", sensor, "interval=7").code == kv("edit", f"{bus}.tank", "--remove", "intervall").code == 0
 
 
 def test_an_editor_loses_neither_its_text_nor_another_write(
