@@ -47,6 +47,7 @@ from kvnode.node.upkeep.clock_watch import CLOCK, ClockWatch
 from kvnode.node.upkeep.error_records import Troubles
 from kvnode.node.upkeep.history_sweep import keep_swept
 from kvnode.node.upkeep.leases import keep_leases
+from kvnode.node.upkeep.memory_watch import watch_memory
 from kvnode.node.upkeep.partitions import keep_partitions
 from kvnode.node.upkeep.retired import tell_when_retired
 from kvnode.node.upkeep.scrubber import Scrubber
@@ -59,7 +60,7 @@ from kvnode.store.base import Store
 from kvnode.transport.address import Address, parse_address
 from kvnode.transport.base import Listener
 from kvnode.transport.by_kind import TransportByKind
-from kvnode.transport.tasks import first_in
+from kvnode.transport.tasks import background_tasks, first_in
 
 from .clock import NodeClock
 from .descriptors import have_descriptors
@@ -336,7 +337,9 @@ async def run_node(
                 identity=identity,
                 clock=clock,
             )
-            await node.run(stop or anyio.Event(), ready, restart)
+            async with background_tasks() as tasks:
+                tasks.start_soon(watch_memory, node.driver)
+                await node.run(stop or anyio.Event(), ready, restart)
     finally:
         recent.detach()
 

@@ -26,7 +26,7 @@ from kvnode.security.identity import Identity, IdentityError
 from kvnode.store.base import Store, StoreError, StoreReadOnly
 from kvnode.store.memory import MemoryStore
 from kvnode.store.sqlite import FILE_NAME
-from kvnode.store.wal_store import WalStore
+from kvnode.store.wal_store import WalStore, log_bytes_within
 from kvnode.transport.address import Address
 from kvnode.transport.base import Listener, ListenFailed
 from kvnode.transport.tcp import TcpTransport
@@ -81,7 +81,8 @@ def _check_new_view(replica: Replica) -> None:
 @asynccontextmanager
 async def opened(config: NodeConfig, clock: Clock = SYSTEM) -> AsyncIterator[tuple[Store, Replica]]:
     """Open the store, and yield it with the replica loaded from it. Raises StartError."""
-    store: Store = MemoryStore() if config.data_dir is None else WalStore(config.data_dir)
+    log_bytes = log_bytes_within(config.limits.max_memory_bytes)
+    store: Store = MemoryStore() if config.data_dir is None else WalStore(config.data_dir, log_bytes=log_bytes)
     try:
         try:
             replica = await anyio.to_thread.run_sync(load_replica, config, store, NodeClock(clock).now())

@@ -48,6 +48,16 @@ BRIEF_BYTES: Final = 1 << 16
 _NOTHING: Final = Batch([])
 
 
+def log_bytes_within(memory_bytes: int) -> int:
+    """Return the minimum size of a segment for a process with this memory limit, or with none if it is 0.
+
+    A merge holds its whole segment in memory, so a segment's limit is at most 1/64 of the process's.
+    """
+    if not memory_bytes:
+        return LOG_BYTES
+    return min(max(memory_bytes // (64 * LONGEST), BRIEF_BYTES), LOG_BYTES)
+
+
 def bound_of(log_bytes: int, snapshot_bytes: int) -> int:
     """Return the size limit of a segment.
 

@@ -1,28 +1,43 @@
 """Refuses clients' new values when the node is near its memory limit.
 
-The last tenth is left for what is never refused: peers' changes, deletes, and entries below ``@``.
+The last tenth is left for what is never refused: peers' changes, deletes, entries below ``@``, and a few locks.
 
 Python rarely returns the memory of small objects to the system, so the resident size does not fall after a delete.
-Room that the tree has given up since its largest size therefore counts as free.
+Room that the tree has given up since its largest size therefore counts as free. So does memory that is out of all
+proportion to the tree, which lets an emptied store take values again, whatever has made the process grow.
 """
 
 from __future__ import annotations
 
+import math
 import mmap
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from kvnode.codec.values import unpack
 from kvnode.core.effects import Change
+from kvnode.core.path import Path
 from kvnode.core.state import State
 from kvnode.core.system import SYSTEM
 
 from .validation import RequestError
 
 NEAR: Final = 0.9
+RELIEVED: Final = 0.85
+"""Unless its tree shrinks, a full node stays full down to this share, since its size wavers as it writes to disk."""
+HIGHEST: Final = 0.95
+"""The share that a large write may reach on its way to the disk."""
 ENTRY_BYTES: Final = 250
 """The approximate memory of an entry besides its body."""
 SMALL_BYTES: Final = 16
 """A value of up to this size, such as any number, may replace a smaller one."""
+COPIES: Final = 4
+"""How often a value is in memory on its way to the disk."""
+MOST_PER_TREE_BYTE: Final = 10
+"""The most memory that counts as used for each byte of the tree, beyond the size of the empty process."""
+MAX_LOCKS: Final = 256
+"""The number of paths at which locks can be taken while values are refused."""
+LOCK_BYTES: Final = 512
 
 
 def resident_bytes() -> int:
@@ -41,35 +56,73 @@ class MemoryLimit:
         self._state: Final = state
         self._most_bytes: Final = most_bytes
         self._resident: Final = resident
-        self._largest_tree = 0
-        self._resident_then = 0
+        self._largest_tree = self._tree_bytes()
+        self._resident_then = resident()
+        self._empty_bytes: Final = self._resident_then - self._largest_tree
+        self._full_tree = math.inf
+        """The size of the tree at which the node has become full."""
+        self._locks: Final[set[Path]] = set()
+        """The locks that were let through since the last time there was room."""
 
     def check(self, changes: Sequence[Change]) -> None:
         """Raise RequestError if these changes need memory that the node does not have."""
-        refusal = self.refusal()
-        if refusal is not None and any(map(self._needs_room, changes)):
+        size = sum(len(change.value) for change in changes if change.value is not None)
+        refusal = self.refusal(size)
+        if refusal is None:
+            self._locks.clear()
+        elif any(map(self._needs_room, changes)) and not self._admit_lock(changes):
             raise RequestError("memory_full", f"{refusal}; delete values, or raise limits.max_memory_bytes")
 
-    def refusal(self) -> str | None:
-        """Return why new values are refused, or None if they are not."""
+    def refusal(self, new_bytes: int = 0) -> str | None:
+        """Return why new values of this size are refused, or None if they are not."""
         used = self._used_bytes()
-        if used < NEAR * self._most_bytes:
-            return None
-        share = f"{used >> 20} of its {self._most_bytes >> 20} MiB"
-        return f"the node {self._state.name} uses {share} of memory, and takes no new values"
+        share = f"the node {self._state.name} uses {used >> 20} of its {self._most_bytes >> 20} MiB of memory"
+        tree = self._tree_bytes()
+        threshold = RELIEVED if tree >= self._full_tree else NEAR
+        if used >= threshold * self._most_bytes:
+            self._full_tree = min(self._full_tree, tree)
+            return f"{share}, and takes no new values"
+        self._full_tree = math.inf
+        if used + COPIES * new_bytes >= HIGHEST * self._most_bytes:
+            return f"{share}, and has no room for {new_bytes >> 10} KiB at once"
+        return None
+
+    def note_change(self) -> None:
+        """Record the tree's size if it is the largest so far. Peers change it too."""
+        tree = self._tree_bytes()
+        if tree > self._largest_tree:
+            self._largest_tree = tree
+            self._resident_then = self._resident()
+
+    def _tree_bytes(self) -> int:
+        return self._state.body_bytes + ENTRY_BYTES * len(self._state.tree)
 
     def _used_bytes(self) -> int:
-        tree = self._state.body_bytes + ENTRY_BYTES * len(self._state.tree)
-        resident = self._resident()
-        if tree >= self._largest_tree:
-            self._largest_tree = tree
-            self._resident_then = resident
+        tree, resident = self._tree_bytes(), self._resident()
         given_up = self._largest_tree - tree
         returned = max(self._resident_then - resident, 0)
-        return max(resident - max(given_up - returned, 0), tree)
+        used = resident - max(given_up - returned, 0)
+        plausible = self._empty_bytes + MOST_PER_TREE_BYTE * tree
+        return max(min(used, plausible), tree)
+
+    def _admit_lock(self, changes: Sequence[Change]) -> bool:
+        """Return True for the write that takes a lock, so that a clean-up job can start."""
+        claim, *others = changes
+        if claim.ttl_ms is None or any(other.path != (*claim.path, "token") for other in others):
+            return False
+        if sum(len(change.value or b"") for change in changes) > LOCK_BYTES or not _is_claim(claim.value):
+            return False
+        if len(self._locks) < MAX_LOCKS:
+            self._locks.add(claim.path)
+        return claim.path in self._locks
 
     def _needs_room(self, change: Change) -> bool:
         if change.value is None or change.path[:1] == (SYSTEM,):
             return False
         sizes = [len(v.details.value) for v in self._state.tree.at(change.path) if not v.is_tombstone]
         return not sizes or len(change.value) > max(*sizes, SMALL_BYTES)
+
+
+def _is_claim(packed: bytes | None) -> bool:
+    value = None if packed is None else unpack(packed)
+    return isinstance(value, dict) and value.keys() >= {"token", "session", "holder"}

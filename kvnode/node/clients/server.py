@@ -121,6 +121,8 @@ class ClientServer(Shared):
                 self.stale(key)
 
     def _notify(self, changes: Sequence[Notify]) -> None:
+        if self.memory is not None:
+            self.memory.note_change()
         watches = self.watches
         if len(watches):
             for change in changes:

@@ -26,6 +26,7 @@ from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, Stopping
 
 from .clock_watch import CLOCK
+from .memory_watch import LOW_MEMORY
 
 STORE_FAILED: Final = "store_failed"
 STORE_HANGS: Final = "store_hangs"
@@ -35,6 +36,7 @@ SHOWN: Final[Mapping[str, Severity]] = {
     STORE_HANGS: Severity.ERROR,  # a busy card can hang for seconds, which must not ring a phone at once
     STORE_DOUBT: Severity.WARNING,
     CLOCK: Severity.WARNING,
+    LOW_MEMORY: Severity.WARNING,
     HOST_DOWN: Severity.ERROR,
     CATCHING_UP: Severity.WARNING,
     BAD_LINK: Severity.WARNING,

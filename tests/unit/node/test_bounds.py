@@ -199,3 +199,38 @@ async def test_near_its_memory_limit_a_node_refuses_only_new_values_of_clients()
         assert (await kv.status())["memory_full"]
         await kv.delete("cam")
         await kv.set("new", 1)  # although the process has not shrunk
+
+
+async def test_a_full_node_gives_out_a_bounded_number_of_locks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvnode.node.clients.memory_limit.MAX_LOCKS", 2)
+    async with served_client() as (node, kv):
+        node.clients.memory = MemoryLimit(node.replica.state, 10_000_000, resident=lambda: 9_500_000)
+        for path in ("locks.a", "locks.b", "locks.a"):
+            async with kv.lock(path) as lock:
+                assert lock.is_held
+        with pytest.raises(Refused, match="max_memory_bytes"):
+            await kv.lock("locks.c").__aenter__()
+        with pytest.raises(Refused, match="max_memory_bytes"):
+            await kv.set("locks.a", "another lease", ttl=10)
+
+
+async def test_a_store_that_peers_have_filled_and_emptied_takes_writes_again() -> None:
+    network, resident = MemoryTransport(), 1_000_000
+    async with served_client(network=network) as (node, kv), running_node(ServedNode("b"), network, seeds=["a"]) as b:
+        node.clients.memory = MemoryLimit(node.replica.state, 10_000_000, resident=lambda: resident)
+        await b.set("cam", PICTURE)
+        await node.until("cam", PICTURE)
+        resident = 12_000_000
+        with pytest.raises(Refused, match="takes no new values"):
+            await kv.set("new", 1)
+        await b.set("cam", 0)
+        await node.until("cam", 0)
+        await kv.set("new", 1)
+
+
+async def test_a_write_too_large_for_the_remaining_memory_is_refused() -> None:
+    async with served_client() as (node, kv):
+        node.clients.memory = MemoryLimit(node.replica.state, 10_000_000, resident=lambda: 8_000_000)
+        with pytest.raises(Refused, match="no room for 976 KiB at once"):
+            await kv.set("cam", PICTURE)
+        await kv.set("new", 1)

@@ -1,0 +1,44 @@
+"""A real node stays below its memory limit, also when it is filled a second time."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from kvnode.client import Put, Refused, sync
+from kvnode.testing.processes import NodeProcess
+
+LIMIT = 128 << 20
+
+
+def fill(kv, size, at_once):
+    for count in range(0, LIMIT // size, at_once):
+        try:
+            kv.batch([Put(f"data.k{count + n}", os.urandom(size)) for n in range(at_once)], timeout=60)
+        except Refused as error:
+            if error.code != "memory_full":
+                raise
+            return count
+    pytest.fail("nothing was refused")
+
+
+@pytest.mark.integration
+@pytest.mark.cold_start
+@pytest.mark.parametrize(
+    ("size", "at_once"),
+    [
+        (8_000, 20),
+        *(pytest.param(*case, marks=pytest.mark.proof) for case in ((20, 500), (8_000, 900), (1_000_000, 1))),
+    ],
+)
+def test_the_limit_holds_and_a_locked_job_makes_room(tmp_path, size, at_once):
+    with NodeProcess("a", tmp_path, args=["--limits-max-memory-bytes", str(LIMIT)]) as node:
+        with sync.connect(node.address) as kv:
+            first = fill(kv, size, at_once)
+            with kv.lock("locks.clean"):
+                node.kv("delete", "data", "--recursive", "--yes", "--timeout", "50")
+            assert fill(kv, size, at_once) > first / 2
+        peak_kib = Path(f"/proc/{node.pid}/status").read_text().partition("VmHWM:")[2].split()[0]
+    assert int(peak_kib) << 10 < LIMIT
