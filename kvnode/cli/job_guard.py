@@ -171,7 +171,8 @@ def _signals() -> int:
 
 def _guard(kv: socket.socket, grace_s: float, command: list[str]) -> list[tuple[str, int]]:
     """Run the command while the lock is held, and return the answer for kv."""
-    lease, signals = _Lease(kv), _signals()
+    lease = _Lease(kv)
+    signals = _signals()
     if not lease.is_held():
         return [(LAPSED, 0)]
     try:
@@ -185,7 +186,7 @@ def _guard(kv: socket.socket, grace_s: float, command: list[str]) -> list[tuple[
                 has_lapsed = True
                 break
             sleep_s = min(max(lease.held_until - now(), 0), _LONGEST_SLEEP_S)
-            ready, _, _ = select.select([kv, signals], [], [], sleep_s)
+            ready, _, _ = select.select([kv.fileno(), signals], [], [], sleep_s)
             if signals in ready and set(os.read(signals, 4096)) != {signal.SIGCHLD}:
                 break
     finally:

@@ -201,11 +201,11 @@ class Membership:
             fields = []
         if auth.mechanism == "password" and len(fields) == 2:
             login = await self._logins.check(fields[0], fields[1], address)
-            found = self.user(fields[0])._replace(login=login) if login else _WRONG_LOGIN
-            return found if self.still_admits(found) else _WRONG_LOGIN  # the set may have changed meanwhile
+            user = self.user(fields[0])._replace(login=login) if login else _WRONG_LOGIN
+            return user if self.still_admits(user) else _WRONG_LOGIN  # the set may have changed meanwhile
         if auth.mechanism == "as" and len(fields) == 1 and self._may_act_as(caller, fields[0]):
-            found = self.user(fields[0])
-            return found._replace(proxy=None if caller.node else caller.user) if found.is_known else _WRONG_LOGIN
+            user = self.user(fields[0])
+            return user._replace(proxy=None if caller.node else caller.user) if user.is_known else _WRONG_LOGIN
         return _WRONG_LOGIN
 
     def still_admits(self, caller: Caller) -> bool:

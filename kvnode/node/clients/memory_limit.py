@@ -98,7 +98,8 @@ class MemoryLimit:
         return self._state.body_bytes + ENTRY_BYTES * len(self._state.tree)
 
     def _used_bytes(self) -> int:
-        tree, resident = self._tree_bytes(), self._resident()
+        tree = self._tree_bytes()
+        resident = self._resident()
         given_up = self._largest_tree - tree
         returned = max(self._resident_then - resident, 0)
         used = resident - max(given_up - returned, 0)
