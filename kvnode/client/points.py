@@ -27,7 +27,7 @@ from kvnode.data.sources import ACTION, SOURCES, STATUS, Source
 from .entries import Entries
 from .errors import KvError, NotFound, Refused, refused
 from .items import Change, Del, Reading, Uptodate
-from .time_limits import time_left
+from .time_limits import SHORTEST_S, time_left
 
 GRACE_S: Final = 2.0
 """The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
@@ -204,7 +204,8 @@ def command_path(path: Path, source: Source | None) -> Path:
 async def outcomes(client: Entries, points: Points, dots: Mapping[Path, Dot], wait_s: float) -> dict[Path, Result]:
     """Wait up to `wait_s` for the results of commands, given by the path of their point. Updates `points`."""
     waiting = _Waiting(points, dots)
-    with anyio.move_on_after(time_left(wait_s)) as limit:
+    one_look_s = min(wait_s, SHORTEST_S)  # if the write has used up the time, the result may be there already
+    with anyio.move_on_after(max(time_left(wait_s), one_look_s)) as limit:
         if wait_s > 0 and waiting.open():
             async with client.follow(waiting.patterns(), events=False) as stream:
                 grace_ends, deadline = anyio.current_time() + waiting.grace_s(), limit.deadline
