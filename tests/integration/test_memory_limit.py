@@ -14,13 +14,19 @@ LIMIT = 128 << 20
 
 
 def fill(kv, size, at_once):
-    for count in range(0, LIMIT // size, at_once):
+    """Write until the node takes no more, in smaller batches once it has no room for large ones."""
+    count = 0
+    while count * size < LIMIT:
         try:
             kv.batch([Put(f"data.k{count + n}", os.urandom(size)) for n in range(at_once)], timeout=60)
         except Refused as error:
             if error.code != "memory_full":
                 raise
-            return count
+            if at_once == 1 or "at once" not in error.message:
+                return count
+            at_once //= 2
+        else:
+            count += at_once
     pytest.fail("nothing was refused")
 
 

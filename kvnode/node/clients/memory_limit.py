@@ -36,6 +36,8 @@ SMALL_BYTES: Final = 16
 """A value of up to this size, such as any number, may replace a smaller one."""
 COPIES: Final = 4
 """How often a value is in memory on its way to the disk."""
+LARGE_BYTES: Final = 1 << 20
+"""The buffers of a larger write do not fit into the gaps that deleted values have left."""
 MOST_PER_TREE_BYTE: Final = 10
 """The most memory that counts as used for each byte of the tree, beyond the size of the empty process."""
 MAX_LOCKS: Final = 256
@@ -86,7 +88,8 @@ class MemoryLimit:
             self._full_tree = min(self._full_tree, tree)
             return f"{share}, and takes no new values"
         self._full_tree = math.inf
-        if used + COPIES * new_bytes >= HIGHEST * self._most_bytes:
+        taken = max(used, self._resident()) if new_bytes > LARGE_BYTES else used
+        if taken + COPIES * new_bytes >= HIGHEST * self._most_bytes:
             return f"{share}, and has no room for {new_bytes >> 10} KiB at once"
         return None
 
