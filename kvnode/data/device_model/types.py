@@ -31,6 +31,8 @@ _FURNITURE: Final = re.compile(
 )
 _NOT_A_DOOR: Final = re.compile(r"\b(door (window )?sensor|window opener)\b")
 _BLIND: Final = re.compile(r"\b(blind|shutter|curtain|shade|awning)s?\b|roll?laden|rollo|jalousie|vorhang|markise")
+_WAY_THROUGH: Final = re.compile(r"(?<!shutter )\bdoors?\b|\w*t(ü|ue)r\w*")
+"""A blind is named after the door that it shades. A shutter door is a gate."""
 _VALVE: Final = re.compile(r"\b(valve|irrigation|watering|water timer|sprinkler)\b|ventil\b|bewässerung")
 _PLUG: Final = re.compile(r"\b(plug|socket|outlet|power (strip|point)|receptacle)s?\b|steckdose|stecker")
 _PLAIN_PRESS: Final = re.compile(r"(single|toggle|click|press|_on)(_[a-z0-9]+)?$")
@@ -157,6 +159,8 @@ def type_of(group: Group, main: Point | None, stated: str | None, names: Names) 
         return Typed(types[modelled], main)
     if announced is not None:
         return Typed(announced, main)
+    if plain == "cover":
+        names = _without_shaded_door(names)
     named = next(filter(None, (_type_in(name, plain) for name in names.own)), None)
     return Typed(types[named or plain], main, is_guess=named is not None)
 
@@ -187,6 +191,14 @@ def _type_in(words: str, plain: str) -> str | None:
     return "plug" if plain == "switch" and _PLUG.search(words) else None
 
 
+def _without_shaded_door(names: Names) -> Names:
+    """Drop the words for a door from the names of a cover, if one of them calls it a blind."""
+    if not any(_BLIND.search(name) for name in names.own):
+        return names
+    own = tuple(_WAY_THROUGH.sub("", name) for name in names.own)
+    return names._replace(own=own, place=_WAY_THROUGH.sub("", names.place))
+
+
 def _names_a_door(words: str, plain: str) -> bool:
     words = _NOT_A_DOOR.sub("", words)
     if plain == "cover":
@@ -194,6 +206,11 @@ def _names_a_door(words: str, plain: str) -> bool:
     *before, rest = _AT_A_DOOR.split(words)
     is_accessory = bool(before) and not _OPENER.search(rest)
     return bool(_DOOR.search(words)) and not is_accessory
+
+
+def types_called(word: str) -> set[str]:
+    """Return the names of the types that a word of a rule stands for, such as ``blinds``."""
+    return {type.name for type in device_types().values() if word == type.name or word in type.words}
 
 
 def opening_of(device: Device) -> str | None:
@@ -213,15 +230,19 @@ def surely_lets_in(controls: Iterable[Point]) -> bool:
 
 def may_let_in(controls: Sequence[Point], names: Names) -> bool:
     """Return True if the names suggest that a control opens a door. Buses such as KNX do not say what they move."""
+    is_cover = any(point.kind_name in ("cover", "move") for point in controls)
     for point in controls:
         if point.kind_name not in ("switch", "button", "cover", "move"):
             continue
         if _class_of(point) in ("scene", *device_types()["cover"].classes):
             return False
         plain = "cover" if point.kind_name in ("cover", "move") else "switch"
-        place = names.place if plain == "cover" else ""
         own = words_of(*point.path) if point is not controls[0] else ""
-        if any(_names_a_door(f"{place} {words}", plain) for words in (*names.own, names.model, own)):
+        called = names._replace(own=(*names.own, own))
+        if is_cover:
+            called = _without_shaded_door(called)
+        place = called.place if plain == "cover" else ""
+        if any(_names_a_door(f"{place} {words}", plain) for words in (*called.own, names.model)):
             return True
     return False
 

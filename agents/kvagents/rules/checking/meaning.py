@@ -51,6 +51,7 @@ def meaning_of(rule: Rule) -> Iterator[str]:
             yield f"{key} {seconds:g} s"
     for key, steps in (("compute" if rule.computes else "do", rule.do), ("else", rule.otherwise)):
         yield from (f"{key}: {line}" for line in sequence(steps))
+    yield from rule.left_out
     yield from map(str, rule.orders)
 
 

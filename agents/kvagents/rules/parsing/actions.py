@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -29,6 +29,8 @@ ENDLESS_S: Final = 3650 * 86_400.0
 """The time limit of a wait that has none."""
 _COMPUTED: Final = re.compile(r"\{\{(?P<amount>.{1,1024}?)\}\} *(?P<unit>[a-z]+)", re.DOTALL)
 _WAIT: Final = re.compile(rf"(?:(?P<limit>{_COMPUTED.pattern}|[^']{{1,50}}?) or )?until (?P<test>.+)", re.DOTALL)
+_SHUT: Final = {"lock": True, "move": True, "cover": 0}
+"""The value that locks or closes, by kind."""
 _SWITCHES: Final = ("light", "fan")
 """The kinds that turn a device on and off."""
 
@@ -212,7 +214,7 @@ class Actions:
                 names.note(self._key, main)
             return [names.catalogue.point(path if is_device else main)]
         selection = names.select(self._key, name)
-        points = list(filter(names.catalogue.takes_states, selection.points))
+        points = self._without_ways_in(name, filter(names.catalogue.takes_states, selection.points), value)
         kinds = sorted({point.kind_name or "no kind" for point in points})
         if not points:
             names.report(self._key, f"{name} matches no value that can be set", UNMATCHED)
@@ -220,6 +222,17 @@ class Actions:
             example = f"{kinds[0]} in {selection.pattern.prefix}"
             names.report(self._key, f"{name} matches several kinds ({', '.join(kinds)}): name one, as in {example}")
             return []
+        return points
+
+    def _without_ways_in(self, text: str, selected: Iterable[Point], value: Any) -> list[Point]:
+        """Leave out the ways into the house that `value` may open, unless the selection asks for them."""
+        points = []
+        for point in selected:
+            way_in = self._names.catalogue.way_in_beside(text, point)
+            if way_in is None or _shuts(point, value):
+                points.append(point)
+            else:
+                self._names.left_out[f"{text} leaves out {point.path}: {way_in.name} is a way into the house"] = None
         return points
 
     def _set(self, point: Point, value: Any) -> Iterator[Write]:
@@ -268,3 +281,13 @@ class Actions:
         is_action = point.source is not None and point.source.accepts == ACTION
         device, habits = self._names.catalogue.place(point)
         return Write(point.path, command, value, device, habits, is_action, Domain.for_writing(point))
+
+
+def _shuts(point: Point, value: Any) -> bool:
+    """Return True for a literal that locks or closes."""
+    if point.kind_name not in _SHUT:
+        return False
+    try:
+        return bool(Domain.of(point).fit(value) == _SHUT[point.kind_name])
+    except Misfit:
+        return False

@@ -20,10 +20,12 @@ from kvnode.data._channels import CHANNELS
 from kvnode.data.about import ABOUT, HELPERS
 from kvnode.data.applied import RECORD, hashes_in, provided_in
 from kvnode.data.device_model import Device, Devices, find_devices
-from kvnode.data.device_model.doors import TRIGGER
+from kvnode.data.device_model.doors import DOOR, TRIGGER
 from kvnode.data.device_model.functions import FUNCTIONS
+from kvnode.data.device_model.lookup import shown_part
 from kvnode.data.device_model.roles import role_of
-from kvnode.data.kinds import device_types, kind
+from kvnode.data.device_model.types import types_called, words_of
+from kvnode.data.kinds import device_types, kind, kinds
 from kvnode.data.points import Point, Points
 from kvnode.data.sources import ACTION, SOURCES
 from kvnode.data.text.spelling import did_you_mean
@@ -196,6 +198,13 @@ class Catalogue:
         is_from_page = path.is_below(HELPERS) and not self.point(path).is_event  # release 0.5 noted no first value
         return is_from_page or "initial" in about
 
+    def is_helper(self, path: Path) -> bool:
+        """Return True for a state that no agent provides, also after it has been deleted."""
+        point = self.point(path)
+        if self._index.is_declared(path) or point.is_event:
+            return False
+        return path in self or path.is_below(HELPERS) or self.is_deleted(path)
+
     def exists(self, path: Path) -> bool:
         """Return True for a point, for the path that takes its commands, and for a listed value."""
         return path in self or path in self._commands or self.is_listed(path)
@@ -221,7 +230,10 @@ class Catalogue:
         return below
 
     def select(self, text: str) -> Selection:
-        """Resolve a pattern, or ``KIND in PLACE``, where PLACE is a path, a pattern or an area. Raises ValueError."""
+        """Resolve a pattern, or ``KIND in PLACE``. Raises ValueError.
+
+        KIND may also be a type of device. PLACE is a path, a pattern or an area.
+        """
         found = _KIND_IN_PLACE.fullmatch(text)
         pattern = Pattern(text if found is None else f"{found['place']}.#")
         points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
@@ -232,15 +244,42 @@ class Catalogue:
             points = [part.point for device in in_room for part in device.parts]
             points.sort(key=lambda point: point.path.key)
             pattern = pattern_of(points) if points else pattern
-        wanted = kind(found["kind"])
-        chosen = {point.path: point for point in points if point.kind is wanted or self._stands_for(point, wanted.name)}
+        word = found["kind"]
+        if not types_called(word):
+            kind(word)
+        chosen = {point.path: point for point in points if self._is_called(point, word)}
         devices = (device for device in in_room if any(part.path in chosen for part in device.parts))
         return Selection(pattern, tuple(chosen.values()), is_open=False, in_room=tuple(devices))
 
-    def _stands_for(self, point: Point, kind: str) -> bool:
-        """Return True for a switch that a person has declared to be a light or a fan."""
-        device = self._devices.owner(point.path) if point.kind_name == "switch" and kind in FUNCTIONS else None
-        return device is not None and device.type.name == kind and device.parts[0].path == point.path
+    def _is_called(self, point: Point, word: str) -> bool:
+        """Return True for a value of the kind `word`, and for the main part of a device of that type."""
+        if point.kind_name == word:
+            return True
+        device = self._devices.owner(point.path)
+        if device is None or device.type.name not in types_called(word):
+            return False
+        if word in kinds():  # a switch that a person has declared to be a light or a fan
+            return word in FUNCTIONS and point.kind_name == "switch" and device.parts[0].path == point.path
+        shown = shown_part(device)
+        return shown is not None and shown.path == point.path
+
+    def way_in_beside(self, text: str, point: Point) -> Device | None:
+        """Return the way into the house that a selected point would move, unless the selection asks for it.
+
+        It asks by its type, as in ``lock in home`` or ``home.gates.+``, or by lying within that one device.
+        """
+        device = self._devices.owner(point.path)
+        if device is None or point.kind_name in ("light", *_LAMP_PARTS):
+            return None
+        found = _KIND_IN_PLACE.fullmatch(text)
+        top = Pattern(text if found is None else f"{found['place']}.#").prefix
+        words = words_of(text if found is None else found["kind"]).split()
+        asked = {name for word in words for name in types_called(word)}
+        for moved in (device, *self._devices.members_of(device)):
+            sort = "lock" if "lock" in (moved.type.name, point.kind_name) else DOOR
+            if moved.is_entrance and sort not in asked and not Path(top).is_below(device.path):
+                return moved
+        return None
 
     def label(self, point: Point) -> str:
         """Name a point in a message: by its own name, its device's, or its path."""

@@ -103,13 +103,14 @@ class _Reader:
             weeks=self._names.weeks(),
             recent=self._names.recent,
             found=frozenset(self._names.found),
-            helpers=self._names.helpers(),
+            left_out=tuple(self._names.left_out),
             problems=tuple(self._names.problems),
             warnings=tuple(self._names.warnings),
             written=self._config.written.get(self._path),
             undeclared=self._names.undeclared,
             unused_names=self._names.unused(),
         )
+        rule = replace(rule, helpers=self._names.helpers(rule))
         if is_safety:
             self._check_safety(rule)
         self._check_place(rule)

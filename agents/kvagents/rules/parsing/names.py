@@ -26,6 +26,7 @@ from kvagents.rules.parsing.rule import (
     UNANSWERED,
     Aggregate,
     Found,
+    Rule,
 )
 from kvnode.core.path import Path
 from kvnode.data._times_of_day import time_text
@@ -67,6 +68,8 @@ class Names:
         self.warnings: Final[list[Problem]] = []
         self.undeclared: Final[dict[Path, str]] = {}
         self.found: Final[set[Found]] = set()
+        self.left_out: Final[dict[str, None]] = {}
+        """A sentence for each value that a selection does not set."""
         self._mentioned: Final[set[str]] = set()
         self.answers: list[str | None] = []
         """The actions of the messages that have been read so far. A computed one is None."""
@@ -117,10 +120,16 @@ class Names:
         paths = (one for one in (*self.inputs.values(), *self.when.values()) if isinstance(one, Path))
         return {path: self.domain(path) for path in paths if self.catalogue.point(path).kind_name == WEEK}
 
-    def helpers(self) -> tuple[Path, ...]:
-        """Return the helpers among the inputs that were made with a value."""
+    def helpers(self, rule: Rule) -> tuple[Path, ...]:
+        """Return the helpers that must have a value: those that were made with one, and those that ``if`` needs."""
+        condition = rule.only_if
+        tested = set() if condition is None or condition.is_tolerant else set(map(self.inputs.get, condition.used))
+        tested -= {*rule.when.values(), *(write.path for write in rule.writes)}
+        catalogue = self.catalogue
         paths = (path for path in self.inputs.values() if isinstance(path, Path))
-        return tuple(filter(self.catalogue.has_first_value, paths))
+        return tuple(
+            path for path in paths if catalogue.has_first_value(path) or (path in tested and catalogue.is_helper(path))
+        )
 
     def is_known(self, name: str) -> bool:
         """Return True if a name without dots is in ``use``, or is a declared point or a device of ``in``."""

@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 from kvnode.core.path import Path
 from kvnode.data.device_model import Device, Part
 from kvnode.data.device_model.lookup import shown_part
-from kvnode.data.device_model.types import opening_of
-from kvnode.data.kinds import device_types, kinds
+from kvnode.data.device_model.types import opening_of, types_called
+from kvnode.data.kinds import kinds
 from kvnode.data.text.spelling import did_you_mean
 
 HOME: Final = "home"
@@ -89,7 +89,7 @@ class Room:
         return f"{devices[0].path} has no {part}{did_you_mean(part, parts) or f'; it has {listed(parts)}'}"
 
     def _by_type(self, name: str) -> list[Match]:
-        types = {type.name for type in device_types().values() if name == type.name or name in type.words}
+        types = types_called(name)
         # A blind that is a way into the house opens only for its own name.
         devices = (one for one in self._devices if one.type.name in types and one.is_entrance <= one.type.is_entrance)
         matches = _wholes(list(devices))

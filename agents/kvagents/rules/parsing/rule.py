@@ -264,7 +264,9 @@ class Rule:
     """The names of those inputs that stand for a function of a value's past."""
     found: frozenset[Found] = frozenset()
     helpers: tuple[Path, ...] = ()
-    """Those of its inputs that have a value from the day on which they are made."""
+    """Those of its inputs that no agent provides, and without which it cannot decide."""
+    left_out: tuple[str, ...] = ()
+    """A sentence for each way into the house that its selections leave alone."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
     warnings: tuple[Problem, ...] = field(default=(), compare=False)
