@@ -52,13 +52,13 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
 @command("apply", examples=("kv apply house", "kv apply house --yes --force", "kv apply house --invite cellar"))
 @folder_argument
 @yes_option
-@click.option("--force", is_flag=True, help="Also overwrite entries that were changed outside the files.")
+@click.option("--force", is_flag=True, help="Let the files win over edits that were made outside them.")
 @click.option("--invite", metavar="HOST", help="Then write the file HOST.invitation for a new host of the house.")
 async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invite: str | None = None) -> None:
     """Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
 
     Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
-    the files, as on the page, are kept. If an entry was changed in both places, nothing is applied.
+    the files, as on the page, are kept. If an attribute was changed in both places, nothing is applied.
     """
     from kvhouse.host import agreeing
     from kvhouse.planning import applying

@@ -21,7 +21,7 @@ from kvagents.framework.toolbox.moved_in import UNCONNECTED
 from kvhouse.files.compiling import House
 from kvhouse.files.errors import Invalid
 from kvhouse.files.placing import hosts_of
-from kvhouse.planning.device_checks import device_warnings, index_of
+from kvhouse.planning.device_checks import device_warnings, index_of, unit_problems
 from kvhouse.planning.options import check_options
 from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
@@ -117,6 +117,8 @@ def check(
         for use, hint in found.awaited([*house.values, *described, *declared]):
             doubts.append(lacks(use, f" so far{hint or '; that is right if its device is still to be found'}"))
     problems += [*_shared_buses(house, found), *_across_rules(entries, found), *_units(house, found)]
+    for problem in unit_problems(entries, found):
+        (doubts if problem.is_warning else problems).append(problem)
     errors, warnings = check_options(house), list[str]()
     for problem in problems:
         where = house.place_of(problem.path, problem.key)

@@ -1,4 +1,4 @@
-"""Warns of doors and groups that cannot work as their annotations suggest. Pure."""
+"""Finds the units, doors and groups that cannot work as their annotations suggest. Pure."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from kvnode.core.path import Path
 from kvnode.data.about import ABOUT, About
 from kvnode.data.device_model import Device, Devices, find_devices
 from kvnode.data.device_model.doors import DOOR
-from kvnode.data.points import Points
+from kvnode.data.points import Points, describe
 from kvnode.data.sources import ACTION, SOURCES, Source
+from kvnode.data.units import conversion
 
 
 def index_of(entries: Mapping[Path, Any], survey: Survey) -> Points:
@@ -26,6 +27,24 @@ def index_of(entries: Mapping[Path, Any], survey: Survey) -> Points:
         if path.is_below(ABOUT):
             points.take(path, value)
     return points
+
+
+def unit_problems(entries: Mapping[Path, Any], survey: Survey) -> Iterator[Problem]:
+    """Check the annotations that give another unit to the value of an agent."""
+    for path, source in survey.points.items():
+        if source.unit is None or ABOUT / path not in entries:
+            continue
+        about = About.from_value(entries[ABOUT / path])
+        point = describe(path, source, about)
+        wanted = about.unit or (point.kind.unit if about.kind and point.kind else None)
+        if wanted is None or wanted == point.unit:
+            continue
+        if conversion(point.unit, wanted) is None:
+            message = f"{source.agent} gives this value in {point.unit}, which cannot be converted to {wanted}"
+            yield Problem(ABOUT / path, message, "unit" if about.unit else "kind")
+        elif about.unit:
+            message = f"only pages show it in {wanted}: a number without a unit, as in a rule, still means {point.unit}"
+            yield Problem(ABOUT / path, message, "unit", is_warning=True)
 
 
 def device_warnings(entries: Mapping[Path, Any], survey: Survey) -> Iterator[Problem]:

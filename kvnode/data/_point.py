@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
 from kvnode.core.path import Path
@@ -12,7 +12,7 @@ from .about import About
 from .kinds import Kind, kinds
 from .outcomes import unmarked
 from .sources import Source
-from .units import unit_in_force
+from .units import conversion, is_known_unit, unit_in_force
 
 Limits = tuple[float | None, float | None]
 _NO_ABOUT: Final = About()
@@ -35,6 +35,12 @@ class Point:
     def kind_name(self) -> str | None:
         """The name of its kind, even one that this version does not know."""
         return self.about.kind or (self.source.kind if self.source else None)
+
+    @property
+    def shown_unit(self) -> str | None:
+        """The unit that its owner has chosen for it, if it is that of the stored value or can be converted to it."""
+        is_fit = self.about.unit == self.unit or conversion(self.unit, self.about.unit) is not None
+        return self.about.unit if is_fit else None
 
     @property
     def command(self) -> Path | None:
@@ -73,9 +79,14 @@ class Point:
 
 
 def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types: Iterable[Limits] = ()) -> Point:
-    """Join a source with a user's annotations, which take precedence, and with the limits of matching types."""
+    """Join a source with a user's annotations, which take precedence, and with the limits of matching types.
+
+    Only its agent can say in which unit a value is stored. Another unit in an annotation is the one to show it in.
+    """
     kind = kinds().get(about.kind or (source.kind if source else None) or "")
-    unit = unit_in_force(kind.unit if kind else None, about.unit or (source.unit if source else None))
+    unit = _unit_of(kind, source, about)
+    if to_stored := conversion(about.unit, unit):
+        about = replace(about, min=to_stored(about.min), max=to_stored(about.max), step=None)
     limits = [*types, (about.min, about.max)]
     if source is not None:
         limits.append((source.min, source.max))
@@ -84,6 +95,17 @@ def describe(path: Path, source: Source | None, about: About = _NO_ABOUT, types:
     low = max((low for low, _ in limits if low is not None), default=None)
     high = min((high for _, high in limits if high is not None), default=None)
     return Point(path, source, about, kind, unit, low, high)
+
+
+def _unit_of(kind: Kind | None, source: Source | None, about: About) -> str | None:
+    """Return the unit in which a value is stored. An annotation may correct a spelling such as ``degC``."""
+    stored = source.unit if source else None
+    if about.kind and stored is not None and is_known_unit(stored):
+        return stored
+    usual = kind.unit if kind else None
+    if stored is None or (not is_known_unit(stored) and usual is not None):
+        return unit_in_force(usual, about.unit)
+    return unit_in_force(usual, stored)
 
 
 class Descriptions(Protocol):

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, Final
 
+from .kinds import kinds
+
 _FAMILIES: Final[tuple[dict[str, float], ...]] = (
     {"mW": 1e-3, "W": 1, "kW": 1e3, "MW": 1e6},
     {"Wh": 1, "kWh": 1e3, "MWh": 1e6, "MJ": 1e6 / 3600, "GJ": 1e9 / 3600},
@@ -40,6 +42,12 @@ def conversion(old: str | None, new: str | None) -> Convert | None:
     factor, before, after = family[old] / family[new], _ZERO.get(old, 0), _ZERO.get(new, 0)
     # Twelve digits drop the rounding noise, which would spoil compression.
     return lambda value: float(f"{(value - before) * factor + after:.12g}") if type(value) in (int, float) else value
+
+
+@lru_cache(256)
+def is_known_unit(unit: str) -> bool:
+    """Return True for a unit that is spelled as the conversions and the kinds spell it."""
+    return any(unit in family for family in _FAMILIES) or any(unit == kind.unit for kind in kinds().values())
 
 
 def unit_in_force(of_kind: str | None, given: str | None) -> str | None:

@@ -172,7 +172,7 @@ function failingStores() {
 
 /** Edits that are missing from the files of the house. They are shown where one edits. */
 function drift() {
-  if (!drifted.length || ["", "rooms", "energy", "heat", "logbook"].includes(place.name)) return nothing;
+  if (!drifted.length || place.name !== "setup") return nothing;
   const more = drifted.length > LISTED ? ` ${t("and {count} more", { count: drifted.length - LISTED })}` : "";
   return html`<p class="notice offline" role="status">
     ${t("This house is kept in files, and these entries now differ from them. To write them there, run kv export:")}<span class="mono">${drifted.slice(0, LISTED).join(", ")}${more}</span>
