@@ -1001,6 +1001,10 @@ components:
         login: {type: boolean, description: Whether a login is still needed.}
         user: {type: [string, "null"]}
         node: {type: [string, "null"]}
+        locale:
+          type: [object, "null"]
+          description: The household's locale, or null if it has not chosen one. Absent while the node is away.
+          properties: {tag: {type: string}, fahrenheit: {type: boolean}, twelve_hours: {type: boolean}}
         zone: {type: string, description: "The house's time zone, if the user may read it."}
         may: {type: array, items: {enum: [read, write]}}
         rules: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: Absent if everything is allowed.}

@@ -10,15 +10,17 @@ from typing import Any, Final
 
 from kvhouse.editing.renaming import Edit, edited, items_in
 from kvhouse.files.compiling import DEFAULT_NAME, LABELS, MISSING, House
-from kvhouse.files.folder import Item
+from kvhouse.files.folder import IN_LOCALE, Item
 from kvhouse.files.model import Host
 from kvhouse.files.placing import HOUSE_RULES
 from kvhouse.host.agreeing import options_in
 from kvhouse.host.hosts import Options
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data._locale import LOCALE
 from kvnode.data.about import ABOUT
 from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yaml_text import located_nodes
 from kvnode.data.text.yamlout import to_flow
 
 _OF_THE_VALUE: Final = ("kind", "unit")
@@ -28,9 +30,12 @@ def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: Hou
     """Return the sections for entries that no file has, and for the plain `values` that they need."""
     sections: dict[str, dict[str, Any]] = {"agents": {}, "values": {}, "rules": {}, "entries": {}}
     sections["values"] = {str(path): value for path, value in values.items()}
+    lines = []
     for path in sorted(entries, key=lambda path: path.key):
         value = entries[path]
-        if path.is_below(HOUSE_RULES) and path != HOUSE_RULES and isinstance(value, dict):
+        if path == LOCALE:
+            lines.append(f"{IN_LOCALE}: {_flow(value)}")
+        elif path.is_below(HOUSE_RULES) and path != HOUSE_RULES and isinstance(value, dict):
             sections["rules"][str(Path(path[3:]))] = value
         elif path[0] == "agent" and len(path) > 2 and isinstance(value, dict):
             sections["agents"][str(path[1] if path[2:] == (DEFAULT_NAME,) else Path(path[1:]))] = value
@@ -38,7 +43,6 @@ def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: Hou
             sections["values"][str(Path(path[2:]))] = value
         else:
             sections["entries"][str(path)] = value
-    lines = []
     for name, items in sections.items():
         lines += [f"{name}:", *(f"  {_flow(key)}: {_flow(item)}" for key, item in items.items())] if items else []
     return "".join(f"{line}\n" for line in lines)
@@ -88,11 +92,18 @@ def written_back(house: House, texts: Mapping[str, str], edits: Mapping[Path, An
     changed = {}
     for file in {file for file, _, _ in items}:
         text, found = texts[file], list[Edit]()
-        for section, key, node in items_in(text):
+        for section, key, node in (*_settings_in(text), *items_in(text)):
             if (own := items.get((file, key.start_mark.line + 1, key.value))) is not None:
                 found += _edits(text, section, key, node, own[0].value, own[1])
         changed[file] = edited(text, sorted(found))
     return changed
+
+
+def _settings_in(text: str) -> Iterator[tuple[Any, Any, Any]]:
+    """Yield the top map of a file, with each of its keys and that key's value."""
+    for root in located_nodes(text):
+        if root.id == "mapping":
+            yield from ((root, key, node) for key, node in root.value)
 
 
 def _patched(written: Any, before: Any, after: Any) -> Any:

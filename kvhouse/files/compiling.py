@@ -19,7 +19,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.files.errors import Invalid, Where
-from kvhouse.files.folder import ADDRESS, BACKUP, ON_TRIAL, ZONE, Item, Sections
+from kvhouse.files.folder import ADDRESS, BACKUP, IN_LOCALE, ON_TRIAL, ZONE, Item, Sections
 from kvhouse.files.model import Host as Host
 from kvhouse.files.model import House as House
 from kvhouse.files.model import Origin
@@ -27,6 +27,7 @@ from kvhouse.files.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data._lead import PREFERRED
+from kvnode.data._locale import EXPECTED, LOCALE, Locale
 from kvnode.data._trial import TRIAL
 from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
@@ -131,6 +132,7 @@ class _Compiler:
         self._each("hosts", self._host)
         if not self._problems:
             self._add_zone()
+            self._add_locale()
             self._add_address()
             self._add_backup()
             self._add_trial()
@@ -270,6 +272,16 @@ class _Compiler:
             host.agents = dict.fromkeys(self._house.agents) | host.agents
             return
         self._problems.extend(place_agents(self._house))
+
+    def _add_locale(self) -> None:
+        item = self._sections.settings.get(IN_LOCALE)
+        if item is None:
+            return
+        if (locale := Locale.from_value(item.value)) is None:
+            self._problems.append(item.where.says(EXPECTED))
+        else:
+            self._house.entries[LOCALE] = locale.tag
+            self._house.origins[LOCALE] = Origin(item)
 
     def _add_address(self) -> None:
         item = self._sections.settings.get(ADDRESS)

@@ -20,7 +20,8 @@ ZONE: Final = "zone"
 ADDRESS: Final = "address"
 BACKUP: Final = "backup"
 ON_TRIAL: Final = "trial"
-SETTINGS: Final = (ZONE, ADDRESS, BACKUP, ON_TRIAL)
+IN_LOCALE: Final = "locale"
+SETTINGS: Final = (ZONE, IN_LOCALE, ADDRESS, BACKUP, ON_TRIAL)
 SECRETS: Final = "secrets.yaml"
 _SUFFIXES: Final = (".yaml", ".yml")
 

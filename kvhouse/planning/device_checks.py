@@ -53,15 +53,26 @@ def device_warnings(entries: Mapping[Path, Any], survey: Survey) -> Iterator[Pro
     abouts = {path: about for path, about in abouts.items() if about.members or about.type == DOOR}
     if not abouts:
         return
-    devices = find_devices(index_of(entries, survey))
+    points = index_of(entries, survey)
+    devices = find_devices(points)
     for path, about in abouts.items():
         device = devices.get(path) or devices.owner(path)
         if about.type == DOOR:
             for message in _door_warnings(device, about, devices, survey):
                 yield Problem(ABOUT / path, message)
-        if device is not None and about.members and (reason := _why_indivisible(device, devices, survey)):
+        if (group := points.group(path)) is not None and not _adopters(path, survey):
+            for member in group.left_out:
+                if points.is_point(member) or not _adopters(member, survey):
+                    yield Problem(ABOUT / path, _why_left_out(member, points), "members")
+        elif device is not None and about.members and (reason := _why_indivisible(device, devices, survey)):
             message = f"a command to this group also switches a member that is held, because {reason}"
             yield Problem(ABOUT / path, message, "members")
+
+
+def _why_left_out(member: Path, points: Points) -> str:
+    if not points.is_point(member):
+        return f"nothing provides the member {member}{path_hint(member, set(points.sources))}"
+    return f"the group leaves out {member}, which does not take the same commands as its first member"
 
 
 def _door_warnings(door: Device | None, about: About, devices: Devices, survey: Survey) -> Iterator[str]:

@@ -51,6 +51,16 @@ async def command_point(
         raise not_carried_out(asked, result, Exit.REFUSED)
 
 
+async def command_members(link: CommandSession, out: Output, group: Path, value: Any, ttl: float | None) -> None:
+    """Command the members of a group that no bus has. Raises CliError unless the command is carried out."""
+    result = await link.client.command(group, value, timeout=link.timeout_s, ttl=ttl)
+    asked = f"{group} = {short_value(value)}"
+    if result.is_carried_out or not out.human:
+        out.one({"path": str(group)} | result.row(), lambda: f"{asked}  ({result})")
+    if not result.is_carried_out:
+        raise not_carried_out(asked, result, Exit.REFUSED)
+
+
 def not_carried_out(subject: str, result: Result, code: Exit) -> CliError:
     """Build the error for a command that has not been carried out. `code` applies if that is final."""
     if result.is_open:

@@ -12,6 +12,7 @@ from kvnode.client import KvError
 from kvnode.core.history import Keep
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.policy import KINDS, Policy
+from kvnode.data._locale import EXPECTED, LOCALE, Locale
 from kvnode.data.about import About
 from kvnode.data.kinds import kind
 from kvnode.data.sources import STATUS
@@ -71,6 +72,10 @@ async def review(link: CommandSession, path: Path, value: Any) -> list[str]:
 def system_mistakes(path: Path, value: Any) -> Iterator[str]:
     """Yield the mistakes in an entry below ``@``."""
     subtree = str(path[1]) if len(path) > 1 else ""
+    if path == LOCALE:
+        if Locale.from_value(value) is None:
+            yield f"{path} is ignored: {EXPECTED}"
+        return
     if subtree not in KEYS:
         if subtree not in _OTHERS and not _is_declared(subtree):
             yield f"nothing reads @.{subtree}{did_you_mean(subtree, (*KEYS, 'types'))}"

@@ -28,6 +28,7 @@ from kvnode.codec.client_messages import (
 )
 from kvnode.codec.framing import FrameDecoder, frame
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT, About
 from kvnode.data.quality import AgentStatus, judge
 from kvnode.data.sources import SOURCES, STATUS, Source, Withdrawn, agent_path
 from kvnode.data.text.value_text import to_data
@@ -106,6 +107,9 @@ def _trusted(node: str, path: Path) -> Reading | None:
         reading = get(path)
         if source is None and path[:1] != ("@",):  # any row raises MsgspecError: the path may stand for a device
             _ask(connection, Tree(next(numbers), SOURCES / path, None, 2, 1, keys=True), Done)
+            about = get(ABOUT / path)
+            if about is not None and About.from_value(about.value).members:
+                return None  # a group has the value of its members
     status = None if reported is None else AgentStatus.from_value(reported.value)
     if reading is None or reading.expired or (status is not None and status.down is None):
         return None  # the last is an agent of release 0.2, whose error records count too

@@ -1,4 +1,4 @@
-"""Reads what texts for people need: the house's time zone, and its names."""
+"""Reads what texts for people need: the house's time zone and locale, and its names."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from kvnode.core.path import Path
+from kvnode.data._locale import LOCALE, Locale
 from kvnode.data._wording import Wording
 from kvnode.data.about import ABOUT
 from kvnode.data.applied import RECORD
@@ -30,6 +31,12 @@ async def house_zone(client: Client) -> tzinfo | None:
         async with client.tree(_AGENTS, depth=2) as rows:
             return next(filter(None, [_zone_in(row.value) async for row in rows]), None)
     return None
+
+
+async def house_locale(client: Client) -> Locale | None:
+    """Return the household's locale, or None if it has not chosen one."""
+    entry = await visible(client, LOCALE)
+    return Locale.from_value(entry and entry.value)
 
 
 def _zone_in(entry: Any) -> tzinfo | None:

@@ -43,7 +43,7 @@ from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
 from .locks import TTL_S, Lock, locked
 from .mirror import LiveMirror
-from .points import PointState, command_path, fitted, load_commanded, outcomes, read_point
+from .points import PointState, command_group, command_path, fitted, group_writes, load_commanded, outcomes, read_point
 from .posted import PostedBatch
 from .saved_watch import SavedWatch
 from .session import LinkChanges, Session
@@ -407,6 +407,8 @@ class Client:
         :meth:`set`.
         """
         points, where = await load_commanded(self, path_of(path), value)
+        if (writes := group_writes(points, where, value, ttl)) is not None:
+            return await command_group(self, points, writes, timeout, author)
         value = fitted(points, where, value)
         written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
         return (await outcomes(self, points, {where: written.dot}, timeout))[where]

@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import Any
 
 from kvnode.core.path import Path
+from kvnode.data._groups import result_of_all
 from kvnode.data.holds import HOLDS, MANUAL, MAX_HOLD_S, Decision, Intent, Mark, SafetyHold
 from kvnode.data.outcomes import COMMANDS, Outcome, Result, unmarked
 from kvnode.data.points import Points
@@ -22,8 +23,10 @@ from .entries import Entries
 from .errors import Refused, refused
 from .items import Del
 from .points import (
+    command_group,
     command_path,
     fitted,
+    group_writes,
     load_commanded,
     load_points,
     load_subtree,
@@ -58,9 +61,15 @@ async def hold(client: Entries, path: Path, value: Any, seconds: float, wait_s: 
     if not 0 < seconds <= MAX_HOLD_S:
         raise refused("bad_request", f"a hold lasts from 1 s to {MAX_HOLD_S // 86_400} days")
     points, path = await load_commanded(client, path, value)
+    author = Mark(Intent.HOLD, hold_s=math.ceil(seconds)).on(author)
+    if (writes := group_writes(points, path, value)) is not None:
+        writes.pop(path, None)
+        for member in writes:
+            _holdable_command_path(points, member)
+        return await command_group(client, points, writes, wait_s, author)
     src = _holdable_command_path(points, path)
     value = fitted(points, path, value)
-    written = await client.set(src, value, author=Mark(Intent.HOLD, hold_s=math.ceil(seconds)).on(author))
+    written = await client.set(src, value, author=author)
     return (await outcomes(client, points, {path: written.dot}, wait_s))[path]
 
 
@@ -70,6 +79,8 @@ async def release(client: Entries, path: Path, wait_s: float, author: str) -> Re
         present = [Del(mode) for mode in modes if await visible(client, mode) is not None]
         await client.batch(present, author=author)
     points, path = await load_commanded(client, path)
+    if (group := points.group(path)) is not None and group.points:
+        return result_of_all({member: await release(client, member, wait_s, author) for member in group.paths})
     source = points.sources.get(path)
     if modes and (source is None or source.accepts is None):
         return Result(Outcome.DONE)

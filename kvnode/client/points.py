@@ -6,12 +6,15 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import anyio
+import msgspec
 
 from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot
+from kvnode.data._groups import Group, Member, reading_of, result_of_all
+from kvnode.data._with_groups import WithGroups
 from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
 from kvnode.data.device_model.doors import POSITION, RELAY_KINDS, names_an_end
@@ -26,7 +29,9 @@ from kvnode.data.sources import ACTION, SOURCES, STATUS, Source
 
 from .entries import Entries
 from .errors import KvError, NotFound, Refused, refused
-from .items import Change, Del, Reading, Uptodate
+from .items import Change, Del, Put, Reading, Uptodate
+
+R = TypeVar("R", bound=Reading)
 
 GRACE_S: Final = 2.0
 """The wait for an agent to contradict a likely outcome: a lost device may be back, and a lease's renewal may fail."""
@@ -77,7 +82,13 @@ async def load_subtree(client: Entries, points: Points, top: Path, depth: int | 
 
 async def load_points(client: Entries, paths: Iterable[Path]) -> Points:
     """Return an index that can judge the values at these paths."""
-    points, loaded = Points(), set[Path]()
+    points = Points()
+    await _load_needs(client, points, paths)
+    return points
+
+
+async def _load_needs(client: Entries, points: Points, paths: Iterable[Path]) -> None:
+    loaded = set[Path]()
     for path in paths:
         if path[:1] == ("@",):
             continue
@@ -89,7 +100,6 @@ async def load_points(client: Entries, paths: Iterable[Path]) -> Points:
                 await load_subtree(client, points, entry)
             elif (reading := await visible(client, entry)) is not None:
                 points.take(entry, reading.value)
-    return points
 
 
 async def _load_device(client: Entries, points: Points, path: Path) -> None:
@@ -100,6 +110,70 @@ async def _load_device(client: Entries, points: Points, path: Path) -> None:
     top = path.parent if is_part else path
     await load_subtree(client, points, SOURCES / top, _DEVICE_DEPTH)
     await load_subtree(client, points, ABOUT / top, _DEVICE_DEPTH)
+    if points.group(path) is not None:
+        await _load_members(client, points, top if top in points.abouts and points.abouts[top].members else path)
+        group = points.group(path)
+        await _load_needs(client, points, group.paths if group else ())
+
+
+async def _load_members(client: Entries, points: Points, group: Path) -> None:
+    """Add the entries that describe the members of a group, and of the groups within it."""
+    seen = [group]
+    for member in seen:  # the list grows meanwhile
+        await load_subtree(client, points, SOURCES / member, _DEVICE_DEPTH)
+        await load_subtree(client, points, ABOUT / member, _DEVICE_DEPTH)
+        about = points.abouts.get(member)
+        seen += [inner for inner in dict.fromkeys(about.members if about else ()) if inner not in seen]
+
+
+async def read_group(client: Entries, path: Path) -> PointState | None:
+    """Return the state of a group that no bus has, or None for any other path. It has its newest member's version."""
+    points = await load_points(client, [path])
+    await _load_device(client, points, path)
+    group = points.group(path)
+    if group is None or not group.points:
+        return None
+    readings = {member: await visible(client, member) for member in group.paths}
+    reading, verdict = group_reading(points, group, path, readings, SYSTEM.now())
+    return PointState(WithGroups(points).point(path), reading, verdict)
+
+
+def group_reading(
+    points: Points, group: Group, path: Path, readings: Mapping[Path, R | None], now: datetime
+) -> tuple[R | None, Verdict]:
+    """Combine the readings of a group's members. Pure."""
+    members = {}
+    for member, reading in readings.items():
+        members[member] = Member(None if reading is None else reading.value, points.judge(member, reading, now))
+    value, verdict = reading_of(group, members)
+    if value is None:
+        return None, verdict
+    newest = max((reading for reading in readings.values() if reading is not None), key=lambda one: one.time)
+    return msgspec.structs.replace(newest, path=path, value=value, conflict=False, others=()), verdict
+
+
+def group_writes(points: Points, path: Path, value: Any, ttl: float | None = None) -> dict[Path, Put] | None:
+    """Return the commands for the members of a group, by point, or None for any other path. Raises Refused."""
+    group = points.group(path)
+    if group is None:
+        return None
+    if not group.points:
+        raise refused("read_only", f"{path} is a group, and none of its members can be set")
+    ttl_ms = None if ttl is None else round(ttl * 1000)
+    also_stored = [path] if points.is_point(path) else []  # rules may wait for a helper that lists members
+    return {
+        member: Put(command_path(member, points.sources.get(member)), fitted(points, member, value), ttl_ms=ttl_ms)
+        for member in (*group.paths, *also_stored)
+    }
+
+
+async def command_group(
+    client: Entries, points: Points, writes: Mapping[Path, Put], wait_s: float, author: str | None = None
+) -> Result:
+    """Send all of :func:`group_writes` or none, and wait for their outcomes."""
+    written = await client.batch(writes.values(), author=author)
+    dots = {member: one.dot for member, one in zip(writes, written, strict=True)}
+    return result_of_all(await outcomes(client, points, dots, wait_s))
 
 
 async def main_part(client: Entries, path: Path) -> Path:
@@ -162,6 +236,8 @@ async def read_point(client: Entries, path: Path) -> PointState:
         if (meant := await main_part(client, path)) != path:
             return await read_point(client, meant)
     points = await load_points(client, [path])
+    if path not in points.sources and (of_group := await read_group(client, path)) is not None:
+        return of_group
     await load_subtree(client, points, ABOUT / path, 0)
     await load_subtree(client, points, TYPES)
     point, now = points.point(path), SYSTEM.now()

@@ -30,6 +30,8 @@ class Point:
     unit: str | None = None
     min: float | None = None
     max: float | None = None
+    is_group: bool = False
+    """True for a group that no bus has. Its value and its commands are those of its members."""
 
     @property
     def kind_name(self) -> str | None:

@@ -11,7 +11,7 @@ The record's own message follows as a detail. Sentences are templates, so that p
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, tzinfo
 from enum import StrEnum
@@ -21,6 +21,7 @@ from typing import Any, Final, NamedTuple
 from kvnode.core.path import Path, PathError
 
 from ._channels import CHANNELS
+from ._locale import Locale
 from .device_model import Device, Devices, find_devices
 from .device_model.naming import readable
 from .errors import ErrorRecord
@@ -28,6 +29,8 @@ from .hosts import HOST_DOWN
 from .points import Points
 
 MOST_NAMED: Final = 3
+IS_OVER: Final = "The problem with {name} is over."
+_ENGLISH: Final = Locale()
 _RULES: Final = ("agent", "rules")
 _OF_HOSTS: Final = ("node", "host", "house", "address")
 _SILENCE: Final = ("offline", "silent", "no_answer", "timeout", "unreachable", "gateway", "broker")
@@ -90,16 +93,24 @@ class Explanation(NamedTuple):
     page: str
     subject: str = ""
 
-    def text(self, record: ErrorRecord, now: datetime, zone: tzinfo | None) -> str:
+    def text(
+        self,
+        record: ErrorRecord,
+        now: datetime,
+        zone: tzinfo | None,
+        *,
+        locale: Locale = _ENGLISH,
+        translate: Callable[[str], str] = str,
+    ) -> str:
         """Say what is wrong and what to try, or that it is over. Without a headline, the text is empty."""
         if self.headline is None:
             return ""
         if not record.is_open:
-            return f"The problem with {self.names['name']} is over."
+            return translate(IS_OVER).format(**self.names)
         since = record.opened.astimezone(zone)
         is_today = since.date() == now.astimezone(zone).date()
-        time = f"{since:%H:%M}" if is_today else f"{since.day} {since:%b, %H:%M}"
-        return f"{self.headline.format(time=time, **self.names)} {ADVICE[self.headline]}"
+        time = locale.time_text(since, with_date=not is_today)
+        return f"{translate(self.headline).format(time=time, **self.names)} {translate(ADVICE[self.headline])}"
 
     def row(self) -> dict[str, Any]:
         """Return it for a page, which fills in the names and the time."""

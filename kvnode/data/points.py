@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.text.spelling import did_you_mean
 
+from ._groups import Group, group_of
 from ._point import Limits as Limits
 from ._point import Point as Point
 from ._point import describe as describe
@@ -37,6 +38,7 @@ TYPES: Final = Path(("@", "types"))
 SUBTREES: Final = (SOURCES, ABOUT, STATUS, ERRORS)
 """The entries that meaning and quality depend on. Limits also depend on ``@.types``, outcomes on ``@.commands``."""
 
+_PARTS_OF_GROUPS: Final = ("brightness", "colour_temp", "position", "tilt", "stop")
 _NO_ABOUT: Final = About()
 _LIGHT_EFFECTS: Final = ("effect", "fade")
 
@@ -99,6 +101,25 @@ class Points:
     def point(self, path: Path) -> Point:
         """Describe the value at `path`."""
         return describe(path, self.sources.get(path), self.abouts.get(path, _NO_ABOUT), self.limits(path))
+
+    def group(self, path: Path) -> Group | None:
+        """Return the group at a path, or its part such as ``brightness``, unless an agent provides it."""
+        top, part = path, ()
+        if path and not self._is_group(path) and path[-1] in _PARTS_OF_GROUPS:
+            top, part = path.parent, path[-1:]
+        if not self._is_group(top):
+            return None
+        singles = []
+        seen = [top]
+        for member in seen:  # the list grows meanwhile
+            if self._is_group(member):
+                seen += [inner for inner in dict.fromkeys(self.abouts[member].members) if inner not in seen]
+            else:
+                singles.append(self.main_of(member / part))
+        return group_of([self.point(single) for single in dict.fromkeys(singles)])
+
+    def _is_group(self, path: Path) -> bool:
+        return bool(self.abouts.get(path, _NO_ABOUT).members) and not self._lookup.is_provided(path)
 
     def limits(self, path: Path) -> list[Limits]:
         """Return the limits of the types that apply to `path`."""

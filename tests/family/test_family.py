@@ -101,6 +101,15 @@ def test_the_family_and_its_phones(hosts: int) -> None:
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.proof
+@pytest.mark.parametrize(
+    "story", [pytest.param(name, marks=IN_THE_FAMILYS_HOUSE) for name in ("what_things_are", "units_and_language")]
+)
+def test_the_family_says_it_once(story: str) -> None:
+    done = live(1, story)
+    assert done.returncode == 0, done.stderr
+
+
 def test_a_new_house_has_no_error(real_house: RealHouse) -> None:
     """A rule reports a missing input only after a while, so the files also run for five minutes of virtual time."""
 

@@ -27,6 +27,7 @@ from kvagents.framework import (
     read_output,
     read_path,
 )
+from kvagents.framework.planning.convert import from_celsius
 from kvagents.knx.datapoints import Datapoint, address_number, address_pattern, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.kinds import device_types, kind
@@ -64,6 +65,7 @@ STATE: Final = "_state"
 EVENT: Final = Path(("home", "knx", "event"))
 SEND: Final = Path(("home", "knx", "send"))
 """The paths of the events that report a telegram, and that ask for one."""
+CELSIUS_TYPES: Final = ("9.001", "14.068")
 BUTTON_TYPES: Final = ("1", "2", "3", "17", "18")
 """Main types that buttons send: switching, forcing, dimming steps and scenes."""
 SCENE_TYPES: Final = ("17", "18")
@@ -269,6 +271,9 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
     output = read_output(config, path, is_action=is_action, takes_text=main_type not in ("1", "5"))
     if input is None and output is None:
         raise AttributeProblem("address", "an address needs dest or src")
+    if datapoint.number in CELSIUS_TYPES:
+        input = input and replace(input, converter=from_celsius(input.converter, input.unit))
+        output = output and replace(output, converter=from_celsius(output.converter, output.unit))
     device = _device_of(config, path)
     if input is not None:
         filter = input.filter

@@ -42,6 +42,7 @@ from kvagents.notify.answers import Answers
 from kvagents.notify.config import Channel, Ntfy, PushService, read_channel
 from kvagents.notify.delivery import deliver
 from kvagents.notify.inbox_only import fill_inbox
+from kvagents.notify.language import read_language
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
 from kvagents.notify.outbox import Outbox, Parcel, memory
 from kvagents.notify.questions import Questions, entry_for
@@ -61,6 +62,8 @@ CHECK_S: Final = 10.0
 """How often the clock is checked for errors that have lasted, and for the end of quiet hours."""
 SETTLE_S: Final = 0.2
 """The pause between two idle rounds, so that a flood of events causes few writes."""
+LANGUAGE_S: Final = 1.0
+"""A message waits this long for a node that hangs, and then goes in the language that was last known."""
 NAMES_S: Final = 5.0
 """An error is sent without the names of its devices if reading them takes longer."""
 MAX_REMEMBERED: Final = 2_000
@@ -281,13 +284,16 @@ class _Sender:
         if not self._loading:
             troubles = self._troubles.current(now)
             if self._has_date():
+                await self._learn_language()
                 self._outbox.greet(troubles, now)
             is_clock_sure = SYSTEM.doubt() is None and SYSTEM.steady() >= self._clock_sure_at
             parcel = self._outbox.next(troubles, now, is_clock_sure=is_clock_sure)
             self._save()
             may_send = wait_s <= 0 and not self._link.is_offline
-            if parcel is not None and may_send and parcel.items[0].key is not None:
-                parcel = self._outbox.next(await self._worded(troubles, now), now, is_clock_sure=is_clock_sure)
+            if parcel is not None and may_send:
+                await self._learn_language()
+                worded = troubles if parcel.items[0].key is None else await self._worded(troubles, now)
+                parcel = self._outbox.next(worded, now, is_clock_sure=is_clock_sure)
             if parcel is not None and may_send:
                 with anyio.CancelScope() as self._delivery:
                     await self._send(parcel)
@@ -303,6 +309,10 @@ class _Sender:
         with anyio.move_on_after(wait_s if 0 < wait_s < CHECK_S else CHECK_S):
             await self._wake.wait()
 
+    async def _learn_language(self) -> None:
+        with anyio.move_on_after(LANGUAGE_S):
+            self._outbox.language = await read_language(self._link.kv, self._outbox.language)
+
     async def _worded(self, troubles: dict[str, Trouble], now: datetime) -> dict[str, Trouble]:
         """Add the names that people know. They are read only now, so a large house costs no lasting memory."""
         kv = self._link.kv
@@ -310,7 +320,8 @@ class _Sender:
             with anyio.move_on_after(NAMES_S), suppress(KvError):
                 wording = await read_wording(kv)
                 zone = await house_zone(kv) or self._channel.place.local(now).tzinfo
-                return {key: trouble.worded(wording, now, zone) for key, trouble in troubles.items()}
+                language = self._outbox.language
+                return {key: trouble.worded(wording, now, zone, language) for key, trouble in troubles.items()}
         return troubles
 
     async def _deliver(self, message: Notification) -> int | None:
@@ -379,6 +390,8 @@ class _Sender:
             self._link.works(self._link.path)
 
     async def _test(self, arguments: Mapping[str, Any]) -> AsyncIterator[bool]:
-        await self._deliver(Notification(self._link.wall(), f"The channel {Path(self._link.path[2:])} works.", "Test"))
+        await self._learn_language()
+        text = self._outbox.language.text("The channel {name} works.", name=Path(self._link.path[2:]))
+        await self._deliver(Notification(self._link.wall(), text, "Test"))
         self._works()
         yield True

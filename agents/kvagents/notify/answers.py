@@ -13,6 +13,7 @@ from kvagents.framework.toolbox.inbox import Answer, Button
 from kvagents.framework.toolbox.inbox_writes import Closed, answer_question
 from kvagents.notify import ntfy, telegram
 from kvagents.notify.config import Ntfy, PushService
+from kvagents.notify.language import Language, read_language
 from kvagents.notify.message import Notification
 from kvagents.notify.phone_address import server_for_phones
 from kvagents.notify.questions import Questions
@@ -128,8 +129,15 @@ class Answers:
         try:
             await self._store(entry, button, by, "Telegram")
         except Closed as closed:
-            return closed.message
+            return await self._notice(closed)
         return button.title
+
+    async def _notice(self, closed: Closed) -> str:
+        """Say in the household's language why an answer does not count."""
+        language = await read_language(self._link.kv, Language())
+        if closed.answered_by is None:
+            return language.template(closed.message)
+        return language.text("{name} has answered already.", name=closed.answered_by)
 
     async def _press_in_ntfy(self, token: str, is_live: bool = False) -> Notification | None:
         """Store a press, and return its confirmation. Old ones, which the server repeats, get none."""
@@ -144,7 +152,7 @@ class Answers:
         except Closed as closed:
             if not is_live:
                 return None
-            outcome = closed.message
+            outcome = await self._notice(closed)
         self._confirmed.append(token)
         return Notification(self._link.wall(), f"{outcome}\n{question[:QUOTED_CHARS]}")
 

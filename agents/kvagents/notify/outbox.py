@@ -16,10 +16,11 @@ import msgspec
 
 from kvagents.framework.toolbox.memory import Entry, Memory, greatest, least
 from kvagents.notify.config import Channel
+from kvagents.notify.language import Language
 from kvagents.notify.message import PRIORITIES, Notification, shortened
 from kvagents.notify.troubles import Trouble
+from kvnode.data._locale import Locale
 from kvnode.data.errors import Severity
-from kvnode.data.text.plural import counted
 
 MAX_QUEUE: Final = 100
 MAX_SINGLE: Final = 3
@@ -103,6 +104,7 @@ class Outbox:
 
     def __init__(self, channel: Channel, stored: Any = None) -> None:
         self._channel: Final = channel
+        self.language = Language()
         self._events_sent: deque[datetime] = deque(maxlen=2 * BURST)
         self._troubles_sent: deque[datetime] = deque(maxlen=2 * BURST)
         try:
@@ -158,8 +160,10 @@ class Outbox:
         if local.time() >= channel.alive and self.ledger.alive != local.date().isoformat():
             self.ledger.alive = local.date().isoformat()
             count = sum(one.is_open and one.severity >= Severity.ERROR for one in troubles.values())
-            errors = f" Open errors: {count}." if channel.severity is not None else ""
-            self.add(Notification(now, f"The house is running.{errors}", "Sign of life", "low"))
+            sentences = [self.language.text("The house is running.")]
+            if channel.severity is not None:
+                sentences.append(self.language.text("Open errors: {count}.", count=count))
+            self.add(Notification(now, " ".join(sentences), self.language.text("Sign of life"), "low"))
 
     def shift(self, step: timedelta) -> None:
         """Follow a step of the clock, so that all ages stay as they are."""
@@ -239,12 +243,11 @@ class Outbox:
             is_critical = severity is Severity.CRITICAL
             is_news = trouble.is_open and not trouble.is_muted and severity >= lowest and severity > known
             if is_news and (is_critical or trouble.is_prompt or self._has_lasted(trouble, now)):
-                message = Notification(
-                    trouble.since, trouble.text, str(severity).title(), "urgent" if is_critical else "default"
-                )
+                title = self.language.text(str(severity).title())
+                message = Notification(trouble.since, trouble.text, title, "urgent" if is_critical else "default")
                 yield Pending(message, key, int(severity))
             elif known and self._is_over(trouble, now):
-                yield Pending(Notification(trouble.since, trouble.text, "Resolved", "low"), key)
+                yield Pending(Notification(trouble.since, trouble.text, self.language.text("Resolved"), "low"), key)
 
     def _summary(self, items: Sequence[Pending], now: datetime) -> Parcel:
         """Put all troubles into one message, which names as many as fit, the worst first."""
@@ -257,12 +260,15 @@ class Outbox:
             line = shortened(f"{item.message.title}: {without_details}", SUMMARY_LINE_BYTES)
             room -= len(line.encode()) + 1
             if room < 0:
-                lines.append(f"and {len(items) - len(lines)} more; see kv errors list")
+                lines.append(self.language.text("and {count} more; see kv errors list", count=len(items) - len(lines)))
                 break
             lines.append(line)
         resolved = sum(not item.severity for item in items)
-        counts = [counted(len(items) - resolved, "error")] if resolved < len(items) else []
-        counts += [f"{resolved} resolved"] if resolved else []
+        counts = []
+        if errors := len(items) - resolved:
+            counts.append(self.language.text("1 error" if errors == 1 else "{count} errors", count=errors))
+        if resolved:
+            counts.append(self.language.text("{count} resolved", count=resolved))
         priority = max((item.message for item in items), key=_rank).priority
         return Parcel(Notification(now, "\n".join(lines), ", ".join(counts), priority), items)
 
@@ -280,10 +286,15 @@ class Outbox:
             return Parcel(replace(items[0].message, text=self._dated(items[0].message, now)), items[:1])
         items = items[: len(lines)]
         priority = max((item.message for item in items), key=_rank).priority
-        return Parcel(Notification(now, "\n".join(lines), f"{len(lines)} messages", priority), items)
+        title = self.language.text("{count} messages", count=len(lines))
+        return Parcel(Notification(now, "\n".join(lines), title, priority), items)
 
     def _dated(self, message: Notification, now: datetime) -> str:
-        date = f" ({self._channel.place.local(message.time):%d %b %H:%M %Z})" if now - message.time > LATE else ""
+        date = ""
+        if now - message.time > LATE:
+            local, locale = self._channel.place.local(message.time), self.language.locale
+            time = f"{local:%d %b %H:%M}" if locale == Locale() else locale.time_text(local, with_date=True)
+            date = f" ({time} {local:%Z})"
         return shortened(message.text, self._channel.max_text_bytes - len(date)) + date
 
 

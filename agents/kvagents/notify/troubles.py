@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, tzinfo
 from typing import Any, Final
 
+from kvagents.notify.language import Language
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data._wording import Wording, detail_of, hosts_named_in
@@ -16,6 +17,7 @@ from kvnode.data.sources import STATUS, state_of
 WATCHED: Final = (ERRORS, ACKNOWLEDGED, STATUS)
 CATCH_UP: Final = timedelta(seconds=90)
 """After connecting, other agents get this long to renew their status."""
+_ENGLISH: Final = Language()
 _SYMPTOMS: Final = ("input", "not_held")
 """The errors of a controller whose devices are on a host that is down."""
 
@@ -34,11 +36,12 @@ class Trouble:
     """True if its writer has waited long enough already."""
     record: ErrorRecord | None = None
 
-    def worded(self, wording: Wording, now: datetime, zone: tzinfo | None) -> Trouble:
+    def worded(self, wording: Wording, now: datetime, zone: tzinfo | None, language: Language = _ENGLISH) -> Trouble:
         """Put a line for people before its text."""
         if self.record is None:
             return self
-        plain = wording.explain(self.record).text(self.record, now, zone)
+        explanation = wording.explain(self.record)
+        plain = explanation.text(self.record, now, zone, locale=language.locale, translate=language.template)
         return replace(self, text=f"{plain}\n{self.text}") if plain else self
 
 

@@ -39,6 +39,7 @@ from kvagents.framework import (
     read_turn,
     src_below,
 )
+from kvagents.framework.planning.convert import from_celsius
 from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, family_of, is_readable
 from kvnode.core.path import Path, PathError
 from kvnode.data.kinds import kind as find_kind
@@ -115,6 +116,8 @@ class DevicePlan:
         if kind is None and self.unit is None and is_plain:
             kind = self.quantity.kind
         unit = self.unit or (None if kind is None else find_kind(kind).unit)
+        if self.quantity.kind == "temperature":
+            converter = from_celsius(converter, unit)
         set = None if self.output is None else self.output.src
         filter, good_s = self.settings.filter, self.settings.good_s
         return Input(self.path, self.dest, converter, filter, good_s, kind, unit, set, details=self.details)

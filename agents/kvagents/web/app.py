@@ -37,7 +37,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.remembered import KEPT_S
 from kvagents.web.visitors import COOKIE, Visitor, Visitors
 from kvnode.client import KvError
-from kvnode.client._house import house_zone
+from kvnode.client._house import house_locale, house_zone
 from kvnode.data.schemas import schema_file
 
 Call = Callable[[web.Request, Visitor], Awaitable[web.StreamResponse]]
@@ -145,10 +145,13 @@ def _add_session(app: web.Application, visitors: Visitors, *, is_https: bool) ->
             if problem.code not in ("login_required", "unavailable"):
                 raise
             return answer({"login": problem.code == "login_required", "user": None, "node": None, "may": []})
-        session = {"login": False, "user": visitor.user, "node": visitor.kv.node or None}
+        session: dict[str, Any] = {"login": False, "user": visitor.user, "node": visitor.kv.node or None}
         with suppress(KvError):  # the page also opens while the node is away
             if visitor.kv.is_connected and (zone := await house_zone(visitor.kv)):
                 session["zone"] = str(zone)
+            if visitor.kv.is_connected:
+                locale = await house_locale(visitor.kv)
+                session["locale"] = None if locale is None else locale.row()
         response = answer(session | await _rights(visitor))
         if visitor.user is not None and COOKIE in request.cookies:
             set_cookie(request, response, request.cookies[COOKIE])  # it lasts from its last use

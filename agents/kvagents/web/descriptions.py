@@ -10,8 +10,9 @@ from kvnode.data.about import About
 from kvnode.data.device_model import Device, Devices, Part
 from kvnode.data.device_model.finding import devices_among
 from kvnode.data.device_model.roles import is_reported
-from kvnode.data.points import Points
+from kvnode.data.points import Point, Points
 from kvnode.data.text.value_text import to_data
+from kvnode.data.units import conversion
 
 _SAMPLES: Final = {
     Path(("home", "hall", "motion")): About(kind="motion", name="Motion", area="Hall"),
@@ -47,6 +48,14 @@ def _is_annotated(points: Points, path: Path) -> bool:
     return any(path[:size] in points.abouts for size in range(1, len(path) + 1)) or bool(points.limits(path))
 
 
+def _shown(point: Point) -> dict[str, Any] | None:
+    """Return the unit that a point's owner has chosen, with the line that converts its values."""
+    if point.shown_unit is None:
+        return None
+    convert = conversion(point.unit, point.shown_unit) or float
+    return {"unit": point.shown_unit, "scale": float(f"{convert(1) - convert(0):.10g}"), "offset": convert(0)}
+
+
 def _description(device: Device, part: Part) -> dict[str, Any]:
     point = part.point
     is_whole = part is device.main or len(device.parts) == 1
@@ -61,7 +70,9 @@ def _description(device: Device, part: Part) -> dict[str, Any]:
         "adults": device.is_for_adults or None,
         "reported": (point.source is None and is_reported(point)) or None,
         "kind": point.kind_name,
+        "group": point.is_group or None,
         "unit": point.unit,
+        "shown": _shown(point),
         "min": point.min,
         "max": point.max,
         "step": point.step,

@@ -13,7 +13,8 @@ from kvagents.web.index import Index
 from kvagents.web.problem import Problem
 from kvnode.client import Client, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.device_model import Device, find_devices
+from kvnode.data._with_groups import WithGroups
+from kvnode.data.device_model import Device
 
 
 class DeviceFeed(Feed):
@@ -44,7 +45,7 @@ class DeviceFeed(Feed):
         if not path:
             if not self.scope.others:
                 return index.devices
-            return index.outline.without_scratch(find_devices(index.points, self.scope.others))
+            return index.outline.without_scratch(WithGroups(index.points).devices(self.scope.others))
         device = index.devices.owner(path) or index.devices.get(path) or lone_device(index.points, path)
         return {} if device is None else {device.path: device}
 

@@ -14,9 +14,10 @@ from kvagents.web.outline import RULES_STATUS, Outline
 from kvagents.web.problem import Problem, problem_of
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
+from kvnode.data._with_groups import WithGroups
 from kvnode.data._wording import Wording
 from kvnode.data.clock import SYSTEM
-from kvnode.data.device_model import Devices, find_devices
+from kvnode.data.device_model import Devices
 from kvnode.data.points import SUBTREES, TYPES, Points
 
 LINGER_S: Final = 60.0
@@ -118,7 +119,7 @@ class Index:
         self.wording = Wording(self.points, self.devices)
 
     def _found_devices(self) -> Devices:
-        return self.outline.without_scratch(find_devices(self.points))
+        return self.outline.without_scratch(WithGroups(self.points).devices())
 
     async def _keep_finding_devices(self) -> None:
         while True:

@@ -14,6 +14,7 @@ import anyio
 
 from kvagents.web.descriptions import describe
 from kvagents.web.feeds import Feed, Scope, stream_row
+from kvagents.web.group_values import GroupValues
 from kvagents.web.index import Index
 from kvagents.web.week_rows import week_row
 from kvnode.client import MISSING, Change, Client, Gap, Uptodate
@@ -45,6 +46,9 @@ class PointFeed(Feed):
         self._due: Final[set[Path]] = set()
         """The paths to judge again."""
         self._has_snapshot = False
+        self._groups: Final = GroupValues(index, self._covers, self._on_member)
+        self._of_groups: Final[dict[Path, Change | None]] = {}
+        """The values that were last sent for groups."""
 
     @property
     def size(self) -> int:
@@ -56,6 +60,8 @@ class PointFeed(Feed):
         with self._index.used(self._on_entry, self._on_devices):
             await self._index.loaded()
             async with anyio.create_task_group() as tasks:
+                self._groups.refresh()
+                tasks.start_soon(self._groups.follow, kv)
                 tasks.start_soon(self._watch_the_clock)
                 tasks.start_soon(super().follow, kv)
                 raise await self._index.failure()
@@ -77,7 +83,12 @@ class PointFeed(Feed):
             self._changed.set()
 
     def _on_devices(self) -> None:
+        self._groups.refresh()
         self._on_entry(None)
+
+    def _on_member(self, group: Path) -> None:
+        self._due.add(group)
+        self._changed.set()
 
     async def _watch_the_clock(self) -> None:
         before = SYSTEM.now()
@@ -99,10 +110,11 @@ class PointFeed(Feed):
         batch: dict[str, bytes] = {}
         for path in (*self._changes, *self._due.difference(self._changes)):
             before = self._judged.get(path, {})
-            fields = self._judge(path, now)
-            if path in self._changes or fields != before:
+            sent = self._of_groups.pop(path, None)
+            fields = self._judge_group(path, now) if path in self._groups else self._judge(path, now)
+            if path in self._changes or fields != before or sent != self._of_groups.get(path):
                 text = str(path)
-                batch[text] = stream_row(text, self._values.get(path), fields)
+                batch[text] = stream_row(text, self._of_groups.get(path, self._values.get(path)), fields)
                 if fields:
                     self.rows[text] = batch[text]
                 else:
@@ -110,6 +122,11 @@ class PointFeed(Feed):
         self._changes.clear()
         self._due.clear()
         return batch
+
+    def _judge_group(self, path: Path, now: datetime) -> dict[str, Any]:
+        self._of_groups[path], verdict, self._deadlines[path] = self._groups.read(path, now)
+        self._judged[path] = verdict.row() | {"point": describe(self._index.points, self._index.devices, path)}
+        return self._judged[path]
 
     def _judge(self, path: Path, now: datetime) -> dict[str, Any]:
         """Return the fields for a row, and note when they may change. A path that is no longer in use has none."""

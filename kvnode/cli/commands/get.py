@@ -80,10 +80,15 @@ async def get(
 async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | None]:
     """Read a value, and warn if it cannot be trusted. The verdict is None unless an agent provides it."""
     from kvnode.client import NotFound
-    from kvnode.client.points import load_points, main_part
+    from kvnode.client.points import load_points, main_part, read_group
 
     with link.limit():
         points = await load_points(link.client, [path])
+        group = None if path in points.sources else await read_group(link.client, path)
+        if group is not None and group.reading is not None:
+            if not group.verdict.is_fresh:
+                complain(f"{path} is {group.verdict}")
+            return group.reading, group.verdict
         if path not in points.sources and (meant := await main_part(link.client, path)) != path:
             path, points = meant, await load_points(link.client, [meant])
         try:

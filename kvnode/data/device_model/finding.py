@@ -128,4 +128,7 @@ def _with_members(device: Device, devices: Devices) -> Device:
     """Replace the points among a group's members by their devices."""
     owners = ((devices.owner(member), member) for member in device.members)
     paths = (member if owner is None else owner.path for owner, member in owners)
-    return replace(device, members=tuple(path for path in dict.fromkeys(paths) if path != device.path))
+    device = replace(device, members=tuple(path for path in dict.fromkeys(paths) if path != device.path))
+    if device.main is not None and device.main.point.is_group:
+        return replace(device, is_entrance=any(member.is_entrance for member in devices.members_of(device)))
+    return device

@@ -42,6 +42,10 @@ class DeviceLookup:
         parent = path.parent
         return parent in self._children or parent in self._points.sources
 
+    def is_provided(self, top: Path) -> bool:
+        """Return True if an agent provides a value at or below a path."""
+        return any(path in self._points.sources for path in self._points_in(top))
+
     def part_at(self, path: Path) -> Part | None:
         """Return the part that a path stands for although it lies elsewhere: ``lamp``, or ``lamp.brightness``."""
         if not path or path in self._points.sources or not self.may_have_device(path):

@@ -7,7 +7,8 @@ import pytest
 
 from kvagents.web.assets import STATIC, installed_pages
 from kvnode.data._wording import ADVICE, Headline
-from kvnode.data.kinds import catalogue
+from kvnode.data.errors import Severity
+from kvnode.data.kinds import catalogue, device_types
 from kvnode.data.outcomes import Outcome
 from kvnode.data.sources import Quality
 
@@ -83,6 +84,7 @@ def test_the_words_that_come_from_python_have_german_ones():
     words = {text for kind in kinds for text in (kind["title"], *kind.get("states", ()))}
     words |= {page.title for page in installed_pages().values()} | {one.value for one in (*Outcome, *Quality)}
     words |= {*Headline, *(ADVICE[headline] for headline in Headline)}
+    words |= {type.title for type in device_types().values()} | {str(severity).title() for severity in Severity}
     assert words - GERMAN.keys() == set()
 
 

@@ -140,6 +140,14 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text
     return Converter(pairs, curve, scale, float(attributes.get("offset", 0.0)), expr, attributes.get("digits"), inverse)
 
 
+def from_celsius(converter: Converter, unit: str | None) -> Converter:
+    """Return the converter for a device that measures in °C. A binding in °F converts, unless it does so itself."""
+    if unit != "°F" or converter != Converter(offset=converter.offset, digits=converter.digits):
+        return converter
+    digits = 2 if converter.digits is None else converter.digits
+    return Converter(scale=1.8, offset=32 + converter.offset, digits=digits)
+
+
 def domain_of(attributes: Mapping[str, Any]) -> Domain:
     """Return the values that the attributes ``kind`` and ``unit`` allow."""
     kind = kinds().get(attributes.get("kind", ""))

@@ -36,6 +36,7 @@ class Closed(Failed):
 
     def __init__(self, question: Question | None) -> None:
         given = None if question is None else question.answer
+        self.answered_by = None if given is None else given.by
         super().__init__("expired", EXPIRED if given is None else f"{given.by} has answered already.")
 
 

@@ -56,13 +56,16 @@ def _preset(settings: EntitySettings, presets: tuple[str, ...]) -> AnnouncedPart
 
 
 def _temperatures(settings: EntitySettings, usual: tuple[float, float]) -> Iterator[AnnouncedPart]:
-    meaning = meaning_of("temperature", "°F" if settings.text("temperature_unit").endswith("F") else "°C")
+    is_fahrenheit = settings.text("temperature_unit").endswith("F")
+    meaning = meaning_of("temperature", "°F" if is_fahrenheit else "°C")
+    step = settings.number("temp_step", 1.0) if is_fahrenheit else 0
     parse = numbers(meaning.to_tree)
     low = meaning.to_tree(settings.number("min_temp", meaning.to_device(usual[0])))
     high = meaning.to_tree(settings.number("max_temp", meaning.to_device(usual[1])))
 
     def target(value: Any) -> float:
-        return float(meaning.to_device(within(value, low, high)))
+        degrees = float(meaning.to_device(within(value, low, high)))
+        return round(round(degrees / step) * float(step), 2) if step > 0 else degrees  # 21.5 °C would be 70.7 °F
 
     for feature, name in _SETPOINTS.items():
         yield control(name, settings, _keys(settings, feature), parse, target, kind="setpoint", min=low, max=high)

@@ -2,6 +2,7 @@
 
 import { colourOf, hexOf, isColour } from "../../colours.js"; // web/static; this file is served below pages/NAME
 import { labelOf, roomsOf, spokenNames } from "../../devices.js";
+import { toShown, toStored, unitOf } from "../../units.js";
 
 export const EVERY_DAY = [0, 1, 2, 3, 4, 5, 6];
 const UNITS = { 1: "seconds", 60: "minutes", 3600: "hours" };
@@ -31,16 +32,17 @@ export function choices(kv, devices, edited) {
 
   /**
    * The devices that have a part that `fits`, room by room. Nothing is chosen at first.
-   * `extra` returns further `[value, title]` for a room.
+   * `extra` returns further `[value, title]` for a room, and `ofHouse` has those for the whole house.
    */
-  function deviceList({ id, name, label, fits, chosen, give, extra = () => [] }) {
+  function deviceList({ id, name, label, fits, chosen, give, extra = () => [], ofHouse = [] }) {
     const names = spokenNames(devices());
     const owner = house().owners.get(chosen)?.device;
     const optionOf = (device) => {
       const first = device === owner ? { path: chosen } : device.parts.find((part) => part.isEveryday && fits(part, device));
       return first ? [[first.path, names.get(device.path)]] : [];
     };
-    const groups = house().rooms.map((room) => ({ room, options: [...room.devices.flatMap(optionOf), ...extra(room)] })).filter(({ options }) => options.length);
+    const ofRooms = house().rooms.map((room) => ({ room, options: [...room.devices.flatMap(optionOf), ...extra(room)] }));
+    const groups = [{ room: { name: t("Whole house") }, options: ofHouse }, ...ofRooms].filter(({ options }) => options.length);
     const isListed = groups.some(({ options }) => options.some(([value]) => value === chosen));
     const option = ([value, title]) => html`<option value=${value} .selected=${kv.bound(value === chosen)}>${title}</option>`;
     return html`<select class="device" id=${id ?? nothing} name=${name ?? nothing} aria-label=${label ?? nothing} required @change=${on(give)}>
@@ -78,15 +80,19 @@ export function choices(kv, devices, edited) {
     return html`<span class="amount"><input required inputmode="decimal" aria-label=${label} value=${typeof value === "number" ? values.number(value, null) : ""} @input=${on(take)} />${unit}</span>`;
   }
 
+  /** The field for a number that `what` describes, in the unit that people are shown. */
+  const amountField = (label, value, give, what) => numberField(label, typeof value === "number" ? toShown(value, what) : value, (typed) => give(toStored(typed, what)), unitOf(what));
+
   const textField = (label, value, give) => html`<input class="text" required aria-label=${label} value=${value ?? ""} @input=${on(give)} />`;
 
   /** The field for a value of a point, other than on or off. Another point gets a new field. */
   function valueField(path, value, give) {
-    const { options, unit, kindName } = values.about(path);
+    const { options, kindName } = values.about(path);
     const field = () => {
       if (isColour(value)) return html`<input type="color" aria-label=${t("Colour")} value=${hexOf(value)} @input=${on((hex) => give(colourOf(hex)))} />`;
       if (options.length) return select(t("Value"), [...new Set([String(value), ...options])].map((option) => [option, option.replaceAll("_", " ")]), String(value), give);
-      if (sortOf(path) === "number" || typeof value === "number") return numberField(t("Value"), value, give, kindName === "cover" ? `% ${t("open")}` : unit);
+      if (kindName === "cover") return numberField(t("Value"), value, give, `% ${t("open")}`);
+      if (sortOf(path) === "number" || typeof value === "number") return amountField(t("Value"), value, give, values.about(path));
       return textField(t("Value"), value, give);
     };
     return repeat([path], (one) => one, field);
@@ -137,5 +143,5 @@ export function choices(kv, devices, edited) {
 
   const hasPeople = () => devices().some((device) => device.path.startsWith("home.people."));
 
-  return { on, hasPeople, numberField, select, deviceList, partList, sortOf, statesOf, textField, valueField, firstValue, duration, clock, time, days };
+  return { on, hasPeople, numberField, amountField, allDevices: devices, select, deviceList, partList, sortOf, statesOf, textField, valueField, firstValue, duration, clock, time, days };
 }

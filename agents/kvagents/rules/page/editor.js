@@ -1,9 +1,15 @@
 // The form of a rule: when, if and then. shapes.py describes its items, and the server turns them into the rule's text.
 
+import { ofDifference } from "../../units.js"; // web/static; this file is served below pages/NAME
 import { EVERY_DAY } from "./choices.js";
 
 const SIGNS = { ">": "is above", "<": "is below", ">=": "is at least", "<=": "is at most", "==": "is", "!=": "is not" };
-const LAMPS = "lamps: ";
+const HOME = "home";
+/** The actions for all devices of a type in a place, each with its titles and its first value. */
+const ALL = {
+  lamps: { type: "light", everywhere: "All lights", inPlace: "All lights in {place}", value: false },
+  blinds: { type: "cover", everywhere: "All blinds", inPlace: "All blinds in {place}", value: 100 },
+};
 const MOST_BUTTONS = 3;
 
 const newTime = (clock) => ({ clock, sun: null, minutes: 0 });
@@ -60,7 +66,7 @@ export function ruleFields(kv, form, fields, inWords) {
 
   // -- causes ----------------------------------------------------------------------------------------------------
 
-  const isReadable = (part) => part.source?.accepts !== "action" && part.kind !== "week";
+  const isReadable = (part) => part.source?.accepts !== "action" && part.kind !== "week" && !values.about(part.path).isGroup;
   const hasKeys = (device) => device.parts.some((part) => part.kind === "button" && part.isEvent);
   const canTrigger = (part, device) => isReadable(part) && (device.type !== "remote" || !hasKeys(device) || part.kind === "button");
 
@@ -98,7 +104,7 @@ export function ruleFields(kv, form, fields, inWords) {
   function trend(item) {
     const device = point(item, (part) => isReadable(part) && sortOf(part.path) === "number", () => ({}));
     return html`${device}${select(t("Change"), [["rises", t("rises by")], ["falls", t("falls by")]], item.how, (how) => (item.how = how))}
-      ${fields.numberField(t("Value"), item.amount, (amount) => (item.amount = Math.abs(amount)), item.path && values.about(item.path).unit)}
+      ${repeat([item.path], (path) => path, () => fields.amountField(t("Value"), item.amount, (amount) => (item.amount = Math.abs(amount)), ofDifference(values.about(item.path))))}
       <span class="lasting">${word(t("within"))}${duration(t("within"), item, "within_s")}</span>`;
   }
 
@@ -175,21 +181,29 @@ export function ruleFields(kv, form, fields, inWords) {
   function aim(action, chosen) {
     const { begins_step } = action;
     for (const key of Object.keys(action)) delete action[key];
-    if (chosen.startsWith(LAMPS)) return Object.assign(action, { type: "lamps", begins_step, place: chosen.slice(LAMPS.length), value: false });
+    const [, type, place] = /^(lamps|blinds): (.+)$/s.exec(chosen) ?? [];
+    if (type) return Object.assign(action, { type, begins_step, place, value: ALL[type].value });
     const isHelperButton = sortOf(chosen) === "press" && !values.about(chosen).source;
     return Object.assign(action, { type: "set", begins_step, path: chosen, how: isHelperButton ? "press" : "set", value: firstValue(chosen) });
   }
 
   function target(action) {
     const give = (chosen) => aim(action, chosen);
-    const chosen = action.type === "lamps" ? LAMPS + action.place : action.path;
-    const allLamps = (room) => (room.name && room.devices.filter((device) => device.type === "light").length > 1 ? [[LAMPS + room.name, t("All lights in {place}", { place: room.name })]] : []);
-    const list = deviceList({ label: t("Device"), fits: canBeSet, chosen, give, extra: allLamps });
-    return html`${list}${action.type === "lamps" ? nothing : partList(action.path, canBeSet, give)}`;
+    const chosen = ALL[action.type] ? `${action.type}: ${action.place}` : action.path;
+    const ofHouse = allOf(fields.allDevices().filter((device) => device.path.startsWith(`${HOME}.`)), HOME);
+    const list = deviceList({ label: t("Device"), fits: canBeSet, chosen, give, extra: (room) => (room.name ? allOf(room.devices, room.name) : []), ofHouse });
+    return html`${list}${ALL[action.type] ? nothing : partList(action.path, canBeSet, give)}`;
+  }
+
+  /** The choices "all lights" and "all blinds", for a place that has several. */
+  function allOf(devices, place) {
+    const hasSeveral = ([, { type }]) => devices.filter((device) => device.type === type && !device.members.length).length > 1;
+    return Object.entries(ALL).filter(hasSeveral).map(([name, { everywhere, inPlace }]) => [`${name}: ${place}`, t(place === HOME ? everywhere : inPlace, { place })]);
   }
 
   function setting(action, canRestore) {
     if (action.type === "lamps") return select(t("Action"), [[true, t("Turn on")], [false, t("Turn off")]], action.value, (value) => (action.value = value));
+    if (action.type === "blinds") return html`${word(t("Set to"))}${fields.numberField(t("Value"), action.value, (value) => (action.value = value), `% ${t("open")}`)}`;
     if (!action.path) return nothing;
     if (sortOf(action.path) === "press") return word(t("Press"));
     const restore = canRestore || action.how === "restore" ? [["restore", t("Put back as it was")]] : [];

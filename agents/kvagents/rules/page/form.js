@@ -139,7 +139,7 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
     try {
       await act();
     } catch (error) {
-      wrong = error.code === "cas_failed" ? t("Not saved: someone else changed this in the meantime.") : error.message;
+      wrong = error.code === "cas_failed" ? t("Not saved: someone else changed this in the meantime.") : values.explained(error.message);
     }
     isBusy = false;
     changed();

@@ -17,8 +17,9 @@ from kvnode.client._house import house_zone
 from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
 from kvnode.data._weeks import WEEK, week_text
+from kvnode.data._with_groups import WithGroups
 from kvnode.data.about import ABOUT
-from kvnode.data.device_model import Device, Devices, Part, find_devices
+from kvnode.data.device_model import Device, Devices, Part
 from kvnode.data.kinds import kind
 from kvnode.data.literals import Domain, Misfit, week_of
 from kvnode.data.points import Points
@@ -85,7 +86,7 @@ async def _read_house(client: Client) -> _House:
     root = RULES / ("house" if "house" in names or not names else names[0],)
     shared = entries.get(root)
     taken = {*entries, *points.abouts, *points.sources}
-    return _House(find_devices(points), taken, root, shared if isinstance(shared, dict) else {})
+    return _House(WithGroups(points).devices(), taken, root, shared if isinstance(shared, dict) else {})
 
 
 def _slug(text: str) -> str:

@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, attribute_errors
@@ -19,6 +20,7 @@ from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import CAUSE, OWN_NAMES
 from kvnode.data._times_of_day import time_text
 from kvnode.data._weeks import WEEK
+from kvnode.data.kinds import kind
 from kvnode.data.literals import WORDS, Domain, Misfit
 from kvnode.data.points import Point
 from kvnode.data.text.value_text import to_data
@@ -39,7 +41,7 @@ _TREND: Final = re.compile(rf"change_over\(({NAME}), ?([^()]+)\) (>= |<= -)(\d+(
 _ANSWER: Final = re.compile(rf"answer == ({_QUOTED})")
 _FROM_VALUE: Final = re.compile(rf"({NAME})(?: ([-+]) (\d+) min)?")
 UNTIL_ANSWERED: Final = " or until answered"
-_LAMPS: Final = re.compile(r"light in (.+)")
+_ALL_IN: Final = re.compile(r"(light|blind) in (.+)")
 
 
 def read_form(entry: Mapping[str, Any], names: Names) -> Form | None:
@@ -363,9 +365,7 @@ class _Reader:
             point = self._point(value) if isinstance(value, str) else None
             return None if point is None else shapes.Set(str(point.path), "restore", name=value)
         if is_selection(name):
-            lamps = _LAMPS.fullmatch(name)
-            state = WORDS.get(_text(value))
-            return shapes.Lamps(lamps[1], state) if lamps and state is not None else None
+            return _all_in(name, value)
         point = self._output(name, value)
         if point is None:
             return None
@@ -388,4 +388,21 @@ class _Reader:
             paths = names.outputs("do", name, literal) or [names.catalogue.commanded(names.target("do", name), literal)]
         except AttributeProblem:
             return None
+        if len(paths) == 1 and (group := names.catalogue.group(paths[0])):
+            return replace(group.points[0], path=paths[0])
         return names.catalogue.point(paths[0]) if len(paths) == 1 and paths[0] in names.catalogue else None
+
+
+def _all_in(selection: str, value: Any) -> shapes.Lamps | shapes.Blinds | None:
+    """Read a command for all lamps or all blinds of a place."""
+    found = _ALL_IN.fullmatch(selection)
+    if found is None:
+        return None
+    if found[1] == "light":
+        state = WORDS.get(_text(value))
+        return None if state is None else shapes.Lamps(found[2], state)
+    try:
+        position = Domain(kind("cover"), "%").fit(value)
+    except Misfit:
+        return None
+    return None if position is None else shapes.Blinds(found[2], position)

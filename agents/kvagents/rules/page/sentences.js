@@ -1,6 +1,7 @@
 // A rule in everyday words.
 
 import { inSentence } from "../../devices.js"; // web/static; this file is served below pages/NAME
+import { ofDifference, shownAs } from "../../units.js";
 
 /** Quoted text, the unit of a number, a name or path, or a comparison. */
 const TOKEN = /'[^']*'|"[^"]*"|\d ?(?!(?:and|or|not|if|else|in)\b)[°\p{L}][\p{L}/²³]*|(?<![\d.])[\p{L}_][\p{L}\p{N}_.]*|[<>!=]=|[<>]/gu;
@@ -23,6 +24,7 @@ const VALUE_TEST = /(?:not value|value(?: == (?:'[^']*'|-?[\d.]+))?)/.source;
 const GROUP = /^(any|all|count|min|max|mean|names) (.+?)(?: where (.+))?$/s;
 const GROUPS = { any: "any {things}", names: "any {things}", all: "each {things}", count: "the number of {things}", min: "the lowest {things}", max: "the highest {things}", mean: "the mean {things}" };
 const LAMPS = /^light in (.+)$/;
+const BLINDS = /^blind in (.+)$/;
 const STEP = /^(?:min|max)\(([\w.]+) ([-+]) ([\d.]+), [\d.]+\)$/;
 const EVERY_ONE = { s: "every second", min: "every minute", h: "every hour" };
 const ANYONE = /^any home\.people\.\+$/;
@@ -42,13 +44,16 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
   const [inputs, results, outputs] = [new Set(), new Set(), new Set()];
   const listed = (/** @type {any} */ value) => [value].flat().map(values.plain);
   const decimals = (/** @type {string} */ text) => text.replace(/\d+\.\d+/g, (found) => values.number(Number(found), null));
+  /** A number of the rule with its unit. @type {(text: string, what: import("../../web/static/values.js").About) => string} */
+  const amount = (text, what) => (what.shown && Number.isFinite(Number(text)) ? values.spoken(Number(text), what) : `${decimals(text)} ${what.unit}`);
+  const difference = (/** @type {string} */ text, path = "") => values.spoken(Number(text), ofDifference(values.about(path)));
   const duration = (/** @type {any} */ value) => decimals(typeof value === "number" ? `${value} s` : String(value));
   const weekday = (/** @type {string} */ day) => values.dayName(DAYS.indexOf(day));
   const time = (/** @type {any} */ given) => {
     const [, unit] = /^every (?:1 ?)?(s|min|h)(?:econd|ute|our)?$/.exec(given) ?? [];
     if (unit) return t(EVERY_ONE[unit]);
     const named = String(given).replace(/^(?!sun(?:rise|set)|every)\p{L}[\w.]*/u, (name) => called(name));
-    return named.replace(/(?<=\b[a-z]{3})-(?=[a-z]{3}\b)/g, "–").replace(/,(?=[a-z])/g, ", ").replace(TIMES, (word) => DAYLIGHT[word] ?? weekday(word)).replace("..", " – ");
+    return values.withClock(named).replace(/(?<=\b[a-z]{3})-(?=[a-z]{3}\b)/g, "–").replace(/,(?=[a-z])/g, ", ").replace(TIMES, (word) => DAYLIGHT[word] ?? weekday(word)).replace("..", " – ");
   };
 
   const pathOf = (/** @type {string} */ name) => pointAt(resolve(rule, name)[0] ?? "")?.path ?? resolve(rule, name)[0];
@@ -61,13 +66,16 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
   /** The values of a selection, such as `light in Den`. @param {string} selection */
   function things(selection) {
     const [, kind, place] = /^(\w+) in (.+)$/.exec(selection) ?? [];
-    if (!values.kinds[kind]) return t("member of {place}", { place: placeName(selection) });
-    const title = inSentence(t(values.kinds[kind].title));
+    const sort = values.kinds[kind] ?? Object.entries(values.deviceTypes).find(([name, type]) => name === kind || type.words?.includes(kind))?.[1];
+    if (!sort) return t("member of {place}", { place: placeName(selection) });
+    const title = inSentence(t(sort.title));
     return place === "home" ? title : t("{things} in {place}", { things: title, place: placeName(place) });
   }
 
   /** All values of a selection that is set. @param {string} selection */
   function everyOne(selection) {
+    const [, room] = BLINDS.exec(selection) ?? [];
+    if (room) return room === "home" ? t("all blinds") : t("all blinds in {place}", { place: placeName(room) });
     const [, place] = LAMPS.exec(selection) ?? [];
     if (!place) return t("each {things}", { things: things(selection) });
     return place === "home" ? t("all lights") : t("all lights in {place}", { place: placeName(place) });
@@ -81,7 +89,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     const kind = values.kinds[selection.split(" ")[0]];
     const [, sign, limit] = /^value ([<>!=]=|[<>]) (.+)$/.exec(where) ?? [];
     const test = (/** @type {string} */ a) => {
-      if (sign) return t(COMPARISONS[sign], { a, b: /\d$/.test(limit) && kind?.unit ? `${decimals(limit)} ${kind.unit}` : limit });
+      if (sign) return t(COMPARISONS[sign], { a, b: /\d$/.test(limit) && kind?.unit ? amount(limit, { ...values.about(""), unit: kind.unit, shown: shownAs({ kind: selection.split(" ")[0], unit: kind.unit }) }) : limit });
       return where ? `${a} (${where.replace(/^not value$/, t(kind?.states?.[0] ?? "off"))})` : t("{a} is {b}", { a, b: t(kind?.states?.[1] ?? "on") });
     };
     const none = t("no {things}", { things: things(selection) });
@@ -113,7 +121,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
   }
 
   /** @param {string} hours */
-  const clock = (hours) => [Math.floor(hours), Math.round((hours % 1) * 60)].map((part) => String(part).padStart(2, "0")).join(":");
+  const clock = (hours) => values.withClock([Math.floor(hours), Math.round((hours % 1) * 60)].map((part) => String(part).padStart(2, "0")).join(":"));
 
   /** @param {string[]} days */
   function someDays(days) {
@@ -122,9 +130,9 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
   }
 
   /** @param {RegExpMatchArray} found */
-  function ofTime([, begin, end, evening, morning, days, sun, name, period, sign, amount]) {
+  function ofTime([, begin, end, evening, morning, days, sun, name, period, sign, change]) {
     if (name) {
-      const gaps = { name: token(name), amount: shown(Number(amount), pathOf(name)), time: duration(period) };
+      const gaps = { name: token(name), amount: difference(change, pathOf(name)), time: duration(period) };
       return sign === ">= " ? t("{name} has risen by {amount} within {time}", gaps) : t("{name} has fallen by {amount} within {time}", gaps);
     }
     if (sun) return sun === "<" ? t("it is dark outside") : t("it is light outside");
@@ -150,7 +158,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
       if (!sign) return state(name, !not);
       if (name === "answer" && sign === "==" && !not && /^['"]/.test(other)) return other.length > 2 ? t("the answer is “{button}”", { button: other.slice(1, -1) }) : t("nobody has answered");
       const unit = /^[-\d]/.test(other) && values.about(pathOf(name) ?? "").unit;
-      const text = t(COMPARISONS[sign], { a: token(name), b: unit ? `${decimals(other)} ${unit}` : token(other) });
+      const text = t(COMPARISONS[sign], { a: token(name), b: unit ? amount(other, values.about(pathOf(name))) : token(other) });
       return not ? `${WORDS.not} (${text})` : text;
     });
 
@@ -210,11 +218,11 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
       for (const path of resolve(rule, name)) outputs.add(path);
       const gaps = { name: /^\w+ in |[+#]$/.test(name) ? everyOne(name) : called(name) };
       const [, stepped, sign, step] = STEP.exec(value?.expr) ?? [];
-      if (stepped === name) return [t(sign === "+" ? "raise {name} by {step}" : "lower {name} by {step}", { ...gaps, step: shown(Number(step), pathOf(name)) })];
+      if (stepped === name) return [t(sign === "+" ? "raise {name} by {step}" : "lower {name} by {step}", { ...gaps, step: difference(step, pathOf(name)) })];
       if (value?.expr === `not ${name}`) return [t("toggle {name}", gaps)];
       if (value?.expr === "value" || (value?.expr && value.expr === rule.when)) return [t("set {name} to its value", gaps)];
       if (pointOf(name)?.kind === "lock" && typeof value === "boolean") return [value ? t("lock {name}", gaps) : t("unlock {name}", gaps)];
-      if (pointOf(name)?.kind === "cover" && [0, 100].includes(value)) return [value ? t("open {name}", gaps) : t("close {name}", gaps)];
+      if ((pointOf(name)?.kind === "cover" || BLINDS.test(name)) && [0, 100].includes(value)) return [value ? t("open {name}", gaps) : t("close {name}", gaps)];
       if (!isSwitched) return [t("set {name} to {value}", { ...gaps, value: shown(value, pathOf(name)) })];
       return [value ? t("turn {name} on", gaps) : t("turn {name} off", gaps)];
     });

@@ -157,6 +157,13 @@ class Lamps(_Action, tag="lamps"):
     value: bool
 
 
+class Blinds(_Action, tag="blinds"):
+    """Moves all blinds of a room, or below a path, to a position."""
+
+    place: str
+    value: int | float
+
+
 class Message(_Action, tag="message"):
     """Sends a text, which may have buttons."""
 
@@ -193,7 +200,7 @@ class Branch(_Action, tag="branch"):
     otherwise: list[Action] = field(default_factory=list)
 
 
-Action = Set | Lamps | Message | Wait | OtherAction | Branch
+Action = Set | Lamps | Blinds | Message | Wait | OtherAction | Branch
 
 
 class Form(Struct):

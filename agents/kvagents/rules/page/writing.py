@@ -259,6 +259,8 @@ class _Writer:
                 return {action.name or action.path: action.value}
             case shapes.Lamps():
                 return {f"light in {action.place}": action.value}
+            case shapes.Blinds():
+                return {f"blind in {action.place}": action.value}
             case shapes.Message():
                 sent = {"message": action.text, "actions": action.buttons} if action.buttons else action.text
                 return {"event": {action.to: sent}}

@@ -15,10 +15,11 @@ from kvagents.framework.toolbox.inbox import asks, read_buttons
 from kvagents.rules.parsing.catalogue import is_selection
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import ANSWER, ANSWERED, TIME_NAMES, Case, Dimming, Earlier, Send, Step, Write
-from kvagents.rules.parsing.values import expressions_in, read_value
+from kvagents.rules.parsing.values import expressions_in, read_value, with_degrees
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
+from kvnode.data._channels import DEFAULT_EVENTS
 from kvnode.data.device_model.doors import names_an_end
 from kvnode.data.literals import UNMATCHED, Domain, Misfit, word_of
 from kvnode.data.points import Point
@@ -181,7 +182,10 @@ class Actions:
         if not isinstance(given, dict):
             raise AttributeProblem(self._key, "event takes a map of paths, such as {home.notify: The fridge is open}")
         for name, payload in given.items():
-            send = Send(self._names.target(self._key, name), self._value(payload))
+            path = self._names.target(self._key, name)
+            is_in_fahrenheit = path.is_below(DEFAULT_EVENTS) and self._names.catalogue.locale.uses_fahrenheit
+            unit_of = partial(self._names.unit_of, self._key)
+            send = Send(path, with_degrees(self._value(payload), unit_of, "°F" if is_in_fahrenheit else None))
             if asks(send.path, send.value):
                 self._note_buttons(send.value)
             yield send
@@ -205,6 +209,9 @@ class Actions:
             if (outputs := names.outputs(self._key, name, value)) is not None:
                 return [names.catalogue.point(path) for path in outputs]
             path = names.target(self._key, name)
+            if group := names.catalogue.group(path):
+                also_stored = [names.catalogue.point(path)] if path in names.catalogue and not whole else []
+                return [*group.points, *also_stored]
             main = names.catalogue.commanded(path, value)
             is_device = whole and bool(names.catalogue.parts(path))
             if not is_device and (mistake := names.missing_part(str(name)) or names.catalogue.misdirected(main)):

@@ -17,6 +17,8 @@ from kvagents.rules.parsing.rooms import Room, listed
 from kvagents.rules.parsing.rule import Lamp
 from kvnode.core.path import ROOT, Element, Path, Pattern
 from kvnode.data._channels import CHANNELS
+from kvnode.data._groups import Group
+from kvnode.data._locale import LOCALE, Locale
 from kvnode.data.about import ABOUT, HELPERS
 from kvnode.data.applied import RECORD, hashes_in, provided_in
 from kvnode.data.device_model import Device, Devices, find_devices
@@ -30,7 +32,7 @@ from kvnode.data.points import Point, Points
 from kvnode.data.sources import ACTION, SOURCES
 from kvnode.data.text.spelling import did_you_mean
 
-READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#")
+READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#", str(LOCALE))
 """The entries against which rules are checked."""
 _KIND_IN_PLACE: Final = re.compile(r"(?P<kind>\w+) in (?P<place>.+)")
 _LAMP_PARTS: Final = ("brightness", "colour_temp", "colour", FADE)
@@ -78,6 +80,7 @@ class Catalogue:
             self._index.take(path, value)
         self._tree: Final = config.tree
         self._provided: Final = provided_in(config.tree.get(RECORD))
+        self.locale: Final = Locale.from_value(config.tree.get(LOCALE)) or Locale()
         self.is_from_files: Final = RECORD in config.tree
         self.is_complete: Final = self._provided is not None
         """True if it knows all values of the house, because ``kv apply`` has recorded the undeclared ones."""
@@ -97,6 +100,11 @@ class Catalogue:
     def commanded(self, path: Path, value: Any = None) -> Path:
         """Return the point that a command for a path is meant for: itself, or a part of a device."""
         return self._index.commanded(path, value)
+
+    def group(self, path: Path) -> Group | None:
+        """Return the group that no bus has at a path, if any of its members can be set."""
+        group = self._index.group(path)
+        return group if group is not None and group.points else None
 
     def place(self, point: Point) -> tuple[Path, Habits]:
         """Return the device with which a point shares the answer to who decides, and its habits as a part of it."""
@@ -201,7 +209,7 @@ class Catalogue:
     def is_helper(self, path: Path) -> bool:
         """Return True for a state that no agent provides, also after it has been deleted."""
         point = self.point(path)
-        if self._index.is_declared(path) or point.is_event:
+        if self._index.is_declared(path) or point.is_event or self.group(path):
             return False
         return path in self or path.is_below(HELPERS) or self.is_deleted(path)
 

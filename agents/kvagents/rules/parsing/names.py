@@ -35,6 +35,7 @@ from kvnode.data.device_model import Device
 from kvnode.data.device_model.lookup import commanded_part
 from kvnode.data.kinds import COUNTER
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
+from kvnode.data.points import Point
 
 _OWN_DOMAINS: Final = {
     "hour": Domain(unit="h"),
@@ -54,6 +55,12 @@ _NAME: Final = re.compile(r"[^\W\d]\w*(?:\.\w+)*")
 def as_list(given: Any) -> list[Any]:
     """Return the items of an attribute that takes one item or a list."""
     return given if isinstance(given, list) else [given]
+
+
+def _combined(how: str, points: Sequence[Point]) -> Aggregate:
+    paths = [point.path for point in points]
+    text = f"{how} of {', '.join(map(str, paths))}"
+    return Aggregate(how, pattern_of(points), frozenset(paths), domain=Domain.of(points[0]), text=text)
 
 
 class Names:
@@ -114,6 +121,11 @@ class Names:
             point = self.catalogue.point(what)
             return replace(Domain.of(point), kind=None) if point.kind_name == WEEK else Domain.of(point)
         return what.domain if what.how in ("min", "max", "mean") else ANYTHING
+
+    def unit_of(self, key: str, expression: Expression) -> str | None:
+        """Return the unit of an expression that only names a temperature. Any other may be a difference."""
+        domain = self._domain_of(key, expression.text) if expression.used == {expression.text} else None
+        return domain.unit if domain is not None and domain.kind is not None else None
 
     def weeks(self) -> dict[Path, Domain]:
         """Return the weeks among the values that the rule reads."""
@@ -218,6 +230,8 @@ class Names:
         matches = self._in_room(name)
         if not matches:
             found = self._written_as(key, name)
+            if isinstance(found, Path) and (group := self.catalogue.group(found)):
+                return _combined(group.combines_by, group.points)
             return self._checked(key, name, found) if isinstance(found, Path) else found
         points = [match.part.point for match in matches]
         if len(points) == 1:
@@ -225,9 +239,7 @@ class Names:
         can_combine = all(match.device.type.name == "light" or match.part.point.command is None for match in matches)
         if not can_combine or any(Domain.of(point).type != "boolean" for point in points):
             raise self._ambiguous(key, name, matches)
-        paths = [point.path for point in points]
-        text = f"any of {', '.join(map(str, paths))}"
-        return Aggregate("any", pattern_of(points), frozenset(paths), domain=Domain.of(points[0]), text=text)
+        return _combined("any", points)
 
     def _written_as(self, key: str, name: str) -> Path | Aggregate:
         """Resolve a name through ``use``, or else as a child of ``in``. One with a dot is a full path."""
@@ -257,7 +269,10 @@ class Names:
 
     def reading(self, key: str, name: Any) -> Path:
         """Resolve a name to the one value that it stands for."""
-        return self._checked(key, str(name), self.target(key, name))
+        path = self.target(key, name)
+        if self.catalogue.group(path) and path not in self.catalogue:
+            self.report(key, f"{path} is a group without a value of its own: test it in while, if or becomes")
+        return self._checked(key, str(name), path)
 
     def target(self, key: str, name: Any) -> Path:
         """Resolve a name to a single path. Text with a dot is a full path."""

@@ -12,7 +12,7 @@ import { may, session } from "./session.js";
 import { TRIAL, drawTrialNotice } from "./trial.js";
 import { acknowledgement, clock, openErrors } from "./values.js";
 import { classMap, html, nothing, render } from "./vendor/lit.js";
-import { language, t } from "./words.js";
+import { explained, followHousehold, language, t } from "./words.js";
 
 /** @typedef {import("./kvnode.js").Page} Page */
 
@@ -273,7 +273,7 @@ async function logIn(event) {
     await ask("session", { method: "POST", body: { user: given.get("user"), password: given.get("password") } });
     location.reload(); // nothing of an earlier user stays in memory
   } catch (error) {
-    failure = error instanceof Error ? t(error.message) : String(error);
+    failure = error instanceof Error ? explained(error.message) : String(error);
   }
   changed();
 }
@@ -298,6 +298,7 @@ async function look() {
   try {
     const found = await ask("session");
     if (found.login) live.close();
+    if ("locale" in found && !invitation()) followHousehold(found.locale);
     Object.assign(session, { rules: undefined, role: undefined }, found);
   } catch {
     // the header already shows that the server is unreachable

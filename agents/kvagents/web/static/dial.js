@@ -4,6 +4,7 @@ import { partOf } from "./devices.js";
 import { changed, live } from "./live.js";
 import { awaited, command, control } from "./parts.js";
 import { freshValue } from "./states.js";
+import { degreeOf, stepped, toShown, toStored } from "./units.js";
 import { about, spoken } from "./values.js";
 import { html, nothing, svg } from "./vendor/lit.js";
 
@@ -12,7 +13,7 @@ import { html, nothing, svg } from "./vendor/lit.js";
 /** @typedef {import("./values.js").About} About */
 
 const LEVELS = /** @type {Record<string, string>} */ ({ light: "brightness", fan: "speed", cover: "position", valve: "position", climate: "setpoint" });
-const ROOM_RANGE = { min: 5, max: 30 };
+const ROOM_RANGES = { celsius: { min: 5, max: 30 }, fahrenheit: { min: 41, max: 86 } };
 const SWEEP_DEGREES = 270;
 const RADIUS = 84;
 const KEY_STEPS = /** @type {Record<string, number>} */ ({ ArrowUp: 1, ArrowRight: 1, ArrowDown: -1, ArrowLeft: -1 });
@@ -33,6 +34,7 @@ const shownValue = (path) => (dragged?.path === path ? dragged : (awaited(path) 
 export function levelOf(device) {
   const part = device.main.kind === "setpoint" ? device.main : partOf(device, LEVELS[device.type]);
   if (!part || !about(part.path).writes || about(part.path).options.length) return undefined;
+  if (about(part.path).step === 100) return undefined; // it only opens and closes
   const isNumber = typeof live.get(part.path)?.value === "number";
   return isNumber || part.kind === "brightness" ? part : undefined;
 }
@@ -76,10 +78,12 @@ function shareAt({ target, clientX, clientY }) {
 function dial(path, what) {
   const value = shownValue(path);
   const reported = live.get(path)?.value;
-  const min = what.min ?? Math.min(ROOM_RANGE.min, reported);
-  const max = what.max ?? Math.max(ROOM_RANGE.max, reported);
-  const step = what.step ?? 0.5;
-  const fitted = (/** @type {number} */ wanted) => Math.min(max, Math.max(min, Number((min + Math.round((wanted - min) / step) * step).toFixed(6))));
+  const usual = what.unit === "°F" ? ROOM_RANGES.fahrenheit : ROOM_RANGES.celsius;
+  const min = what.min ?? Math.min(usual.min, reported);
+  const max = what.max ?? Math.max(usual.max, reported);
+  const step = what.step ?? degreeOf(what.unit) ?? 0.5;
+  const snapped = (/** @type {number} */ wanted) => (what.shown ? toStored(toShown(wanted, what), what, reported) : Number((min + Math.round((wanted - min) / step) * step).toFixed(6)));
+  const fitted = (/** @type {number} */ wanted) => Math.min(max, Math.max(min, snapped(wanted)));
   const share = (fitted(value) - min) / (max - min || 1);
   const [x, y] = onArc(share);
 
@@ -93,12 +97,12 @@ function dial(path, what) {
   const press = (/** @type {KeyboardEvent} */ event) => {
     if (!KEY_STEPS[event.key]) return;
     event.preventDefault();
-    void command(path, what, fitted(shownValue(path) + KEY_STEPS[event.key] * step));
+    void command(path, what, fitted(stepped(shownValue(path), KEY_STEPS[event.key], what, step)));
   };
   return html`<div class="dial">
     <svg viewBox="-100 -100 200 200" aria-hidden="true">${svg`<path d=${arcTo(1)} /><path class="filled" d=${arcTo(share)} />`}</svg>
     <b>${spoken(value, what)}</b>
-    <span class="knob" role="slider" tabindex="0" aria-label=${what.name} aria-valuemin=${min} aria-valuemax=${max} aria-valuenow=${value} aria-valuetext=${spoken(value, what)}
+    <span class="knob" role="slider" tabindex="0" aria-label=${what.name} aria-valuemin=${toShown(min, what)} aria-valuemax=${toShown(max, what)} aria-valuenow=${toShown(value, what)} aria-valuetext=${spoken(value, what)}
       .style=${`left: ${50 + x / 2}%; top: ${50 + y / 2}%`} @keydown=${press}
       @pointerdown=${(/** @type {any} */ event) => event.target.setPointerCapture(event.pointerId)} @pointermove=${move} @pointerup=${release} @pointercancel=${() => drag(path)}></span>
     ${control(path, what)}

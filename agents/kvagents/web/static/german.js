@@ -1,5 +1,61 @@
 // The German texts, by their English ones. A test checks that none is missing.
 
+/** The texts that the server has filled in already. A `{reason}` is such a text itself. @type {Record<string, string>} */
+export const GERMAN_REASONS = {
+  // Qualities
+  "no reading for more than {seconds} s": "seit über {seconds} s kein Messwert",
+  "the agent {agent} has stopped reporting": "der Agent {agent} meldet sich nicht mehr", "the agent {agent} is not running": "der Agent {agent} läuft nicht",
+  "the agent {agent} is starting": "der Agent {agent} startet", "the agent {agent} no longer provides it": "der Agent {agent} liefert den Wert nicht mehr",
+  "the status of the agent {agent} cannot be read": "der Status des Agenten {agent} ist nicht lesbar", "the agent {agent} has errors that cannot be read": "der Agent {agent} hat Fehler, die nicht lesbar sind",
+  "the agent {agent} is too old to report outcomes": "der Agent {agent} ist zu alt, um Ergebnisse zu melden", "the agent {agent} has not answered yet": "der Agent {agent} hat noch nicht geantwortet",
+  // Rights
+  "you may not {reason}": "Nicht erlaubt: {reason}", "you may not write {path}": "Keine Berechtigung, {path} zu ändern",
+  "you may not read {path}": "Keine Berechtigung, {path} zu lesen", "you may not use {name}, which is for adults only": "{name} ist nur für Erwachsene",
+  "you may not open {name}, which is a way into the house": "Keine Berechtigung, {name} zu öffnen, denn das ist ein Zugang zum Haus",
+  "you may not write {path}, which also acts on devices that are not for guests": "{path} wirkt auch auf Geräte, die nicht für Gäste sind",
+  "you may not do this; only an operator may": "Das darf nur ein Admin", "{reason}; an admin can": "{reason}. Ein Admin darf das",
+  "{reason}; an adult can": "{reason}. Ein Erwachsener darf das", "{reason}; the family can": "{reason}. Die Familie darf das",
+  "change the setting {path}": "die Einstellung {path} ändern", "overwrite the reading {path}": "den Messwert {path} überschreiben",
+  "delete a helper that a rule reads": "einen Helfer löschen, den eine Regel liest", "rename or describe {path}": "{path} umbenennen oder beschreiben",
+  "declare that {path} is not a way into the house": "festlegen, dass {path} kein Zugang zum Haus ist",
+  "declare that {path} is not for adults only": "festlegen, dass {path} nicht nur für Erwachsene ist",
+  "declare that {path} is not a setting": "festlegen, dass {path} keine Einstellung ist",
+  "change the contacts or the travel time of {path}": "die Kontakte oder die Laufzeit von {path} ändern",
+  "change who may use {path}, or whether it asks first": "ändern, wer {path} bedienen darf oder ob nachgefragt wird",
+  "take this device out of {room}, where a rule looks for it": "dieses Gerät aus {room} nehmen, wo eine Regel es sucht",
+  "rename {name}, which a rule finds by that name": "{name} umbenennen, denn eine Regel findet es an diesem Namen",
+  "rename or move {name}, which safety rules may rely on": "{name} umbenennen oder verschieben, denn Sicherheitsregeln können davon abhängen",
+  "change what {path} means": "ändern, was {path} bedeutet",
+  "too many logins from this address; try again in a moment": "Zu viele Anmeldungen von dieser Adresse. Bitte gleich noch einmal versuchen",
+  "kv web cannot reach its node": "kv web erreicht seinen Knoten nicht",
+  // Values that do not fit
+  "expected at least {limit}, not {value}": "Erlaubt ist mindestens {limit}, nicht {value}",
+  "expected at most {limit}, not {value}": "Erlaubt ist höchstens {limit}, nicht {value}",
+  "expected steps of {step}, not {value}": "Erlaubt sind Schritte von {step}, nicht {value}",
+  "expected steps of {step} from {start}, not {value}": "Erlaubt sind Schritte von {step} ab {start}, nicht {value}",
+  "expected one of {options}, not {value}": "Erlaubt ist eines von {options}, nicht {value}", "expected a number, not {value}": "Erwartet wird eine Zahl, nicht {value}",
+  "expected a number in {unit}, not {value}": "Erwartet wird eine Zahl in {unit}, nicht {value}",
+  "{path} is a reading of {agent}, which takes no commands for it": "{path} ist ein Messwert von {agent} und lässt sich nicht stellen",
+  "{path} is an action, which cannot be held": "{path} ist eine Aktion und lässt sich nicht halten", "{name} cannot follow a week": "{name} kann keinem Wochenplan folgen",
+  "{name} cannot be switched by a remote": "{name} lässt sich nicht mit einer Fernbedienung schalten", "{name} has no keys": "{name} hat keine Tasten",
+  "{remote} controls {lamp} already": "{remote} steuert {lamp} bereits",
+  "no lamp, fan or blind in {room} has a present value": "In {room} hat keine Lampe, kein Ventilator und kein Rollladen einen aktuellen Wert",
+  "the rule is empty": "Die Regel ist leer",
+  // Commands that were not carried out
+  "the safety rule {rule} holds it": "die Sicherheitsregel {rule} hält es fest", "it is held by {name}": "{name} hält es fest",
+  "it is held by hand": "es wird von Hand gehalten", "it was changed at the device": "es wurde am Gerät geändert",
+  "a command by {name} has replaced it": "ein Befehl von {name} hat ihn ersetzt", "a later command had replaced it": "ein späterer Befehl hatte ihn ersetzt",
+  "held members were left out": "gehaltene Geräte wurden ausgelassen", "the device does not confirm {value}": "das Gerät bestätigt {value} nicht",
+  "the device has not reported its new state": "das Gerät hat seinen neuen Zustand nicht gemeldet", "the device may take a while": "das Gerät kann eine Weile brauchen",
+  "the output has taken its fail-safe value": "der Ausgang hat seinen sicheren Wert angenommen",
+  "the command could not be carried out within {seconds} s": "der Befehl ließ sich nicht innerhalb von {seconds} s ausführen", "send it again": "bitte noch einmal senden",
+  "the door is still opening, and a pulse would stop it": "das Tor öffnet noch, und ein Impuls würde es anhalten",
+  "the door is still closing, and a pulse would stop it": "das Tor schließt noch, und ein Impuls würde es anhalten",
+  "the door has stopped half way, and might go either way": "das Tor steht auf halbem Weg und könnte in beide Richtungen fahren",
+  "use its own button": "bitte seinen eigenen Taster benutzen", "the door's state is unknown, because {reason}": "der Zustand des Tors ist unbekannt: {reason}",
+  "its contact has not been read yet": "sein Kontakt wurde noch nicht gelesen",
+};
+
 /** @type {Record<string, string>} */
 export const GERMAN = {
   // The frame
@@ -91,12 +147,26 @@ export const GERMAN = {
 
   // Qualities and their reasons
   "fresh": "aktuell", "stale": "veraltet", "fault": "gestört", "lost": "kein Kontakt", "missing": "fehlt",
-  "its lease has run out": "seine Gültigkeit ist abgelaufen", "no reading for more than {seconds} s": "seit über {seconds} s kein Messwert",
+  "its lease has run out": "seine Gültigkeit ist abgelaufen",
   "the device has not reported it yet": "das Gerät hat noch keinen Wert gemeldet", "it has no value": "es gibt keinen Wert",
-  "the agent {agent} has stopped reporting": "der Agent {agent} meldet sich nicht mehr", "the agent {agent} is not running": "der Agent {agent} läuft nicht",
-  "the agent {agent} is starting": "der Agent {agent} startet", "the agent {agent} no longer provides it": "der Agent {agent} liefert den Wert nicht mehr",
-  "the status of the agent {agent} cannot be read": "der Status des Agenten {agent} ist nicht lesbar", "the agent {agent} has errors that cannot be read": "der Agent {agent} hat Fehler, die nicht lesbar sind",
-  "the agent {agent} is too old to report outcomes": "der Agent {agent} ist zu alt, um Ergebnisse zu melden", "the agent {agent} has not answered yet": "der Agent {agent} hat noch nicht geantwortet",
+
+  // What a thing is, and the household's locale
+  "New group": "Neue Gruppe", "Members": "Mitglieder", "A group needs at least two members.": "Eine Gruppe braucht mindestens zwei Mitglieder.", "Type": "Art",
+  "A way into the house": "Ein Zugang zum Haus", "No contact": "Kein Kontakt", "Contact while it is shut": "Kontakt bei geschlossenem Tor",
+  "Contact while it is fully open": "Kontakt bei ganz offenem Tor",
+  "Without a contact, it cannot be told to open or close.": "Ohne Kontakt lässt es sich nicht gezielt öffnen oder schließen.",
+  "Seconds from one end to the other": "Sekunden von einem Ende zum anderen", "half open": "halb offen", "Blind": "Rollladen", "Plug": "Steckdose", "Valve": "Ventil",
+  "Garage door or gate": "Garagentor oder Hoftor", "Other": "Sonstiges", "Meter": "Zähler", "Charger": "Wallbox", "Remote": "Fernbedienung", "Person": "Person",
+  "Gateway": "Gateway", "All lights": "Alle Lichter", "All blinds": "Alle Rollläden", "All blinds in {place}": "Alle Rollläden in {place}", "all blinds": "alle Rollläden",
+  "all blinds in {place}": "alle Rollläden in {place}", "Language and units": "Sprache und Einheiten", "As each browser prefers": "Wie im jeweiligen Browser",
+  "Changed the language and units.": "Sprache und Einheiten geändert.",
+  "For all pages and messages. The United States have °F and twelve hours. Rules keep their meaning.": "Für alle Seiten und Nachrichten. In den USA gelten °F und zwölf Stunden. Regeln behalten ihre Bedeutung.",
+  // Messages to phones; see notify/language.py
+  "The problem with {name} is over.": "Das Problem mit {name} ist behoben.", "The house is running.": "Das Haus läuft.",
+  "Open errors: {count}.": "Offene Fehler: {count}.", "Sign of life": "Lebenszeichen", "Info": "Hinweis", "Warning": "Warnung", "Error": "Fehler", "Critical": "Kritisch",
+  "Resolved": "Behoben", "and {count} more; see kv errors list": "und {count} weitere; siehe kv errors list", "1 error": "1 Fehler", "{count} errors": "{count} Fehler",
+  "{count} resolved": "{count} behoben", "{count} messages": "{count} Nachrichten", "The channel {name} works.": "Der Kanal {name} funktioniert.",
+  "This question has expired.": "Diese Frage ist abgelaufen.", "{name} has answered already.": "{name} hat schon geantwortet.",
 
   // Kinds and their states
   "Temperature": "Temperatur", "Target temperature": "Solltemperatur", "Humidity": "Luftfeuchte", "Air pressure": "Luftdruck", "Pressure": "Druck", "Illuminance": "Beleuchtungsstärke",

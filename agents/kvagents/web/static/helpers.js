@@ -7,6 +7,7 @@ import { changed, onFrame } from "./live.js";
 import { attempt, closeQuestion, confirm, entered, href, icon, lookOf, say } from "./parts.js";
 import { slug, split } from "./paths.js";
 import { entryAt, rowsBelow } from "./placing.js";
+import { addGroup } from "./things.js";
 import { about, plain, title } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { numberOf, t } from "./words.js";
@@ -88,7 +89,7 @@ function describedHelper() {
   const [min, max, step] = ["min", "max", "step"].map((key) => numberOf(entered(`helper-${key}`)));
   if (min === undefined || max === undefined || step === undefined || min >= max || step <= 0) return t("Give a lowest value, a higher one, and a step above 0.");
   const unit = entered("helper-unit") || undefined;
-  return { about: { ...named, kind: unit === "°C" ? "setpoint" : undefined, unit, min, max, step }, initial: min };
+  return { about: { ...named, kind: ["°C", "°F"].includes(unit ?? "") ? "setpoint" : undefined, unit, min, max, step }, initial: min };
 }
 
 /** @param {string[]} rooms */
@@ -148,5 +149,6 @@ export function helpersCard(devices) {
     <h2>${t("Scenes and helpers")}<span class="fill"></span><button @click=${() => addHelper(devices)}>${icon("add")}${t("New helper")}</button></h2>
     ${helpers.length ? html`<ul class="list">${helpers.slice(0, LISTED).map(item)}</ul>` : html`<p class="quiet">${t("A helper is a value without a device, such as “Holiday”, which rules can use.")}</p>`}
     ${helpers.length > LISTED ? html`<p class="quiet">${t("and {count} more", { count: helpers.length - LISTED })}</p>` : nothing}
+    <div class="actions"><button @click=${() => addGroup(devices)}>${icon("add")}${t("New group")}</button></div>
   </section>`;
 }

@@ -5,10 +5,11 @@ import { colourOf, hexOf, isColour } from "./colours.js";
 import { icon, lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
 import { may } from "./session.js";
-import { age, number, plain, text, withUnit } from "./values.js";
+import { degreeOf, stepped, toShown, toStored, unitOf } from "./units.js";
+import { age, asShown, number, plain, text, withClock, withUnit } from "./values.js";
 import { html, live as bound, nothing, repeat, svg } from "./vendor/lit.js";
 import { weekSummary } from "./week.js";
-import { numberOf, t } from "./words.js";
+import { explained, numberOf, t } from "./words.js";
 
 export { icon, lookOf };
 export { plot } from "./plot.js";
@@ -68,7 +69,7 @@ export async function attempt(act) {
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (error.code === "cas_failed") say(t("Not saved: someone else changed this in the meantime."));
-    else say(error.problem.outcome === "unknown" ? t("{message}. It may have been written: check before you try again.", { message: error.message }) : error.message);
+    else say(error.problem.outcome === "unknown" ? t("{message}. It may have been written: check before you try again.", { message: explained(error.message) }) : explained(error.message));
     return undefined;
   }
 }
@@ -146,12 +147,13 @@ export function agentLink(agent) {
 
 /**
  * A value in large letters.
- * @param {Row | undefined} row
- * @param {About} what
+ * @param {Row | undefined} stored
+ * @param {About} description
  */
-export function big(row, what) {
+export function big(stored, description) {
+  const [row, what] = asShown(stored, description);
   const isNumber = typeof plain(row?.value) === "number";
-  const shown = what.kindName === "week" ? weekSummary(row, what) : text(row, what);
+  const shown = what.kindName === "week" ? weekSummary(row, what) : what.kindName === "time_of_day" ? withClock(text(row, what)) : text(row, what);
   // The style sheet shrinks a long number to fit its card.
   return html`<span class=${isNumber || !row ? "big" : typeof row.value === "boolean" ? "big words yes-no" : "big words"} .style=${`--length: ${shown.length}`}
     >${shown}${isNumber && what.unit ? html`<span class="unit">${what.unit}</span>` : nothing}</span
@@ -221,7 +223,7 @@ export async function command(path, what, value) {
   const to = what.writes;
   if (to === null) return;
   if (needsAsking(path, what, value) && !(await askFirst(path, what, value))) return false;
-  if (to === path) return setInTurn(path, value);
+  if (to === path && !what.isGroup) return setInTurn(path, value);
   const asked = { value, since: live.now() };
   commands.set(path, asked);
   changed();
@@ -229,7 +231,7 @@ export async function command(path, what, value) {
   const result = await attempt(() => ask(`commands/${place(path)}`, { method: "POST", body: value }).catch((error) => notCarriedOut(error, what)));
   if (commands.get(path) !== asked) return;
   if (result?.outcome === "adjusted" && result.took === undefined) say(t("{name}: held devices were left out.", { name: what.name }));
-  else if (result?.outcome === "adjusted") say(t("{name} took {value}.", { name: what.name, value: withUnit({ path, value: result.took }, what) }));
+  else if (result?.outcome === "adjusted") sayWhatItTook(what, value, result.took);
   // Without a read-back, the value may yet arrive as a reading. An action has none to wait for.
   if (!result || result.outcome === "adjusted" || what.source?.accepts === "action") return void (commands.delete(path), changed());
   setTimeout(() => {
@@ -240,6 +242,12 @@ export async function command(path, what, value) {
   }, result.outcome === "done" ? SETTLE_MS : WAIT_MS);
 }
 
+/** A difference that is too small to show is no news. @type {(what: About, asked: any, took: any) => void} */
+function sayWhatItTook(what, asked, took) {
+  const value = withUnit({ path: "", value: took }, what);
+  if (value !== withUnit({ path: "", value: asked }, what)) say(t("{name} took {value}.", { name: what.name, value }));
+}
+
 /**
  * Show why a device did not carry out a command. Other errors are thrown again.
  * @param {unknown} error
@@ -247,7 +255,7 @@ export async function command(path, what, value) {
  */
 function notCarriedOut(error, what) {
   if (!(error instanceof ApiError) || error.code !== "not_carried_out") throw error;
-  say(`${what.name}: ${t(error.problem.outcome ?? "")}: ${error.problem.message}`);
+  say(`${what.name}: ${t(error.problem.outcome ?? "")}: ${explained(error.problem.message ?? "")}`);
 }
 
 /** @type {Map<string, Promise<string[] | undefined>>} The dots of our own latest write, until the watch shows it. */
@@ -320,7 +328,7 @@ export function control(path, what, { isWide = false } = {}) {
   if (what.kindName === "text") return field("text", value ?? "", String);
   if (!row && !asked && what.kind?.type === "number") {
     if (isWide && what.kind.part_of === "light") return numberControl(what.min ?? what.kind.min ?? 0, what, label, give, true);
-    return html`<input role="spinbutton" inputmode="decimal" class="first" aria-label=${label} placeholder=${what.unit} @change=${onNumber(give)} />`;
+    return html`<input role="spinbutton" inputmode="decimal" class="first" aria-label=${label} placeholder=${unitOf(what)} @change=${onNumber((typed) => give(toStored(typed, what)))} />`;
   }
   if (typeof value !== "number") return nothing;
   return numberControl(value, what, label, give, isWide);
@@ -342,19 +350,18 @@ function localTime(time) {
 function numberControl(value, what, label, give, isWide) {
   // A slider needs ends. Those of the kind are a hint, so they are used only while they enclose the value.
   const [min, max] = [what.min ?? what.kind?.min, what.max ?? what.kind?.max];
-  const step = what.step ?? (what.unit === "°C" ? 0.5 : what.digits ? 10 ** -what.digits : 1);
+  const step = what.step ?? degreeOf(what.unit) ?? (what.digits ? 10 ** -what.digits : 1);
   if (isWide && min !== undefined && max !== undefined && ((min <= value && value <= max) || what.kindName === "colour_temp")) {
     const slid = async (/** @type {any} */ { target }) => (await give(Number(target.value))) === false && (target.value = String(value));
     return html`<input type="range" class=${what.kindName === "colour_temp" ? "warmth" : ""} aria-label=${label} min=${min} max=${max} step=${step} .value=${String(value)} aria-valuetext=${withUnit({ path: "", value }, what)} @change=${slid} />`;
   }
-  const by = (/** @type {number} */ change) => () => {
-    const next = Number((value + change).toFixed(6));
-    const limited = Math.min(what.max ?? Infinity, Math.max(what.min ?? -Infinity, next));
-    if ((limited - value) * change > 0) give(limited);
+  const by = (/** @type {number} */ direction) => () => {
+    const next = stepped(value, direction, what, step);
+    if ((next - value) * direction > 0) give(next);
   };
   return html`<span class="steps">
-    <button aria-label=${t("Lower {name}", { name: label })} @click=${by(-step)}>−</button>
-    <button aria-label=${t("Raise {name}", { name: label })} @click=${by(step)}>+</button>
+    <button aria-label=${t("Lower {name}", { name: label })} @click=${by(-1)}>−</button>
+    <button aria-label=${t("Raise {name}", { name: label })} @click=${by(1)}>+</button>
   </span>`;
 }
 
@@ -391,7 +398,7 @@ export function spark(path, what) {
   return html`<svg class="spark" viewBox="0 0 100 40" preserveAspectRatio="none" aria-hidden="true">
       ${svg`<path class="area-under" d=${area} /><path class="line" d=${line} />`}
     </svg>
-    ${what ? html`<span class="range">${t("{low} to {high} {unit} in {hours} h", { low: number(Math.min(...all), what.digits), high: number(Math.max(...all), what.digits), unit: what.unit, hours: HOURS })}</span>` : nothing}`;
+    ${what ? html`<span class="range">${t("{low} to {high} {unit} in {hours} h", { low: number(toShown(Math.min(...all), what), what.digits), high: number(toShown(Math.max(...all), what), what.digits), unit: unitOf(what), hours: HOURS })}</span>` : nothing}`;
 }
 
 /**

@@ -8,6 +8,7 @@ import { live } from "./live.js";
 import { attempt, confirm, entered, icon, say } from "./parts.js";
 import { parent, slug, split } from "./paths.js";
 import { may, session } from "./session.js";
+import { ThingFields } from "./things.js";
 import { about, offeredIcons, plain, words } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { t } from "./words.js";
@@ -90,8 +91,10 @@ export async function placeDevice(device, title = t("Name and room")) {
   const own = await entryAt(entry);
   /** @type {Record<string, unknown>} */
   const changes = {};
-  const more = html`${iconField(device, changes)}${session.rules ? nothing : markFields(device, own?.value ?? {}, changes)}`;
+  const thing = session.rules ? undefined : new ThingFields(device, own?.value ?? {}, changes);
+  const more = html`${thing?.element}${iconField(device, changes)}${session.rules ? nothing : markFields(device, own?.value ?? {}, changes)}`;
   const given = await askPlace(title, { ...device, model: device.main.source?.device?.model }, t("Save"), more);
+  thing?.close();
   if (!given) return false;
   const value = { ...own?.value, ...given, ...changes };
   return edit([{ path: entry, value, expect: own?.dots ?? [] }], t("Changed {name}.", { name: given.name ?? device.name }));

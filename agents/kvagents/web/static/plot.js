@@ -3,9 +3,10 @@
 import { ask, place } from "./api.js";
 import { lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
+import { unitOf } from "./units.js";
 import { about, number, when } from "./values.js";
 import { html, nothing, ref } from "./vendor/lit.js";
-import { locale, t } from "./words.js";
+import { household, locale, t } from "./words.js";
 
 /** @typedef {{times: number[], mean: (number | null)[], low: (number | null)[] | null, high: (number | null)[] | null, end: number, source: string}} Points */
 
@@ -22,8 +23,8 @@ const TICKS = [
   [DAY * 365, "{YYYY}", null, null, null, null, null, null, 1],
   [DAY * 28, "{MMM}", "\n{YYYY}", null, null, null, null, null, 1],
   [DAY, "{D} {MMM}", "\n{YYYY}", null, null, null, null, null, 1],
-  [60, "{HH}:{mm}", "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
-  [1, "{HH}:{mm}:{ss}", "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
+  [60, household?.twelve_hours ? "{h}:{mm}\u00a0{AA}" : "{HH}:{mm}", "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
+  [1, household?.twelve_hours ? "{h}:{mm}:{ss}\u00a0{AA}" : "{HH}:{mm}:{ss}", "\n{D} {MMM}", null, "\n{D} {MMM}", null, null, null, 1],
 ];
 
 /** @type {Promise<any> | null} */
@@ -132,17 +133,19 @@ class Chart {
     const bands = [];
     const tables = this.points.map((points, at) => {
       const what = about(this.paths[at]);
-      const value = (/** @type {any} */ _, /** @type {number | null} */ found) => (typeof found === "number" ? `${number(found, what.digits)} ${what.unit}` : "–");
+      const value = (/** @type {any} */ _, /** @type {number | null} */ found) => (typeof found === "number" ? `${number(found, what.shown ? what.shown.digits : what.digits)} ${unitOf(what)}` : "–");
       const line = colour(this.paths.length === 1 ? lookOf(what.kindName).colour : COLOURS[at % COLOURS.length]);
       const isHistory = points.source === "history";
       const common = { points: { show: false }, value, paths: isHistory ? step : undefined };
       const label = this.points?.length === 1 ? what.title : `${what.title} ${what.subtitle}`;
       series.push(/** @type {any} */ ({ ...common, label, stroke: line, width: 2, fill: isHistory && this.points?.length === 1 ? `${line}1f` : undefined }));
-      const columns = [points.times, points.mean];
+      const { scale = 1, offset = 0 } = what.shown ?? {};
+      const converted = (/** @type {(number | null)[]} */ column) => (what.shown ? column.map((one) => (one === null ? null : one * scale + offset)) : column);
+      const columns = [points.times, converted(points.mean)];
       if (points.low && points.high) {
         bands.push({ series: [series.length, series.length + 1], fill: `${line}2b` });
         series.push(/** @type {any} */ ({ ...common, label: t("High"), stroke: `${line}00` }), /** @type {any} */ ({ ...common, label: t("Low"), stroke: `${line}00` }));
-        columns.push(/** @type {any} */ (points.high), /** @type {any} */ (points.low));
+        columns.push(converted(points.high), converted(points.low));
       }
       // Extend the last value to the present.
       return isHistory && !this.hasEnded ? columns.map((column, n) => [...column, n ? column[column.length - 1] : points.end]) : columns;

@@ -35,6 +35,9 @@ export const isScene = (part) =>
 /** A blind or a door with a motor. @param {Device} device */
 export const isMovable = (device) => ["cover", "door"].includes(device.type) && ["cover", "move"].includes(device.main.kind);
 
+/** A garage door or a gate that can be told to open and close. @param {Device} device */
+export const isDoor = (device) => device.type === "door" && isMovable(device);
+
 /** A part that does something once, and has no state. @param {Part} part */
 export const isAction = (part) => part.source?.accepts === "action" || part.isEvent;
 
@@ -125,6 +128,7 @@ function mainWords(device, part) {
   if (device.type === "person") return value ? t("at home") : t("not at home");
   if (["motion", "presence"].includes(part.kind) && part.source) return value ? t("motion") : t("no motion");
   if (part.kind === "cover" && value === 0) return t("closed");
+  if (part.kind === "cover" && what.step === 100 && value !== 100) return t("half open");
   if (part.kind === "cover") return value === 100 ? t("open") : `${withUnit(row, what)} ${t("open")}`;
   if (part.kind === "setpoint") return spoken(value, what);
   return ["active", "idle"].includes(value) ? t(value) : withUnit(row, what);

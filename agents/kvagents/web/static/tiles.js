@@ -4,7 +4,7 @@ import { partOf } from "./devices.js";
 import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
 import { awaited, command, control, href, icon, lookOf, trouble } from "./parts.js";
-import { ALARMS, freshValue, isAction, isActive, isMovable, isScene, movementOf, statePart, stateWords, verdictOn } from "./states.js";
+import { ALARMS, freshValue, isAction, isActive, isDoor, isMovable, isScene, movementOf, statePart, stateWords, verdictOn } from "./states.js";
 import { about, title } from "./values.js";
 import { classMap, html, nothing } from "./vendor/lit.js";
 import { nextOf } from "./week.js";
@@ -24,10 +24,11 @@ export const described = (device, part) => ({ ...about(part.path), name: device.
  */
 export function movesOf(device) {
   const [position, move, stop] = ["position", "move", "stop"].map((name) => partOf(device, name)).map((part) => (part && about(part.path).writes ? part : undefined));
+  const [up, down] = isDoor(device) ? [t("Open"), t("Close")] : [t("Up"), t("Down")];
   const moves = [
-    { name: "up", label: t("Up"), part: move ?? position, value: move ? false : 100 },
+    { name: "up", label: up, part: move ?? position, value: move ? false : 100 },
     { name: "stop", label: t("Stop"), part: stop, value: true },
-    { name: "down", label: t("Down"), part: move ?? position, value: move ? true : 0 },
+    { name: "down", label: down, part: move ?? position, value: move ? true : 0 },
   ];
   return moves.flatMap(({ name, label, part, value }) => (part ? [{ name, label, act: () => void command(part.path, described(device, part), value) }] : []));
 }

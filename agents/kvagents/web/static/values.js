@@ -5,7 +5,10 @@ import { colourName, isColour } from "./colours.js";
 import { live } from "./live.js";
 import { escape, shown, split } from "./paths.js";
 import { may, mayConfigure, session } from "./session.js";
-import { locale, numberOf, t } from "./words.js";
+import { shownAs, toShown } from "./units.js";
+import { TIME_OF_DAY, explained, household, locale, numberOf, t } from "./words.js";
+
+export { explained };
 
 /**
  * @typedef {import("./live.js").Row} Row
@@ -15,7 +18,8 @@ import { locale, numberOf, t } from "./words.js";
  *   min?: number, max?: number, options?: string[], category?: string, device_class?: string, device?: {path: any, type?: string, name?: string, model?: string, id?: string}}} Source
  * @typedef {{name: string, area: string, title: string, subtitle: string, kind: Kind | null, kindName: string, unit: string, digits: number | null,
  *   options: string[], source: Source | null, writes: string | null, min?: number, max?: number, step?: number,
- *   part: string, isEvent: boolean, letsIn: boolean, asksFirst: boolean, isForAdults: boolean, isSiren: boolean}} About
+ *   part: string, isEvent: boolean, letsIn: boolean, asksFirst: boolean, isForAdults: boolean, isSiren: boolean,
+ *   isGroup: boolean, shown?: import("./units.js").Shown}} About `unit` is that of the stored value, which people may be `shown` in another.
  * @typedef {"fresh" | "stale" | "fault" | "lost" | "missing" | "unknown"} Quality
  * @typedef {{quality: Quality, reason: string}} Verdict
  */
@@ -27,6 +31,9 @@ const catalogue = JSON.parse(document.body.dataset.catalogue ?? "{}");
 /** @type {Record<string, Kind>} */
 export const kinds = catalogue.kinds;
 if (kinds?.problem) kinds.problem.states = ["all clear", "alert"]; // "Storm warning: None" reads like a missing value
+
+/** @type {Record<string, {title: string}>} */
+export const deviceTypes = catalogue.devices;
 
 /** The icons that an owner can choose from. @type {string[]} */
 export const offeredIcons = catalogue.icons;
@@ -81,6 +88,8 @@ export function about(path) {
     kind,
     kindName,
     unit: point?.unit ?? "",
+    shown: shownAs(point),
+    isGroup: !!point?.group,
     min: point?.min,
     max: point?.max,
     step: point?.step,
@@ -206,18 +215,42 @@ export function age(time, now = live.now()) {
 }
 
 /**
- * A value with its unit.
+ * A value and its description in the unit that people are shown.
  * @param {Row | undefined} row
  * @param {About} what
+ * @returns {[Row | undefined, About]}
  */
-export const withUnit = (row, what) => (what.unit && typeof row?.value === "number" ? `${text(row, what)} ${what.unit}` : text(row, what));
+export function asShown(row, what) {
+  if (!what.shown || typeof row?.value !== "number") return [row, what];
+  return [{ ...row, value: toShown(row.value, what) }, { ...what, unit: what.shown.unit, digits: what.shown.digits, shown: undefined }];
+}
+
+/**
+ * A value with its unit.
+ * @param {Row | undefined} stored
+ * @param {About} description
+ */
+export function withUnit(stored, description) {
+  const [row, what] = asShown(stored, description);
+  if (what.kindName === "time_of_day" && typeof row?.value === "string") return withClock(row.value);
+  return what.unit && typeof row?.value === "number" ? `${text(row, what)} ${what.unit}` : text(row, what);
+}
 
 /**
  * A value as one says it: 21 °C, not 21.0 °C.
  * @param {any} value
  * @param {About} what
  */
-export const spoken = (value, what) => withUnit({ path: "", value }, Number.isInteger(value) ? { ...what, digits: 0 } : what);
+export function spoken(value, what) {
+  const [row, shown] = asShown({ path: "", value }, what);
+  return withUnit(row, Number.isInteger(row?.value) ? { ...shown, digits: 0 } : shown);
+}
+
+/** A temperature that is given in °C, in the household's unit. @param {number} celsius */
+export function degrees(celsius) {
+  const shown = shownAs({ kind: "temperature", unit: "°C" });
+  return `${number(toShown(celsius, { shown }), 1)} ${shown?.unit ?? "°C"}`;
+}
 
 /** The short name of a day of the week, Monday being 0. @param {number} day @param {"short" | "long"} [length] */
 export const dayName = (day, length = "short") => new Date(2024, 0, 1 + day).toLocaleDateString(locale, { weekday: length });
@@ -228,13 +261,19 @@ export function ago(time) {
   return found === t("now") ? t("just now") : t("{age} ago", { age: found });
 }
 
-const [MINUTES, SECONDS] = [undefined, /** @type {const} */ ("2-digit")].map((second) => new Intl.DateTimeFormat(locale, { hour: "2-digit", minute: "2-digit", second, hourCycle: "h23" }));
+const [MINUTES, SECONDS] = [undefined, /** @type {const} */ ("2-digit")].map((second) => new Intl.DateTimeFormat(locale, { ...TIME_OF_DAY, second }));
 
 /**
- * The time of day. It has 24 hours in every locale, as in rules, plots and the messages of agents.
+ * The time of day.
  * @param {string | number | Date} time
  */
 export const clock = (time, hasSeconds = false) => (hasSeconds ? SECONDS : MINUTES).format(new Date(time));
+
+/** Put the times in a text, such as 18:30, on the household's clock. @param {string} text */
+export function withClock(text) {
+  if (!household?.twelve_hours) return text;
+  return text.replace(/\b(\d\d?):(\d\d)(?::(\d\d))?\b(?! ?[ap]m\b)/gi, (_, hour, minute, second) => clock(new Date(2000, 0, 1, hour, minute, second ?? 0), !!second));
+}
 
 /** @param {string | number | Date} time */
 export const weekday = (time) => new Date(time).toLocaleDateString(locale, { weekday: "short" });
@@ -243,7 +282,7 @@ export const weekday = (time) => new Date(time).toLocaleDateString(locale, { wee
 export function when(time, hasSeconds = true) {
   const timeZone = session.zone;
   const dayOf = (/** @type {typeof time} */ one) => new Date(one).toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric", timeZone });
-  const ofDay = new Date(time).toLocaleTimeString(locale, { hour: "2-digit", minute: "2-digit", second: hasSeconds ? "2-digit" : undefined, hourCycle: "h23", timeZone });
+  const ofDay = new Date(time).toLocaleTimeString(locale, { ...TIME_OF_DAY, second: hasSeconds ? "2-digit" : undefined, timeZone });
   return dayOf(time) === dayOf(live.now()) ? ofDay : `${dayOf(time)}, ${ofDay}`;
 }
 
@@ -254,20 +293,6 @@ export function headline({ value, explanation }) {
 }
 
 // -- quality ---------------------------------------------------------------------------------------------------
-
-/**
- * Translate a reason that the server has given. One from a device or an agent stays as it is.
- * @param {string} reason
- */
-export function explained(reason) {
-  const translated = (/** @type {string} */ clause) => {
-    const [, agent] = /\bthe agent (\S+)/.exec(clause) ?? [];
-    const [, seconds] = /\b(\S+) s$/.exec(clause) ?? [];
-    if (agent) return t(clause.replace(agent, "{agent}")).replace("{agent}", () => agent);
-    return seconds ? t(clause.replace(seconds, "{seconds}")).replace("{seconds}", () => seconds) : t(clause);
-  };
-  return reason.split(": ").map(translated).join(": ");
-}
 
 /**
  * Return the server's verdict on a path that a watch covers.

@@ -2,7 +2,7 @@
 
 import { live } from "./live.js";
 import { about, plain, spoken } from "./values.js";
-import { locale, t } from "./words.js";
+import { TIME_OF_DAY, locale, t } from "./words.js";
 
 /**
  * @typedef {{day: number, time: string, value: any}} Slot
@@ -22,7 +22,7 @@ function coming(time, timeZone) {
   const hours = (Date.parse(time) - live.now()) / HOUR_MS;
   /** @type {Intl.DateTimeFormatOptions} */
   const date = hours > 6 * 24 ? { day: "numeric", month: "short" } : hours > 18 ? { weekday: "short" } : {};
-  return new Date(time).toLocaleString(locale, { ...date, hour: "2-digit", minute: "2-digit", hourCycle: "h23", timeZone });
+  return new Date(time).toLocaleString(locale, { ...date, ...TIME_OF_DAY, timeZone });
 }
 
 /** @param {string} text */

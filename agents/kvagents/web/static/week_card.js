@@ -9,7 +9,7 @@ import { about, spoken } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { localTime } from "./week.js";
 import { WeekGrid, minutesOf, valueControl } from "./week_grid.js";
-import { locale, t } from "./words.js";
+import { TIME_OF_DAY, locale, t } from "./words.js";
 
 /** @typedef {import("./devices.js").Device} Device */
 /** @typedef {import("./values.js").About} About */
@@ -131,7 +131,7 @@ export class WeekCard {
 
   /** @param {import("./week.js").Away} away @param {About} what @param {boolean} mayEdit */
   #absence(away, what, mayEdit) {
-    const time = new Date(`${away.end}Z`).toLocaleString(locale, { weekday: "long", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23", timeZone: "UTC" });
+    const time = new Date(`${away.end}Z`).toLocaleString(locale, { weekday: "long", day: "numeric", month: "short", ...TIME_OF_DAY, timeZone: "UTC" });
     return html`<p class="notice absence">${icon("away")}<span>${t("Away until {time}: {value}", { time, value: spoken(away.value, what) })}</span>
       ${mayEdit ? html`<button @click=${() => this.#setAway(undefined)}>${t("We are back")}</button>` : nothing}</p>`;
   }

@@ -2,9 +2,10 @@
 
 import { changed, focusSoon } from "./live.js";
 import { confirm, icon } from "./parts.js";
-import { dayName, number, spoken } from "./values.js";
+import { stepped, toShown } from "./units.js";
+import { dayName, number, spoken, withClock } from "./values.js";
 import { html, live as bound, nothing, repeat } from "./vendor/lit.js";
-import { t } from "./words.js";
+import { household, t } from "./words.js";
 
 /** @typedef {import("./week.js").Slot} Slot */
 /** @typedef {import("./values.js").About} About */
@@ -41,12 +42,11 @@ export function valueControl(label, value, what, give) {
       ${what.options.map((option) => html`<option value=${option} .selected=${bound(option === String(value))}>${option}</option>`)}</select>`;
   }
   if (typeof value !== "number") return html`<input class="slot-value" aria-label=${label} .value=${value} @change=${(/** @type {any} */ event) => give(event.target.value)} />`;
-  const step = what.step ?? (what.unit === "°C" ? 0.5 : what.unit === "%" ? 5 : 1);
-  const by = (/** @type {number} */ change) => () => give(Math.min(what.max ?? Infinity, Math.max(what.min ?? -Infinity, Number((value + change).toFixed(6)))));
+  const by = (/** @type {number} */ direction) => () => give(stepped(value, direction, what, what.unit === "%" ? 5 : 1));
   return html`<span class="slot-value steps">
-    <button aria-label=${t("Lower {name}", { name: label })} @click=${by(-step)}>−</button>
+    <button aria-label=${t("Lower {name}", { name: label })} @click=${by(-1)}>−</button>
     <b aria-live="polite">${spoken(value, what)}</b>
-    <button aria-label=${t("Raise {name}", { name: label })} @click=${by(step)}>+</button>
+    <button aria-label=${t("Raise {name}", { name: label })} @click=${by(1)}>+</button>
   </span>`;
 }
 
@@ -85,7 +85,7 @@ export class WeekGrid {
   /** Say what keeps the week from being saved, if anything does. */
   get mistake() {
     const twice = [...this.slots].sort(inOrder).find((slot, at, all) => at && !inOrder(slot, all[at - 1]));
-    return twice ? t("{day} has {time} twice.", { day: dayName(twice.day, "long"), time: twice.time }) : "";
+    return twice ? t("{day} has {time} twice.", { day: dayName(twice.day, "long"), time: withClock(twice.time) }) : "";
   }
 
   // -- dragging --------------------------------------------------------------------------------------------------
@@ -182,11 +182,11 @@ export class WeekGrid {
     const starts = [{ time: "00:00", value: this.#overnight(day) }, ...own];
     const piece = (/** @type {{time: string, value: any}} */ { time, value }, /** @type {number} */ at) => {
       const length = (own[at] ? minutesOf(own[at].time) : DAY_MIN) - minutesOf(time);
-      const label = typeof value === "number" ? `${number(value, null)}${what.unit.startsWith("°") ? "°" : ""}` : value === false ? "" : spoken(value, what);
+      const label = typeof value === "number" ? `${number(toShown(value, what), null)}${what.unit.startsWith("°") ? "°" : ""}` : value === false ? "" : spoken(value, what);
       return html`<span class="piece" .style=${`left: ${share(minutesOf(time))}; width: ${share(length)}; --strength: ${this.#strength(value)}`}>${length >= LABELLED_MIN ? label : nothing}</span>`;
     };
     const handle = (/** @type {Slot} */ slot) =>
-      html`<span class="handle" data-time=${slot.time} .style=${`left: ${share(minutesOf(slot.time))}`}>${this.#drag?.hasMoved && this.#drag.slot === slot ? html`<b>${slot.time}</b>` : nothing}</span>`;
+      html`<span class="handle" data-time=${slot.time} .style=${`left: ${share(minutesOf(slot.time))}`}>${this.#drag?.hasMoved && this.#drag.slot === slot ? html`<b>${withClock(slot.time)}</b>` : nothing}</span>`;
     return html`<button class="plain day-name" aria-pressed=${day === this.day} aria-label=${dayName(day, "long")} @click=${() => this.#release(day)}>${dayName(day)}</button>
       <div class="bar ${day === this.day ? "chosen" : ""}" data-day=${day} aria-hidden="true"
         @pointerdown=${(/** @type {any} */ event) => mayEdit && this.#grab(event, day)} @pointermove=${(/** @type {any} */ event) => this.#move(event)}
@@ -198,14 +198,14 @@ export class WeekGrid {
 
   /** @param {Slot} slot @param {About} what @param {boolean} mayEdit */
   #row(slot, what, mayEdit) {
-    if (!mayEdit) return html`<li><span>${slot.time}</span><b>${spoken(slot.value, what)}</b></li>`;
+    if (!mayEdit) return html`<li><span>${withClock(slot.time)}</span><b>${spoken(slot.value, what)}</b></li>`;
     const give = (/** @type {Partial<Slot>} */ change) => (Object.assign(slot, change), this.#edited());
-    const name = t("the value from {time}", slot);
+    const name = t("the value from {time}", { time: withClock(slot.time) });
     return html`<li>
       <input type="time" aria-label=${t("From")} .value=${slot.time} @change=${(/** @type {any} */ { target }) => target.value && give({ time: target.value })}
         @blur=${(/** @type {any} */ { target }) => (target.value = slot.time)} />
       ${valueControl(name, slot.value, what, (value) => give({ value }))}
-      <button class="plain icon-only" ?disabled=${this.slots.length < 2} aria-label=${t("Remove {name}", { name: slot.time })} @click=${() => this.#remove(slot)}>${icon("remove")}</button>
+      <button class="plain icon-only" ?disabled=${this.slots.length < 2} aria-label=${t("Remove {name}", { name: withClock(slot.time) })} @click=${() => this.#remove(slot)}>${icon("remove")}</button>
     </li>`;
   }
 
@@ -218,7 +218,7 @@ export class WeekGrid {
     const own = this.slots.filter((slot) => slot.day === this.day); // not sorted, so that a field stays where it is typed in
     return html`<div class="week">
       <div class="week-grid">
-        <div class="hours quiet" aria-hidden="true">${[0, 6, 12, 18, 24].map((hour) => html`<span>${hour}</span>`)}</div>
+        <div class="hours quiet" aria-hidden="true">${[0, 6, 12, 18, 24].map((hour) => html`<span>${household?.twelve_hours ? withClock(`${hour}:00`).replace(":00", "") : hour}</span>`)}</div>
         ${DAYS.map((day) => this.#bar(day, what, mayEdit, now))}
       </div>
       <div class="week-day" role="group" aria-labelledby="week-day">

@@ -12,7 +12,7 @@ const STATES = {
 };
 
 export const stateOf = ({ t }, part) => t(STATES[part.state] ?? part.state);
-export const degrees = ({ values, t }, value) => (typeof value === "number" ? `${values.number(value, 1)} °C` : t("unknown"));
+export const degrees = ({ values, t }, value) => (typeof value === "number" ? values.degrees(value) : t("unknown"));
 
 /** From blue at 20 °C to red at 65 °C. */
 function colour(value) {

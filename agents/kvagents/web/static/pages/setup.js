@@ -5,6 +5,7 @@ import { House, roomsOf } from "../devices.js";
 import { recentChanges } from "../edits.js";
 import { Follower } from "../follower.js";
 import { helpersCard } from "../helpers.js";
+import { localeCard } from "../locale.js";
 import { Messages } from "../messages.js";
 import { LOW_BATTERY, SILENT, batteryOf, patternsFor } from "../overview.js";
 import { askPlace, entryAt, pathFor } from "../placing.js";
@@ -200,6 +201,6 @@ export default function setup(kv) {
       house = discovered = followed.devices = null;
     },
     draw: () => html`<div class="stack"><div class="page-head"><h1>${t("Set up")}</h1></div>
-      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${helpersCard(house.devices)}` : nothing}${messages.draw()}${recentChanges()}${people()}${atHome.draw()}${attention()}</div>`,
+      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${helpersCard(house.devices)}` : nothing}${messages.draw()}${recentChanges()}${people()}${atHome.draw()}${localeCard()}${attention()}</div>`,
   };
 }

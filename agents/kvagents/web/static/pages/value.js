@@ -7,9 +7,10 @@ import { removeHelper, tieRemote } from "../helpers.js";
 import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { mayMakeRules } from "../session.js";
-import { isActive, isMovable, sirenWords, timeLeft } from "../states.js";
+import { isActive, isDoor, isMovable, sirenWords, stateWords, timeLeft } from "../states.js";
 import { Story, holder } from "../story.js";
 import { movesOf } from "../tiles.js";
+import { toShown, toStored, unitOf } from "../units.js";
 import { nextOf } from "../week.js";
 import { WeekCard } from "../week_card.js";
 
@@ -104,7 +105,7 @@ export default function value(kv) {
    * @param {boolean} isEveryday
    */
   function otherParts(device, isEveryday) {
-    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && part !== level(device) && !(isMovable(device) && ["move", "stop"].some((name) => part === partOf(device, name)))) ?? [];
+    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && part !== level(device) && !(isMovable(device) && ["move", "stop", ...(isDoor(device) ? ["trigger", "movement"] : [])].some((name) => part === partOf(device, name)))) ?? [];
     const line = (/** @type {import("../devices.js").Part} */ part) => {
       const [row, what] = [live.get(part.path), { ...values.about(part.path), name: part.label, area: device?.name ?? "" }];
       const { quality } = values.verdict(part.path);
@@ -133,7 +134,7 @@ export default function value(kv) {
 
   /** @param {Device} device */
   function blindButtons(device) {
-    const buttons = movesOf(device).map(({ name, label, act }) => html`<button aria-label="${label}: ${device.name}" title=${label} @click=${act}>${parts.icon(name)}</button>`);
+    const buttons = movesOf(device).map(({ name, label, act }) => html`<button aria-label="${label}: ${device.name}" title=${label} @click=${act}>${isDoor(device) ? label : parts.icon(name)}</button>`);
     return buttons.length ? html`<div class="blind">${buttons}</div>` : nothing;
   }
 
@@ -219,13 +220,16 @@ export default function value(kv) {
   // -- editing ---------------------------------------------------------------------------------------------------
 
   async function save() {
-    const { kind, unit } = values.about(path);
+    const what = values.about(path);
+    const [kind, unit] = [what.kind, unitOf(what)];
     const isNumber = kind ? kind.type === "number" : typeof live.get(path)?.value === "number";
     const typed = values.typed(text);
     const isBareText = typed === text;
     const number = isNumber && isBareText ? kv.numberOf(unit ? text.trim().replace(unit, "") : text) : undefined;
     wrong = isNumber && isBareText && number === undefined ? t("This is not a number. To store a text, put it in double quotes.") : "";
-    if (!wrong && (await parts.attempt(() => api.set(path, number ?? typed, edited)))) isEditing = false;
+    const given = number ?? typed;
+    const stored = what.shown && Number.isFinite(Number(given?.rawJSON ?? given)) ? toStored(Number(given?.rawJSON ?? given), what) : given;
+    if (!wrong && (await parts.attempt(() => api.set(path, stored, edited)))) isEditing = false;
     changed();
   }
 
@@ -281,12 +285,13 @@ export default function value(kv) {
     const last = lastCommand(what);
     const asked = parts.awaited(path);
     const look = parts.lookOf(what.kindName);
+    const isOfDoor = !!device && isDoor(device) && ["position", "trigger"].some((name) => partOf(device, name)?.path === path);
     const large = level(device);
     const next = timeLeft(path) || nextOf(path);
     return html`<section class="card hero" data-colour=${look.colour}>
       <span class="symbol">${device?.main.path === path ? deviceIcon(device.icon, isActive(device)) : parts.icon(look.icon)}</span>
       <div>
-        ${what.isSiren ? html`<span class="big words">${sirenWords(row)}</span>` : parts.big(row, what)}
+        ${isOfDoor || what.isSiren ? html`<span class="big words">${isOfDoor ? values.title([stateWords(device)[0] ?? "–"].map(paths.escape)) : sirenWords(row)}</span>` : parts.big(row, what)}
         ${next ? html`<p class="next">${parts.icon("logbook")}${next}</p>` : nothing}
         <p class="quiet">
           <span class="dot ${state}"></span> ${t(QUALITIES[state])}${row?.time ? `, ${values.ago(row.time)}` : nothing}
@@ -295,7 +300,7 @@ export default function value(kv) {
         ${what.source && reason ? html`<p class="quiet small reason">${reason}</p>` : nothing}
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
-      ${large?.path === path ? nothing : ownControl(what)} ${device && large ? largeControl(device, large) : nothing}
+      ${large?.path === path || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device && large ? largeControl(device, large) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what)}
     </section>`;
   }
@@ -385,7 +390,8 @@ export default function value(kv) {
   async function edit() {
     const entry = live.get(path) ? await parts.attempt(() => api.read(path)) : { value: "", dots: [] };
     if (!entry) return;
-    const { value = "" } = entry;
+    const [what, present] = [values.about(path), live.get(path)?.value];
+    const value = what.shown && typeof present === "number" ? toShown(present, what) : entry.value === undefined ? "" : entry.value;
     text = typeof value === "string" && values.typed(value) === value ? value : JSON.stringify(value, null, 2);
     [isEditing, edited, wrong] = [true, entry.dots, ""];
     kv.focusSoon("#edit");
@@ -419,7 +425,7 @@ export default function value(kv) {
           <span class="fill"></span>
           ${device?.type === "remote" && device.main.source && mayMakeRules() ? html`<button class="main" @click=${() => tieRemote(device)}>${parts.icon("bulb")}${t("Control a lamp")}</button>` : nothing}
           ${device && mayPlace(device) ? html`<button class="brief" aria-label=${t("Name and room")} @click=${() => placeDevice(device)}>${parts.icon("setup")}<span>${t("Name and room")}</span></button>` : nothing}
-          ${what.writes !== path || !watch?.isComplete ? nothing : html`<button @click=${edit}>${parts.icon("edit")}${row ? t("Edit") : t("Write")}</button>`}
+          ${what.writes !== path || what.isGroup || !watch?.isComplete ? nothing : html`<button @click=${edit}>${parts.icon("edit")}${row ? t("Edit") : t("Write")}</button>`}
           ${what.source ? nothing : remover}
         </div>
         ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
