@@ -24,7 +24,7 @@ MAX_DIFFERENCES: Final = 10
 
 
 def merged(path: Path, in_files: Mapping[str, Any], in_tree: Mapping[str, Any], applied: str) -> dict[str, Any] | None:
-    """Return the entry with the edits of both sides, or None if both have changed one attribute."""
+    """Return the entry with the edits of both sides, or None if both have changed one attribute, even alike."""
     differing = [key for key in {**in_files, **in_tree} if _differs(path, key, in_files, in_tree)]
     if len(differing) > MAX_DIFFERENCES:
         return None
@@ -33,6 +33,13 @@ def merged(path: Path, in_files: Mapping[str, Any], in_tree: Mapping[str, Any], 
             if digest(path, _mixed(in_files, in_tree, edited_in_files)) == applied:
                 return _mixed(in_tree, in_files, edited_in_files)
     return None
+
+
+def united(path: Path, in_files: Mapping[str, Any], in_tree: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the attributes of both sides, or None if they disagree on one. This needs no applied entry."""
+    if any(_differs(path, key, in_files, in_tree) for key in in_files.keys() & in_tree.keys()):
+        return None
+    return {**in_tree, **in_files}
 
 
 def _differs(path: Path, key: str, left: Mapping[str, Any], right: Mapping[str, Any]) -> bool:

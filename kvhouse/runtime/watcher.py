@@ -21,18 +21,27 @@ from kvhouse.host.lineup import WATCHER, Watched
 from kvhouse.upkeep.health import HealthReporter
 from kvnode.client import Change, Client, Reading, Uptodate, connect
 from kvnode.core.path import Path
+from kvnode.data.about import ABOUT
 from kvnode.data.applied import RECORD
 
 QUIET_S: Final = 0.2
 """Changes that come within this time wake the supervisor once."""
 RETRY_S: Final = 20.0
+_WIRING: Final = frozenset({"type", "entrance", "contacts", "members"})
+"""The annotations that make an agent read or write further values, as for a door."""
 
 
 def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:
-    """Identify the record of the last apply and the agents' entries that people have written."""
-    watched = (one for path, one in entries.items() if path == RECORD or path[0] == "agent")
+    """Identify the record of the last apply and those entries by people on which agents' rights depend."""
+    watched = (one for one in entries.values() if _is_watched(one))
     dots = sorted(str(one.dot) for one in watched if not is_by_its_agent(one))
     return hashlib.sha256(" ".join(dots).encode()).hexdigest()[:16]
+
+
+def _is_watched(entry: Reading | Change) -> bool:
+    if entry.path.is_below(ABOUT):
+        return isinstance(entry.value, dict) and not _WIRING.isdisjoint(entry.value)
+    return entry.path == RECORD or entry.path[0] == "agent"
 
 
 def launch(socket: str, seen: str, supervisor: int, watched: Mapping[str, Any]) -> Launch:
@@ -55,11 +64,11 @@ async def _watch(client: Client, seen: str, supervisor: int) -> None:
         os.kill(supervisor, signal.SIGUSR1)
     entries: dict[Path, Change] = {}
     is_complete = False
-    async with client.follow(["agent.#", str(RECORD)]) as stream:
+    async with client.follow(["agent.#", f"{ABOUT}.#", str(RECORD)]) as stream:
         while True:
             for item in await stream.take():
                 is_complete |= isinstance(item, Uptodate)
-                if isinstance(item, Change) and item.deleted:
+                if isinstance(item, Change) and (item.deleted or not _is_watched(item)):
                     entries.pop(item.path, None)
                 elif isinstance(item, Change):
                     entries[item.path] = item

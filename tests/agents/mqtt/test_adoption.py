@@ -410,3 +410,12 @@ def test_a_new_device_takes_over_the_paths_that_imported_rules_await():
     assert points["home.sensor.den_power"].unit == "kW"
     assert {points[f"home.cover.den.{part}"].device.path for part in ("position", "move")} == {HOME / ("cover", "den")}
     assert "home.lock.front_door" not in points
+
+
+@pytest.mark.parametrize(("step", "payload"), [({}, "71.0"), ({"temp_step": 0.1}, "70.9")])
+def test_a_thermostat_in_fahrenheit_gets_its_own_steps(
+    step: dict[str, float], payload: str, renderer: Renderer
+) -> None:
+    thermostat = {"temperature_unit": "F", "temperature_command_topic": "goal", **step}
+    house = House(announce("Hall", {"climate": ("climate", thermostat)}), renderer)
+    assert [sent for _, sent in house.command("home.hall.climate.setpoint", 21.611111)] == [payload]

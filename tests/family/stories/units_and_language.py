@@ -33,11 +33,12 @@ def story(home: Family) -> None:
     american(home, owner)
     german(home, owner)
     home.apply("locale.yaml", "")
-    home.check()
+    home.check({"Bath radiator": 21.5})
 
 
 def american(home: Family, owner: Visit) -> None:
     home.kv("set", SETPOINT, "21")
+    home.check({"Bath radiator": 21})
     owner(partial(choose, title="English (United States)"))
     owner(raise_the_heating)
     assert json.loads(home.kv("get", SETPOINT)) == 21.5
@@ -82,15 +83,14 @@ def edit_the_night(tab: Tab) -> None:
 
 def german(home: Family, owner: Visit) -> None:
     home.apply("locale.yaml", "locale: de_DE\n")
-    home.zigbee["Cellar leak"].alarm(True)
+    home.zigbee["Cellar leak"].sense(True)
     until(lambda: "false" in home.kv("get", "home.water_main"), "the closed valve")
     owner(be_refused)
-    home.zigbee["Cellar leak"].alarm(False)
+    home.zigbee["Cellar leak"].sense(False)
     home.kv("delete", "home.oven_light")
     home.kv("set", "agent.notify.house.phone", '{"webhook": "http://10.77.0.100:8080/", "after": 1}')
-    until(lambda: "kann ohne Ofen" in str(home.phone.messages), "the message in German")
+    until(lambda: "Der Regel „Night“ fehlt Ofen" in str(home.phone.messages), "the message in German")
     home.kv("set", "home.oven_light", "false")
-    home.kv("set", "home.water_main", "true")
 
 
 def be_refused(tab: Tab) -> None:

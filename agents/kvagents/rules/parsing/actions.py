@@ -221,15 +221,17 @@ class Actions:
                 names.note(self._key, main)
             return [names.catalogue.point(path if is_device else main)]
         selection = names.select(self._key, name)
-        points = self._without_ways_in(name, filter(names.catalogue.takes_states, selection.points), value)
+        points = list(filter(names.catalogue.takes_states, selection.points))
         kinds = sorted({point.kind_name or "no kind" for point in points})
-        if not points:
-            names.report(self._key, f"{name} matches no value that can be set", UNMATCHED)
-        elif len(kinds) > 1 and name.endswith(("+", "#")):  # off would also open a lock
+        if len(kinds) > 1 and name.endswith(("+", "#")):  # off would also open a lock
             example = f"{kinds[0]} in {selection.pattern.prefix}"
             names.report(self._key, f"{name} matches several kinds ({', '.join(kinds)}): name one, as in {example}")
             return []
-        return points
+        allowed = self._without_ways_in(name, points, value)
+        if not allowed:
+            hint = ", except a way into the house: name it, or its type" if points else ""
+            names.report(self._key, f"{name} matches no value that can be set{hint}", UNMATCHED)
+        return allowed
 
     def _without_ways_in(self, text: str, selected: Iterable[Point], value: Any) -> list[Point]:
         """Leave out the ways into the house that `value` may open, unless the selection asks for them."""

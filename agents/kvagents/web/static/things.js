@@ -3,7 +3,7 @@
 import { House, roomsOf, spokenNames } from "./devices.js";
 import { edit } from "./edits.js";
 import { onFrame } from "./live.js";
-import { confirm, entered, say } from "./parts.js";
+import { confirm, entered, onNumber, say } from "./parts.js";
 import { slug } from "./paths.js";
 import { about, deviceTypes, plain } from "./values.js";
 import { html, live as bound, nothing, render, repeat } from "./vendor/lit.js";
@@ -146,10 +146,9 @@ export class ThingFields {
     };
     const giveTravel = (/** @type {any} */ { target }) => {
       const seconds = numberOf(target.value);
-      if (seconds && seconds > 0) this.#give({ type: "door", travel: seconds });
-      else if (target.value.trim()) say(t("{text} is not a number.", { text: target.value }));
+      this.#give({ type: "door", travel: seconds && seconds > 0 ? seconds : undefined });
     };
     return html`${contactField(0, t("Contact while it is shut"))} ${contacts.length ? contactField(1, t("Contact while it is fully open")) : html`<p class="quiet small field">${t("Without a contact, it cannot be told to open or close.")}</p>`}
-      ${contacts.length ? html`<div class="field"><label for="travel">${t("Seconds from one end to the other")}</label><input id="travel" inputmode="decimal" placeholder=${USUAL_TRAVEL_S} value=${this.own.travel ?? ""} @change=${giveTravel} /></div>` : nothing}`;
+      ${contacts.length ? html`<div class="field"><label for="travel">${t("Seconds from one end to the other")}</label><input id="travel" inputmode="decimal" placeholder=${USUAL_TRAVEL_S} value=${String(this.own.travel ?? "").replace(/ ?s$/, "")} @input=${giveTravel} @change=${onNumber(() => {})} /></div>` : nothing}`;
   }
 }
