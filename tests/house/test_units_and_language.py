@@ -47,9 +47,11 @@ def test_the_plan_warns_of_a_converted_unit_and_refuses_any_other(about, is_warn
 @pytest.mark.parametrize("binding", ["knx: {address: 1/0/1}", "onewire: {device: 28.67452301EF00}"])
 def test_a_bus_that_measures_in_celsius_converts(binding: str) -> None:
     text = f"agents: {{knx: {{host: a.lan}}}}\nvalues: {{home.porch: {{kind: temperature, unit: °F, {binding}}}}}"
-    plans = survey(compile_house(merge({"house.yaml": text})).entries).plans.values()
-    (spec,) = (spec for result in plans for spec in result.plan.bindings.values() if getattr(spec, "input", None))
-    assert (spec.input.converter.to_tree(10), spec.input.unit) == (50, "°F")
+    found = survey(compile_house(merge({"house.yaml": text})).entries)
+    entry = found.points[PORCH].config
+    spec = found.plans[entry.parent].plan.bindings[entry]
+    (point,) = getattr(spec, "devices", [spec])
+    assert (point.input.converter.to_tree(10), point.input.unit) == (50, "°F")
 
 
 @pytest.mark.parametrize(
