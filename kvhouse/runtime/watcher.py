@@ -33,7 +33,7 @@ _WIRING: Final = frozenset({"type", "entrance", "contacts", "members"})
 
 def fingerprint(entries: Mapping[Path, Reading | Change]) -> str:
     """Identify the record of the last apply and those entries by people on which agents' rights depend."""
-    watched = (one for one in entries.values() if _is_watched(one))
+    watched = filter(_is_watched, entries.values())
     dots = sorted(str(one.dot) for one in watched if not is_by_its_agent(one))
     return hashlib.sha256(" ".join(dots).encode()).hexdigest()[:16]
 

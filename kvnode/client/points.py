@@ -172,7 +172,7 @@ async def command_group(
 ) -> Result:
     """Send all of :func:`group_writes` or none, and wait for their outcomes."""
     written = await client.batch(writes.values(), author=author)
-    dots = {member: one.dot for member, one in zip(writes, written, strict=True)}
+    dots = {member: version.dot for member, version in zip(writes, written, strict=True)}
     return result_of_all(await outcomes(client, points, dots, wait_s))
 
 

@@ -27,8 +27,8 @@ class Locale(NamedTuple):
     @classmethod
     def from_value(cls, value: Any) -> Self | None:
         """Parse an entry. Return None if it is not valid."""
-        found = _TAG.fullmatch(value.strip()) if isinstance(value, str) else None
-        return None if found is None else cls(found[1].lower(), (found[2] or "").upper())
+        parts = _TAG.fullmatch(value.strip()) if isinstance(value, str) else None
+        return None if parts is None else cls(parts[1].lower(), (parts[2] or "").upper())
 
     @property
     def tag(self) -> str:

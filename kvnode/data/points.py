@@ -104,9 +104,8 @@ class Points:
 
     def group(self, path: Path) -> Group | None:
         """Return the group at a path, or its part such as ``brightness``, unless an agent provides it."""
-        top, part = path, ()
-        if path and not self._is_group(path) and path[-1] in _PARTS_OF_GROUPS:
-            top, part = path.parent, path[-1:]
+        is_part = bool(path) and path[-1] in _PARTS_OF_GROUPS and not self._is_group(path)
+        top = path.parent if is_part else path
         if not self._is_group(top):
             return None
         singles = []
@@ -115,7 +114,7 @@ class Points:
             if self._is_group(member):
                 seen += [inner for inner in dict.fromkeys(self.abouts[member].members) if inner not in seen]
             else:
-                singles.append(self.main_of(member / part))
+                singles.append(self.main_of(member / path[len(top) :]))
         return group_of([self.point(single) for single in dict.fromkeys(singles)])
 
     def _is_group(self, path: Path) -> bool:

@@ -292,7 +292,8 @@ class Outbox:
     def _dated(self, message: Notification, now: datetime) -> str:
         date = ""
         if now - message.time > LATE:
-            local, locale = self._channel.place.local(message.time), self.language.locale
+            local = self._channel.place.local(message.time)
+            locale = self.language.locale
             time = f"{local:%d %b %H:%M}" if locale == Locale() else locale.time_text(local, with_date=True)
             date = f" ({time} {local:%Z})"
         return shortened(message.text, self._channel.max_text_bytes - len(date)) + date

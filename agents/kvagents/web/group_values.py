@@ -63,7 +63,8 @@ class GroupValues:
 
     def read(self, path: Path, now: datetime) -> tuple[Change | None, Verdict, datetime]:
         """Return a group's value and quality, and the time at which that may change by itself."""
-        points, group = self._index.points, self._groups[path]
+        points = self._index.points
+        group = self._groups[path]
         readings = {member: self._values.get(member) for member in group.paths}
         due = min(points.next_change(member, reading, now) for member, reading in readings.items())
         return *group_reading(points, group, path, readings, now), due

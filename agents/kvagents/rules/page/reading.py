@@ -395,14 +395,15 @@ class _Reader:
 
 def _all_in(selection: str, value: Any) -> shapes.Lamps | shapes.Blinds | None:
     """Read a command for all lamps or all blinds of a place."""
-    found = _ALL_IN.fullmatch(selection)
-    if found is None:
+    parts = _ALL_IN.fullmatch(selection)
+    if parts is None:
         return None
-    if found[1] == "light":
+    type, place = parts.groups()
+    if type == "light":
         state = WORDS.get(_text(value))
-        return None if state is None else shapes.Lamps(found[2], state)
+        return None if state is None else shapes.Lamps(place, state)
     try:
         position = Domain(kind("cover"), "%").fit(value)
     except Misfit:
         return None
-    return None if position is None else shapes.Blinds(found[2], position)
+    return None if position is None else shapes.Blinds(place, position)

@@ -279,9 +279,9 @@ class Catalogue:
         device = self._devices.owner(point.path)
         if device is None or point.kind_name in ("light", *_LAMP_PARTS):
             return None
-        found = _KIND_IN_PLACE.fullmatch(text)
-        top = Pattern(text if found is None else f"{found['place']}.#").prefix
-        words = words_of(text if found is None else found["kind"]).split()
+        in_place = _KIND_IN_PLACE.fullmatch(text)
+        top = Pattern(text if in_place is None else f"{in_place['place']}.#").prefix
+        words = words_of(text if in_place is None else in_place["kind"]).split()
         asked = {name for word in words for name in types_called(word)}
         for moved in (device, *self._devices.members_of(device)):
             sort = "lock" if "lock" in (moved.type.name, point.kind_name) else DOOR

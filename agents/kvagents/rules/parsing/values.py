@@ -77,7 +77,8 @@ def with_degrees(value: Any, unit_of: Callable[[Expression], str | None], prefer
         written = _DEGREES.match(after) if isinstance(after, str) else None
         if written is None or not isinstance(piece, Expression):
             continue
-        stored, shown = unit_of(piece), preferred or written[1]
+        stored = unit_of(piece)
+        shown = preferred or written[1]
         if stored is not None and (stored == shown or conversion(stored, shown)):
             pieces[at] = piece if stored == shown else Degrees(piece, stored, shown)
             pieces[at + 1] = written.string.replace(written[1], shown, 1)
