@@ -132,7 +132,8 @@ def test_it_describes_the_node(web: WebProcess):
     }
     assert web.ask("GET", "kinds").data["temperature"]["unit"] == "°C"
     assert web.ask("GET", "conflicts").data == {"rows": []}
-    assert web.ask("GET", "session").data == {"login": False, "user": None, "node": "n", "may": ["read", "write"]}
+    session = {"login": False, "user": None, "node": "n", "locale": None, "may": ["read", "write"]}
+    assert web.ask("GET", "session").data == session
 
 
 # -- requests from other sites ---------------------------------------------------------------------------------

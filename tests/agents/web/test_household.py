@@ -322,6 +322,8 @@ def test_an_edit_that_differs_from_the_files_is_named(tab, web):
     page.get_by_label("device", exact=True).fill("sunspec-hybrid")
     page.get_by_label("dest", exact=True).fill("shed")
     page.keyboard.press("Enter")
+    page.wait_for_function("async () => (await kvnode.kv.api.ask('drift')).paths.length")
+    tab.open("#/setup")
     expect(page.locator(".notice", has_text="kept in files").locator(".mono")).to_have_text("agent.modbus.shed")
     web.ask("DELETE", "entries/agent.modbus.barn")
     assert web.ask("GET", "drift").data == {"paths": sorted(entries)}

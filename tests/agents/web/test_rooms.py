@@ -82,9 +82,9 @@ def test_unlocking_and_opening_a_gate_ask_first(tab, web, commands):
     button(dialog, "Cancel").click()
     expect(page.get_by_role("switch", name="Front")).to_be_checked()
     page.locator(".tile", has_text="Gate").click()
-    button(page, "Up: Gate").click()
+    button(page, "Open: Gate").click()
     button(dialog, "Cancel").click()
-    button(page, "Down: Gate").click()
+    button(page, "Close: Gate").click()
     web.wait_for("home.drive.move.set", True)
     assert commands == ["home.drive.move"]
     tab.open().get_by_role("switch", name="Front").click()

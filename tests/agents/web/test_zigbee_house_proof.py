@@ -53,7 +53,7 @@ def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
             with new_tab(chromium, house.url, viewport=PHONE) as tab:
                 page = tab.open(owners_link(house))
                 page.get_by_role("link", name="Opener 7").click()
-                button(page, "Up: Opener 7").click()
+                button(page, "Open: Opener 7").click()
                 button(page.get_by_role("dialog"), "Cancel").click()
                 tab.open("#/setup")
                 expect(page.locator(".card", has_text="People").locator("h3")).to_have_text(["owner operator"])

@@ -95,7 +95,7 @@ def german(home: Family, owner: Visit) -> None:
 
 def be_refused(tab: Tab) -> None:
     page = tab.page
-    expect(page.get_by_role("link", name="Einrichten")).to_be_attached()
+    expect(page.get_by_role("heading", name="Noch ohne Raum")).to_be_visible()
     tab.allow("409")
     page.locator('[data-device="home.water_main"]').get_by_role("switch").tap()
     expect(page.locator(".toasts")).to_contain_text(re.compile("die Sicherheitsregel .*leak hält es fest"))
