@@ -9,7 +9,9 @@ import anyio
 
 from kvagents.framework import NOTHING, Failed, Link, shown
 from kvagents.framework.driving.drive import drive
-from kvagents.gpio.chip import GpioLine, translating_errors
+from kvagents.framework.toolbox.read_backs import follow_read_back
+from kvagents.framework.toolbox.start_level import start_level
+from kvagents.gpio.chip import Chip, GpioLine, LineInfo, translating_errors
 from kvagents.gpio.config import Pin
 from kvagents.gpio.pattern import OFF, Pattern, share
 from kvnode.data.clock import SYSTEM
@@ -18,16 +20,37 @@ LAST_ACT_S: Final = 1.0
 """The time limit for switching off on exit."""
 
 
-async def write(line: GpioLine, pin: Pin, link: Link) -> None:
-    """Make the line follow the value in the tree."""
+async def define_level(chip: Chip, before: LineInfo, line: GpioLine, pin: Pin) -> None:
+    """Drive a line that is still an input, as after a boot. One that is an output already keeps its level.
+
+    `before` is from before the request. The kernel reads a line's direction from the hardware only when it is
+    requested, but it then takes a released open-drain or open-source output for an input.
+    """
     assert pin.output is not None
+    lines = await chip.lines()
+    is_driven = lines[before.number].is_output
+    is_released = before.is_output and pin.settings.drive != "push-pull"
+    if not is_driven and not is_released:
+        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
+            await line.set(start_level(pin.output))
+
+
+async def write(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
+    """Make the line follow the value in the tree, and read it back every `look_s`."""
+    assert pin.output is not None
+
+    async def read() -> bool:
+        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
+            return await line.get()
 
     async def apply(value: Any) -> Any:
         with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
             await line.set(as_level(value))
             return await line.get()
 
-    await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore, forgets=True)
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(follow_read_back, link, pin.output, read, look_s)
+        await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore, forgets=True)
 
 
 def as_level(value: Any) -> bool:
