@@ -1,4 +1,4 @@
-"""Warns of doors and groups that cannot work as their annotations suggest. Pure."""
+"""Finds the units, doors and groups that cannot work as their annotations suggest. Pure."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from kvnode.core.path import Path
 from kvnode.data.about import ABOUT, About
 from kvnode.data.device_model import Device, Devices, find_devices
 from kvnode.data.device_model.doors import DOOR
-from kvnode.data.points import Points
+from kvnode.data.points import Points, describe
 from kvnode.data.sources import ACTION, SOURCES, Source
+from kvnode.data.units import conversion
 
 
 def index_of(entries: Mapping[Path, Any], survey: Survey) -> Points:
@@ -28,21 +29,50 @@ def index_of(entries: Mapping[Path, Any], survey: Survey) -> Points:
     return points
 
 
+def unit_problems(entries: Mapping[Path, Any], survey: Survey) -> Iterator[Problem]:
+    """Check the annotations that give another unit to the value of an agent."""
+    for path, source in survey.points.items():
+        if source.unit is None or ABOUT / path not in entries:
+            continue
+        about = About.from_value(entries[ABOUT / path])
+        point = describe(path, source, about)
+        wanted = about.unit or (point.kind.unit if about.kind and point.kind else None)
+        if wanted is None or wanted == point.unit:
+            continue
+        if conversion(point.unit, wanted) is None:
+            message = f"{source.agent} gives this value in {point.unit}, which cannot be converted to {wanted}"
+            yield Problem(ABOUT / path, message, "unit" if about.unit else "kind")
+        elif about.unit:
+            message = f"only pages show it in {wanted}: a number without a unit, as in a rule, still means {point.unit}"
+            yield Problem(ABOUT / path, message, "unit", is_warning=True)
+
+
 def device_warnings(entries: Mapping[Path, Any], survey: Survey) -> Iterator[Problem]:
     """Check the doors and groups whose points the plans know."""
     abouts = {Path(path[2:]): About.from_value(value) for path, value in entries.items() if path.is_below(ABOUT)}
     abouts = {path: about for path, about in abouts.items() if about.members or about.type == DOOR}
     if not abouts:
         return
-    devices = find_devices(index_of(entries, survey))
+    points = index_of(entries, survey)
+    devices = find_devices(points)
     for path, about in abouts.items():
         device = devices.get(path) or devices.owner(path)
         if about.type == DOOR:
             for message in _door_warnings(device, about, devices, survey):
                 yield Problem(ABOUT / path, message)
-        if device is not None and about.members and (reason := _why_indivisible(device, devices, survey)):
+        if (group := points.group(path)) is not None and not _adopters(path, survey):
+            for member in group.left_out:
+                if points.is_point(member) or not _adopters(member, survey):
+                    yield Problem(ABOUT / path, _why_left_out(member, points), "members")
+        elif device is not None and about.members and (reason := _why_indivisible(device, devices, survey)):
             message = f"a command to this group also switches a member that is held, because {reason}"
             yield Problem(ABOUT / path, message, "members")
+
+
+def _why_left_out(member: Path, points: Points) -> str:
+    if not points.is_point(member):
+        return f"nothing provides the member {member}{path_hint(member, set(points.sources))}"
+    return f"the group leaves out {member}, which does not take the same commands as its first member"
 
 
 def _door_warnings(door: Device | None, about: About, devices: Devices, survey: Survey) -> Iterator[str]:
