@@ -28,7 +28,6 @@ _SANDBOX: Final = (
     "AmbientCapabilities=",
     "ProtectSystem=strict",
     "PrivateTmp=yes",
-    "ProtectClock=yes",
     "ProtectControlGroups=yes",
     "ProtectHostname=yes",
     "ProtectKernelLogs=yes",
@@ -37,7 +36,12 @@ _SANDBOX: Final = (
     "ProtectProc=invisible",
     "RemoveIPC=yes",
 )
-"""Restrictions for system services only. A user's service manager cannot apply them."""
+"""Restrictions for system services only. A user's service manager cannot apply them.
+
+``ProtectClock=`` is left out, because it also forbids reading the clock's state. Setting the clock takes a capability.
+"""
+ASKS_CLOCK: Final = "SystemCallFilter=adjtimex clock_adjtime clock_adjtime64"
+"""Lets a service ask the kernel whether the clock is synchronised. Without ``CAP_SYS_TIME``, these calls only read."""
 _FOR_ADDRESSES: Final = (
     "CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW",
     "AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW",
@@ -53,6 +57,7 @@ _BOTH: Final = (
     "RestrictSUIDSGID=yes",
     "SystemCallArchitectures=native",
     "SystemCallFilter=@system-service",
+    ASKS_CLOCK,
     "SystemCallErrorNumber=EPERM",
     "UMask=0077",
 )
@@ -219,6 +224,7 @@ def steward_text(name: str, command: Sequence[str], environment: Mapping[str, ob
         "KillMode=mixed",
         "Restart=always",
         "RestartSec=10",
+        *(() if user else ("CapabilityBoundingSet=~CAP_SYS_TIME",)),
         *_BOTH,
         "",
         "[Install]",
