@@ -55,6 +55,13 @@ def local_sockets(dirs: Sequence[Path]) -> list[Path]:
     return [path for directory in dirs for path in _sockets_in(directory) if is_served(path)]
 
 
+def sockets_here(given: Sequence[str], environ: Mapping[str, str] = os.environ) -> list[str]:
+    """Return this machine's sockets that are served: those `given`, ``KV_NODE``, and the usual ones."""
+    named = [text for text in (*given, environ.get("KV_NODE", "")) if text.startswith("unix:")]
+    served = [text for text in named if is_served(Path(text.removeprefix("unix:")))]
+    return list(dict.fromkeys([*served, *(f"unix:{path}" for path in local_sockets(socket_dirs(environ)))]))
+
+
 def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> str:
     """Return the given address, else ``KV_NODE``, else the default.
 

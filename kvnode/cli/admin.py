@@ -77,6 +77,17 @@ def is_admin() -> bool:
     return (admin_folder() / "key.pem").exists()
 
 
+def is_admin_of(trust: TrustSet) -> bool:
+    """Return True if this user has an admin key of that cluster on this host. This needs no passphrase."""
+    from kvnode.security.identity import TRUST, set_of
+    from kvnode.security.statements import StatementError, decode_all
+
+    try:
+        return is_admin() and set_of(decode_all((admin_folder() / TRUST).read_bytes())).cluster == trust.cluster
+    except (OSError, StatementError):
+        return False
+
+
 def can_sign_unattended() -> bool:
     """Return True if this user has an admin key on this host, and it has no passphrase."""
     return is_admin() and b"ENCRYPTED PRIVATE KEY" not in (admin_folder() / "key.pem").read_bytes()

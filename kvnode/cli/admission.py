@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import secrets
 import sys
 from collections.abc import Mapping, Sequence
@@ -16,11 +15,10 @@ import asyncclick as click
 
 from kvnode.data.system.private_files import new_file
 from kvnode.data.system.prompts import ask
-from kvnode.security.agent_rights import agent_rules
 from kvnode.security.certificates import dialler
 from kvnode.security.codes import JOIN_BYTES, RECOVERY_BYTES, CodeError, read, written
 from kvnode.security.greeting import is_invited, join, welcome
-from kvnode.security.identity import Enclosures, Identity, IdentityError, invitation
+from kvnode.security.identity import Enclosures, invitation
 from kvnode.security.keys import PrivateKey
 from kvnode.security.statements import NODE, SETTING, USER
 from kvnode.security.trustset import TrustSet, add_admin, new_set
@@ -149,22 +147,3 @@ async def knock(places: Sequence[str], secret: bytes, name: str) -> tuple[Privat
         except (ConnectionClosed, DialFailed, TimeoutError) as error:
             why.append(str(error) or f"{place}: no answer")
     raise CliError(f"{name} was not admitted", Exit.UNREACHABLE, lines=why)
-
-
-async def enrol_agent(admin: Admin, kind: str, name: str, host: str, folder: Path, *, operator: bool = False) -> str:
-    """Give an agent a user and a key in its folder, unless it has a valid one. Returns the name that grants go to.
-
-    Each host's instance has its own key, and therefore its own user. They share their rights as the group KIND-NAME.
-    """
-    group = re.sub(r"[^A-Za-z0-9_-]", "-", f"{kind}-{name}" if name else kind)
-    try:
-        held = Identity.load(folder)
-    except IdentityError:
-        held = None
-    if held is not None and (known := admin.trust.whose(held.key.public)) is not None:
-        return group if group in (admin.trust.value(*known) or {}).get("groups", ()) else known[1]
-    user, key = f"{group}-{host}".replace(".", "-"), PrivateKey.generate()
-    await admin.change(USER, user, {"groups": [group], "key": key.public, "host": host, "operator": operator})
-    await admin.grant(group, agent_rules(kind, name or host))
-    Identity.create(folder, key, await admin.admit(USER, user, key.public))
-    return group

@@ -51,7 +51,7 @@ class Console(GlobalOptions):
     async def enrol(self, kind: str, name: str, folder: FilePath, *, operator: bool = False) -> str | None:
         """Give an agent a user and a key in `folder`. Returns the name for its grants; None without an admin key."""
         from .admin import administering, is_admin
-        from .admission import enrol_agent
+        from .agent_keys import enrol_agent
 
         if not is_admin():
             return None

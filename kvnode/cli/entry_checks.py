@@ -46,6 +46,7 @@ _OTHERS: Final = [
     "logbook",
     "logins",
     "moat",
+    "newcomers",
     "nodes",
     "partial",
     "sources",

@@ -3,13 +3,24 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, nodes_of, usage_errors
+from kvagents.framework.cli.admitting import Candidate, admit_everywhere, before_run
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    Console,
+    PathParam,
+    command,
+    console_of,
+    load_kind,
+    nodes_of,
+    usage_errors,
+)
 from kvagents.framework.cli.install import install, uninstall
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.new import new
@@ -20,7 +31,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
 from kvagents.framework.running.bindings import planned
-from kvagents.framework.running.run import agent_launch
+from kvagents.framework.running.run import agent_launch, machine_of, options_of
 from kvagents.framework.tree.reads import entries_below, values_below
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
@@ -32,13 +43,20 @@ from kvnode.data.text.plural import counted
 
 def _run_command(kind: AgentKind[Any]) -> click.Command:
     async def run(ctx: click.Context, agent_name: str, log_level: str, **given: Any) -> AfterLoop:
+        addresses = nodes_of(ctx, given["node"])
         with usage_errors():
-            return AfterLoop(agent_launch(kind, agent_name, nodes_of(ctx, given["node"]), log_level, given).run)
+            launch = agent_launch(kind, agent_name, addresses, log_level, given)
+        if "NOTIFY_SOCKET" not in os.environ:  # a service is not started by an admin, even if it runs as one
+            candidate = Candidate(kind, agent_name, options_of(kind, given), machine_of(kind, agent_name, given).data)
+            addresses = await before_run(console_of(ctx), candidate, addresses)
+            launch = agent_launch(kind, agent_name, addresses, log_level, given)
+        return AfterLoop(launch.run)
 
     text = (
         f"Run an agent: {kind.summary}.\n\nIts configuration is stored at and below agent.{kind.kind}.NAME. "
         "Configuration options are written there when they are new or changed, so later edits survive a restart. "
-        "The agent runs until interrupted."
+        "The agent runs until interrupted.\n\n"
+        "In a secured cluster, an admin's command gives it a key and the rights that its configuration needs."
     )
     examples = (
         f"kv agent run {kind.kind} house",
@@ -61,6 +79,19 @@ agent: Final = AgentGroup(
         take,
     ],
 )
+
+
+@agent.subcommand("admit", examples=("kv agent admit modbus meters",))
+@click.argument("kind")
+@click.argument("name")
+async def _admit(console: Console, kind: str, name: str) -> None:
+    """Give agent NAME the rights that its configuration needs now, and print them. Needs the admin key.
+
+    Also admits its instances that wait on other hosts. Running agents need no restart. Entries that an agent has
+    written itself never add to its rights.
+    """
+    admission = await admit_everywhere(console, Candidate(load_kind(kind), name))
+    console.answer(admission.as_data(), admission.for_people())
 
 
 @agent.subcommand("list", examples=("kv agent list", "kv agent list --format jsonl"))

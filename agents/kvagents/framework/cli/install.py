@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path as FilePath
 from typing import Any, Final
 
 import asyncclick as click
 
+from kvagents.framework.cli.admitting import Candidate, Prepared, before_install, may_admit
 from kvagents.framework.cli.console import Console, command, console_of, parameters, usage_errors
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.systemd import (
@@ -18,7 +22,9 @@ from kvagents.framework.cli.systemd import (
     Service,
     check_name,
     check_readable,
+    folder_of,
     give_key,
+    is_secured,
     plan_service,
     refuse_own_files,
     remove_service,
@@ -52,7 +58,9 @@ def _command_of(kind: AgentKind[Any]) -> click.Command:
     text = (
         f"Install an agent as a systemd service, started now and at boot: {kind.summary}.\n\n"
         f"Configuration options are written to agent.{kind.kind}.NAME once, so that you can change them "
-        "there. The service has a user and a folder of its own, and is restarted if it fails."
+        "there. The service has a user and a folder of its own, and is restarted if it fails.\n\n"
+        "In a secured cluster, it gets a key and the rights that its configuration needs. On a host without the admin "
+        "key, this waits for kv agent admit."
     )
     examples = (
         f"kv agent install {kind.kind} house",
@@ -78,20 +86,39 @@ async def _install(
     with usage_errors():
         attributes = options_of(kind, given)
     _refuse_on_house(places, kind, name, attributes, is_for_other_node=bool(given["node"] or console.node))
-    what = Service(kind.kind, name, _run_words(console, kind, name, given), kind.devices)
+    addresses = given["node"] or ([console.node] if console.node else [])
+    what = Service(kind.kind, name, (), kind.devices)
     refuse_own_files(places, what, {"--data": given["data"], "--secrets": given["secrets"]})
+    prepared = Prepared(addresses)
     if not dry_run:
         check_readable(places)
-    if attributes and not dry_run:
-        async with console.client() as client:
-            await override(client, ROOT / (kind.kind, name), attributes)
-    hints = [] if dry_run else await give_key(console, places, kind.kind, name)
-    plan = plan_service(places, what, start=start, hints=hints)
+        candidate = Candidate(kind, name, attributes, folder_of(places, kind.kind, name))
+        prepared = await _prepare(console, places, candidate, addresses, wait=start and sys.stdin.isatty())
+    what = replace(what, words=_run_words(kind, name, prepared.addresses, given))
+    plan = plan_service(places, what, start=start, hints=prepared.hints)
     if not dry_run:
         service.carry_out(plan, places, start=start, words=("agent", "install"))
     entries = {str(ROOT / (kind.kind, name)): attributes} if attributes else {}
+    data = {"entries": entries, **plan.as_data(dry_run)}
     shown = [f"# {path}\n{json.dumps(value)}\n" for path, value in entries.items() if dry_run]
-    console.answer({"entries": entries, **plan.as_data(dry_run)}, "\n".join([*shown, plan.for_people(dry_run)]))
+    if prepared.admission is not None:
+        data |= prepared.admission.as_data()
+        shown.append(prepared.admission.for_people())
+    console.answer(data, "\n".join([*shown, plan.for_people(dry_run)]))
+
+
+async def _prepare(
+    console: Console, places: Places, agent: Candidate, addresses: Sequence[str], *, wait: bool
+) -> Prepared:
+    """Write an agent's options to the tree and, in a secured cluster, admit it or say how that is done."""
+    if await is_secured(console) and await may_admit(console):
+        with suppress(OSError):  # creating its folder says why
+            places.make_agents_folder()
+        return await before_install(console, agent, addresses, wait=wait)
+    if agent.options:
+        async with console.client() as client:
+            await override(client, ROOT / (agent.kind.kind, agent.name), agent.options)
+    return Prepared(addresses, hints=await give_key(console, places, agent.kind.kind, agent.name))
 
 
 def _refuse_on_house(
@@ -102,10 +129,10 @@ def _refuse_on_house(
     service.refuse_on_house(places, instead, AgentUnit(kind.kind, name, ()).file_name if is_for_other_node else None)
 
 
-def _run_words(console: Console, kind: AgentKind[Any], name: str, given: Mapping[str, Any]) -> list[str]:
+def _run_words(kind: AgentKind[Any], name: str, addresses: Sequence[str], given: Mapping[str, Any]) -> list[str]:
     """The service's arguments to ``kv``, with the options that are not stored in the tree."""
     words = ["agent", "run", kind.kind, name]
-    for node in given["node"] or ([console.node] if console.node else []):
+    for node in addresses:
         words += ["--node", node]
     if given["log_level"] != "info":
         words += ["--log-level", given["log_level"]]

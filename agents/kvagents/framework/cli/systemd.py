@@ -200,13 +200,9 @@ async def give_key(console: Console, places: Places, kind: str, name: str, *, op
     if not await is_secured(console):
         return []
     folder = folder_of(places, kind, name)
-    holder = await console.enrol(kind, name, folder, operator=operator)
-    if holder is None:
-        if (folder / "key.pem").exists():
-            return []
-        return key_hints(kind, name, places, operator=operator, host=await _local_node(console))
-    grants = f"kv grant {holder} read 'PATTERN', kv grant {holder} write 'PATTERN'"
-    return [] if not name else [f"the agent has a key of its own; grant it access to its values: {grants}"]
+    if await console.enrol(kind, name, folder, operator=operator) is not None or (folder / "key.pem").exists():
+        return []
+    return key_hints(kind, name, places, operator=operator, host=await _local_node(console))
 
 
 async def _local_node(console: Console) -> str:
@@ -228,7 +224,7 @@ def key_hints(kind: str, name: str, places: Places, *, operator: bool = False, h
     join = ["user", "join", "CODE", "--name", user, "--folder", folder, "--node", "ADMIN-HOST:PORT"]
     restart = places.systemctl("restart", AgentUnit(kind, name, ()).file_name)
     rights = "--operator" if operator else f"--agent {kind}/{name or 'NODE'}"
-    rights += f" --group {group}, kv grant {group} write 'PATTERN'" if name else ""
+    rights += f" --group {group}, kv agent admit {kind} {name}" if name else ""
     return [
         f"the cluster is secured, so give the agent a user of its own. As an admin: kv user add {user} --host {host} "
         f"{rights}, kv user invite {user}",

@@ -74,7 +74,7 @@ class Configuration:
         return self._kv.watch(self._root) if pattern is None else self._kv.watch(ROOT, Pattern(pattern))
 
 
-async def override(kv: Client, root: Path, attributes: Mapping[str, Any]) -> None:
+async def override(kv: Client, root: Path, attributes: Mapping[str, Any], *, author: str | None = None) -> None:
     """Apply the startup overrides to the agent's own entry. Raises KvError."""
     if not attributes:
         return
@@ -86,7 +86,7 @@ async def override(kv: Client, root: Path, attributes: Mapping[str, Any]) -> Non
             return
         try:
             expect = ABSENT if reading is None else reading.dots
-            await kv.set(root, new, timeout=WRITE_TIMEOUT_S, expect=expect)
+            await kv.set(root, new, timeout=WRITE_TIMEOUT_S, expect=expect, author=author)
         except CasFailed:
             continue
         except AckTimeout:

@@ -21,7 +21,7 @@ from kvnode.data.applied import digest
 log: Final = logging.getLogger(__name__)
 
 
-async def apply_options(kv: Client, root: Path, options: Mapping[str, Any]) -> None:
+async def apply_options(kv: Client, root: Path, options: Mapping[str, Any], *, author: str | None = None) -> None:
     """Write the new and changed options to the entry `root`, and log each disagreement with it. Raises KvError."""
     if not options:
         return
@@ -42,7 +42,7 @@ async def apply_options(kv: Client, root: Path, options: Mapping[str, Any]) -> N
             log.warning("--%s is ignored, because it was edited later in the tree; see kv edit %s", key, root)
         elif key in entry:
             log.warning("--%s replaces a different value at %s", key, root)
-    await override(kv, root, changed)
+    await override(kv, root, changed, author=author)
     if changed:
         with suppress(AckTimeout):  # the write was applied
             await kv.set(place, last_hashes | hashes)

@@ -1,0 +1,312 @@
+"""Admits an agent to a secured cluster: its key, and the rights that its configuration needs.
+
+Those rights are the grant of the group config-KIND-NAME, which each admission replaces. What ``kv grant`` gives to the
+group KIND-NAME stays. A user that was made by hand is left alone, until ``kv agent admit`` names its agent.
+"""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+import anyio
+import asyncclick as click
+
+from kvagents.framework.cli.configured_rights import configured_rights, is_by_an_agent
+from kvagents.framework.cli.console import Console
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.running.agent import ROOT
+from kvagents.framework.running.config_watch import override
+from kvagents.framework.running.rights import Rules, mode_of, rights_from, sample_of
+from kvagents.framework.running.start_options import apply_options
+from kvagents.framework.tree.reads import reading_at, values_below
+from kvnode.cli import agent_keys
+from kvnode.cli.address import node_address, sockets_here
+from kvnode.cli.admin import Admin, administering, can_sign_unattended, held_by, is_admin, is_admin_of, load_admin
+from kvnode.cli.errors import complain
+from kvnode.cli.members import own_port, socket_for
+from kvnode.cli.session import CommandSession, open_client
+from kvnode.client import Client, Unavailable
+from kvnode.client.points import visible
+from kvnode.data.applied import RECORD
+from kvnode.data.sources import STATUS
+from kvnode.security.agent_rights import agent_rules
+from kvnode.security.rights import READ, WRITE, rights_of
+from kvnode.security.statements import GRANT, SETTING, USER
+from kvnode.security.trustset import TrustSet
+
+LOOK_AGAIN_S: Final = 0.2
+_ASK: Final = "on the host with the admin key, run: "
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """An agent that is about to start. `options` are the attributes from its command line, and `folder` has its key."""
+
+    kind: AgentKind[Any]
+    name: str
+    options: Mapping[str, Any] = field(default_factory=dict)
+    folder: FilePath = field(default_factory=FilePath)
+
+    @property
+    def label(self) -> str:
+        """Its name in messages."""
+        return f"{self.kind.kind}/{self.name}"
+
+    @property
+    def group(self) -> str:
+        """The group of its users, for grants by hand."""
+        return agent_keys.group_of(self.kind.kind, self.name)
+
+    @property
+    def configured_group(self) -> str:
+        """The group that has the rights of its configuration."""
+        return f"config-{self.group}"
+
+    @property
+    def admit_command(self) -> str:
+        """The command with which an admin admits it."""
+        return shlex.join(["kv", "agent", "admit", self.kind.kind, self.name])
+
+
+@dataclass(frozen=True, slots=True)
+class Admission:
+    """An admitted agent: its `users`, and their `rules` beside those that every agent has."""
+
+    agent: str
+    users: Sequence[str]
+    rules: Rules
+
+    def as_data(self) -> dict[str, Any]:
+        """Return the machine-readable form."""
+        rules = [{"mode": mode, "patterns": texts, "except": left_out} for texts, left_out, mode in self.rules]
+        return {"agent": self.agent, "users": list(self.users), "rights": rules}
+
+    def for_people(self) -> str:
+        """Describe the rights, one rule on each line."""
+        who = f"{self.agent} is admitted" + (f" as {', '.join(self.users)}" if self.users else "")
+        if not self.rules:
+            return f"{who}; it may use only its own configuration and status"
+        lines = [f"{who}; beside its own configuration and status, it may"]
+        for texts, left_out, mode in self.rules:
+            lines.append(f"  {mode:<5}  {', '.join(texts)}" + (f", but not {', '.join(left_out)}" if left_out else ""))
+        return "\n".join(lines)
+
+
+@dataclass(frozen=True, slots=True)
+class Prepared:
+    """A service that can be installed: the `addresses` of its nodes, its admission, and what is left to do."""
+
+    addresses: Sequence[str]
+    admission: Admission | None = None
+    hints: Sequence[str] = ()
+
+
+async def before_run(console: Console, agent: Candidate, addresses: Sequence[str]) -> list[str]:
+    """Admit the agent of ``kv agent run``, if a socket of this host allows that. Returns the addresses to use."""
+    socket = await socket_for(addresses, await _sockets(console, addresses), console.timeout_s)
+    if socket is None:
+        return list(addresses)
+    async with open_client(socket, console.timeout_s) as client:
+        link = CommandSession(client, socket, console.timeout_s)
+        trust = await held_by(link)
+        user = agent_keys.user_in(agent.folder, trust)
+        if await visible(client, RECORD) is not None or (user is not None and not _is_managed(trust, user, agent)):
+            return list(addresses)
+        may_ask = user is None and sys.stdin.isatty()
+        if is_admin_of(trust) and (can_sign_unattended() or may_ask):
+            await _admit_and_print(console, link, agent)
+        elif user is None:
+            if socket in addresses or (trust.value(SETTING, "plain") or {}).get("allowed"):
+                return list(addresses)  # it gets in without a key
+            await _write_options(client, trust, agent)
+            await _get_key(client, trust, agent, wait=True)
+        return await _without_socket(link, trust, agent, addresses)
+
+
+async def _sockets(console: Console, addresses: Sequence[str]) -> list[str]:
+    """Return this host's sockets. An admin's node gets a moment, as it may be starting too."""
+    given = [*addresses, console.node or ""]
+    with anyio.move_on_after(console.timeout_s):
+        while is_admin() and not sockets_here(given):  # noqa: ASYNC110  # nothing announces a socket
+            await anyio.sleep(LOOK_AGAIN_S)
+    return sockets_here(given)
+
+
+async def _admit_and_print(console: Console, link: CommandSession, agent: Candidate) -> None:
+    admin = Admin(link, load_admin())
+    async with admin.turn():
+        await _write_options(link.client, admin.trust, agent)
+        admission = await _admit(link, admin, agent)
+    console.answer(admission.as_data(), admission.for_people())
+    sys.stdout.flush()
+
+
+async def _without_socket(
+    link: CommandSession, trust: TrustSet, agent: Candidate, addresses: Sequence[str]
+) -> list[str]:
+    """Replace the node's own socket among an agent's addresses by its port. The socket would give it all rights."""
+    if link.address not in addresses:
+        return list(addresses)
+    port = await own_port(link.client, trust)
+    if port is None:
+        complain(f"warning: {agent.label} has all rights on {link.address}; name the node's port with --node HOST:PORT")
+        return list(addresses)
+    return [port if address == link.address else address for address in addresses]
+
+
+async def may_admit(console: Console) -> bool:
+    """Return True if this user has an admin key, or uses a node's own socket and so can ask an admin."""
+    if is_admin():
+        return True
+    if not node_address(console.node).startswith("unix:"):
+        return False
+    async with console.client() as client:
+        return client.user is None
+
+
+async def before_install(console: Console, agent: Candidate, addresses: Sequence[str], *, wait: bool) -> Prepared:
+    """Write the options of ``kv agent install``, and admit the agent. With `wait`, an admin elsewhere may do that."""
+    root = ROOT / (agent.kind.kind, agent.name)
+    async with console.session() as link:
+        trust = await held_by(link)
+        with link.limit():
+            author = await _author_for_options(link.client, trust, agent)
+            await override(link.client, root, agent.options, author=author)
+        user = agent_keys.user_in(agent.folder, trust)
+        if user is not None and not _is_managed(trust, user, agent):
+            return Prepared(addresses, hints=[f"{user} keeps the rights that you gave it; see {agent.admit_command}"])
+        if is_admin():
+            admin = Admin(link, load_admin())
+            async with admin.turn():
+                admission = await _admit(link, admin, agent)
+        elif user is not None or await _get_key(link.client, trust, agent, wait=wait):
+            trust = await held_by(link)
+            admission = _described(trust, agent, [agent_keys.user_in(agent.folder, trust) or ""])
+        else:
+            return Prepared(addresses, hints=[f"{_ASK}{agent.admit_command}; then repeat this command here"])
+        more = f"for other values: kv grant {agent.group} write 'PATTERN'"
+        hint = f"when its configuration names new paths: {agent.admit_command}; {more}"
+        return Prepared(await _without_socket(link, trust, agent, addresses), admission, [hint])
+
+
+async def _write_options(client: Client, trust: TrustSet, agent: Candidate) -> None:
+    root = ROOT / (agent.kind.kind, agent.name)
+    await apply_options(client, root, agent.options, author=await _author_for_options(client, trust, agent))
+
+
+async def _author_for_options(client: Client, trust: TrustSet, agent: Candidate) -> str | None:
+    """Return the author of an agent's entry if that is an agent. Adding options must not make the rest an admin's."""
+    entry = await reading_at(client, ROOT / (agent.kind.kind, agent.name))
+    if entry is None or not is_by_an_agent(entry, trust, is_first=_held(trust, agent) is None):
+        return None
+    return entry.principal if entry.principal in trust.names(USER) else agent.label
+
+
+async def _get_key(client: Client, trust: TrustSet, agent: Candidate, *, wait: bool) -> bool:
+    """Ask the admins to sign a key of the agent. Returns True once one has, or False at once unless `wait`."""
+    if agent_keys.take_if_admitted(agent.folder, trust):
+        return True
+    await agent_keys.ask_for_admission(client, agent.kind.kind, agent.name, agent.folder)
+    if not wait:
+        return False
+    complain(f"waiting; {_ASK}{agent.admit_command}")
+    known = b""
+    while not agent_keys.take_if_admitted(agent.folder, trust):
+        await anyio.sleep(LOOK_AGAIN_S)  # older nodes do not wait for a change
+        with suppress(Unavailable):
+            known = await client.trust.update(trust.take, known, wait=True)
+    return True
+
+
+async def _admit(link: CommandSession, admin: Admin, agent: Candidate) -> Admission:
+    """Give an agent on this host its key and its rights. Needs a turn."""
+    await _sign_rights(link, admin, agent)
+    kind, host = agent.kind.kind, link.client.node
+    await agent_keys.enrol_agent(admin, kind, agent.name, host, agent.folder, groups=[agent.configured_group])
+    user = agent_keys.user_in(agent.folder, admin.trust)
+    assert user is not None
+    await _include(admin, agent, [user])
+    return _described(admin.trust, agent, [user])
+
+
+async def admit_everywhere(console: Console, agent: Candidate) -> Admission:
+    """Sign the keys that wait on other hosts, and bring the rights of all the agent's users up to date."""
+    kind, name = agent.kind.kind, agent.name
+    async with administering(console) as (link, admin):
+        if f"house-{agent.group}" in admin.trust.names(GRANT):
+            raise click.UsageError(f"{agent.label} belongs to a house; kv apply gives it its rights")
+        with link.limit():
+            waiting = await agent_keys.waiting_keys(link.client, admin.trust, kind, name)
+            is_configured = bool(await values_below(link.client, ROOT / (kind, name)))
+        if not (waiting or is_configured or _users_of(admin.trust, agent)):
+            raise click.UsageError(f"there is no agent {agent.label}; start it with kv agent run or kv agent install")
+        await _sign_rights(link, admin, agent)
+        for host, key in waiting.items():
+            if admin.trust.whose(key) is None:
+                await agent_keys.add_user(admin, kind, name, host, key, groups=[agent.configured_group])
+            with link.limit():
+                await link.client.delete(agent_keys.NEWCOMERS / (kind, name, host))
+        users = _users_of(admin.trust, agent)
+        await _include(admin, agent, users)
+        return _described(admin.trust, agent, users)
+
+
+def _held(trust: TrustSet, agent: Candidate) -> Rules | None:
+    grant = trust.value(GRANT, agent.configured_group)
+    return None if grant is None else _rules_in(grant)
+
+
+def _rules_in(grant: Mapping[str, Any]) -> Rules:
+    return [[list(texts), list(left_out), mode] for texts, left_out, mode, *_ in grant.get("rules", ())]
+
+
+def _is_managed(trust: TrustSet, user: str, agent: Candidate) -> bool:
+    groups = (trust.value(USER, user) or {}).get("groups", ())
+    return agent.group in groups or agent.configured_group in groups
+
+
+def _users_of(trust: TrustSet, agent: Candidate) -> list[str]:
+    """Return the users that were made for an agent, which a rule for its very status shows."""
+    status = STATUS / (agent.kind.kind, agent.name)
+    return [
+        user
+        for user in trust.names(USER)
+        if any(rule.mode == WRITE and rule.pattern.prefix == status for rule in rights_of(trust, user).rules)
+    ]
+
+
+async def _sign_rights(link: CommandSession, admin: Admin, agent: Candidate) -> None:
+    held = _held(admin.trust, agent)
+    found = await configured_rights(link.client, admin.trust, agent.kind, agent.name, agent.options, held)
+    await admin.change(GRANT, agent.configured_group, {"rules": found.rules})
+    by_hand = rights_from(_rules_in(admin.trust.value(GRANT, agent.group) or {}))
+    lines = []
+    for use, entry in found.withheld.items():
+        if not by_hand.may(sample_of(use), mode_of(use)):
+            grant = shlex.join(["kv", "grant", agent.group, mode_of(use), use.pattern.text])
+            lines.append(f"not granted, because an agent wrote {entry}; if that is right, run: {grant}")
+    complain("\n".join(dict.fromkeys(lines)))
+
+
+async def _include(admin: Admin, agent: Candidate, users: Sequence[str]) -> None:
+    """Give users the rights of the agent's configuration."""
+    for user in users:
+        value = dict(admin.trust.value(USER, user) or {})
+        groups = list(dict.fromkeys([*value.get("groups", ()), agent.configured_group]))
+        await admin.change(USER, user, value | {"groups": groups})
+
+
+def _described(trust: TrustSet, agent: Candidate, users: Sequence[str]) -> Admission:
+    own = agent_rules(agent.kind.kind, agent.name)
+    rules: Rules = []
+    for grantee in (agent.configured_group, agent.group, *users):
+        for rule in _rules_in(trust.value(GRANT, grantee) or {}):
+            if rule[2] in (READ, WRITE) and rule not in own and rule not in rules:
+                rules.append(rule)
+    return Admission(agent.label, users, rules)
