@@ -124,7 +124,7 @@ def _agent(program: Description) -> Launch:
     kind = registry.load(program.kind)
     declared = {option.key: option for option in kind.options}
     local = ["log-level", *(key for key, option in declared.items() if option.local)]
-    texts = {key: _text(value) for key, value in program.options.items()}
+    texts = option_texts(program)
     for key, text in texts.items():
         if key in declared and key not in local:
             raise BadOption("this is the same on all hosts; put it under agents", key)
@@ -142,6 +142,11 @@ def _agent(program: Description) -> Launch:
     except ValueError as error:
         flag, _, why = str(error).partition(": ")
         raise (BadOption(why, flag[2:]) if flag.startswith("--") else BadOption(str(error))) from None
+
+
+def option_texts(program: Description) -> dict[str, str]:
+    """Return an agent's options as they would be typed."""
+    return {key: _text(value) for key, value in program.options.items()}
 
 
 def _text(value: Any) -> str:

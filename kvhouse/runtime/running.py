@@ -38,6 +38,8 @@ def in_foreground(request: Request, before: Lineup | None, start: Start) -> None
         return pids
 
     if before is None:
+        if not request.simulate:
+            steward.warn_of_host()
         _refuse_if_taken(steward.lineup(()))
         steward.provide()
         start_programs(_only(steward.lineup(()), NODE))
@@ -54,6 +56,7 @@ def install(request: Request, *, start: bool, dry_run: bool) -> int:
     steward = Steward(request)
     layout, planned = steward.layout, steward.planned()
     wanted = units.wanted_units(request, layout, planned)
+    steward.warn_of_host()
     if dry_run:
         sys.stdout.write(units.describe(layout.places, wanted))
         return Exit.OK

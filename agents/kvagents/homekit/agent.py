@@ -35,6 +35,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.about import ABOUT
 from kvnode.data.points import TYPES, Points
 from kvnode.data.sources import SOURCES
+from kvnode.service.needs import ListeningPort, Need
 
 PORT: Final = 27570
 QUIET_S: Final = 0.5
@@ -78,6 +79,10 @@ class HomeKit(AgentKind[Spec]):
     def bus(self, spec: Spec) -> Path:
         """The listening port."""
         return framework.network_bus("localhost", spec.port)
+
+    def needs(self, spec: Spec) -> list[Need]:
+        """The listening port."""
+        return [ListeningPort("0.0.0.0", spec.port)]  # noqa: S104  # nothing listens
 
     def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
         """The values that it shows."""

@@ -31,6 +31,7 @@ from kvagents.ocpp.bus import CentralSystem, serve
 from kvagents.ocpp.config import LIVE, PORT, Charger, listen_address, read_charger
 from kvnode.client import Address
 from kvnode.core.path import Path, Pattern
+from kvnode.service.needs import ListeningPort, Need
 
 HINT: Final = f'{{"listen": "0.0.0.0:{PORT}"}}, and below it {{"id": "garage", "dest": "home.car"}}'
 
@@ -66,6 +67,10 @@ class Ocpp(AgentKind[Charger]):
         host = spec.listen.host
         is_wildcard = host in ("0.0.0.0", "::")  # noqa: S104  # compared, not bound
         return network_bus("localhost" if is_wildcard else host, spec.listen.port)
+
+    def needs(self, spec: Charger) -> list[Need]:
+        """The listening port."""
+        return [ListeningPort(spec.listen.host, spec.listen.port)]
 
     def connection(self, spec: Charger) -> Connection:
         """The server."""

@@ -27,6 +27,7 @@ from kvagents.satellite.binding import Binding
 from kvagents.satellite.config import TCP, Board, plan_boards
 from kvagents.satellite.listener import PORT, host_and_port, listening
 from kvnode.core.path import Path
+from kvnode.service.needs import DeviceFile, Need
 from kvnode.transport.address import LineSettings
 from kvnode.transport.serial_port import PortError, SerialPort
 
@@ -53,6 +54,10 @@ class Satellite(AgentKind[Board]):
     def flows(self, spec: Board) -> Iterable[Input | Output | None]:
         """The values of all channels."""
         return [flow for channel in spec.channels for flow in (channel.input, channel.output)]
+
+    def needs(self, spec: Board) -> Iterable[Need]:
+        """The board's serial port."""
+        return () if spec.port == TCP else [DeviceFile("serial", spec.port)]
 
     def connection(self, spec: Board) -> Connection:
         """A port stays open when entries change, because opening it resets many boards."""

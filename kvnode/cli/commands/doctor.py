@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
 
 _CONFIG_VARIABLES: Final = ("KVNODE_CONFIG", "KVNODE_NAME")
+_HOUSE_FILE: Final = "house.yaml"
 _GONE: Final = ("unavailable", "timeout", "stopping")
 
 
@@ -28,11 +29,13 @@ _GONE: Final = ("unavailable", "timeout", "stopping")
     "doctor",
     examples=(
         "kv doctor",
+        "sudo kv doctor house",
         "kv doctor --config /etc/kvnode/cellar.yaml",
         "kv doctor --bundle cellar.tar.gz",
         "kv doctor --format jsonl",
     ),
 )
+@click.argument("house", metavar="[DIR]", required=False, type=click.Path(path_type=FilePath))
 @click.option(
     "--config",
     type=click.Path(dir_okay=False, path_type=FilePath),
@@ -45,13 +48,19 @@ _GONE: Final = ("unavailable", "timeout", "stopping")
     metavar="FILE.tar.gz",
     help="Write a support bundle to this file.",
 )
-async def doctor(console: Console, config: FilePath | None, bundle: FilePath | None) -> int:
+async def doctor(
+    console: Console, config: FilePath | None, bundle: FilePath | None, house: FilePath | None = None
+) -> int:
     """Examine a node, its machine and its links: configuration, clock, disk, ports, peers, versions, deletes,
     conflicts, quarantine, clones. Also name the agents that have open errors, and configuration that nothing reads.
     Each finding names the problem, the place, and the remedy.
 
-    If the node is not running, give its configuration with --config or KVNODE_CONFIG to check its folder, port and
-    peers. The exit code is 1 if a problem is found. An info, such as the last backup, does not count.
+    On this host, it also checks that each program may open its devices and secrets, and that nothing else holds its
+    serial port or its TCP port. Use sudo to see all programs.
+
+    Before a first start, or while the node is down, name the folder DIR of a house, or the node's configuration with
+    --config or KVNODE_CONFIG. The exit code is 1 if a problem is found. An info, such as the last backup, does not
+    count.
 
     --bundle writes a support bundle: findings, versions, settings, status, metrics and the end of the log, without
     secrets or values. Only you can read the file. Review it before you send it.
@@ -60,8 +69,10 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
         _check_free(bundle)
     out = console.output()
     found, node_config = _configuration(config)
-    answer = await _ask(console, node_config, bundle=bundle is not None)
-    found += answer["findings"]
+    answer = await _ask(console, node_config, house, bundle=bundle is not None)
+    for finding in answer["findings"]:
+        if finding not in found:
+            found.append(finding)
     if bundle is not None:
         from kvnode.cli.bundle import write_bundle
 
@@ -101,16 +112,19 @@ def _finding(severity: str, area: str, what: str, way_out: str) -> dict[str, Any
     return {"severity": severity, "area": area, "what": what, "way_out": way_out}
 
 
-async def _ask(console: Console, config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
+async def _ask(console: Console, config: NodeConfig | None, house: FilePath | None, *, bundle: bool) -> dict[str, Any]:
     """Ask the node for its diagnosis, or fall back to local checks if it is not running."""
     from kvnode.cli.commands.doctor_agents import agent_findings
     from kvnode.cli.commands.doctor_hosts import host_findings
+    from kvnode.cli.commands.doctor_machine import machine_findings
 
     address = console.node or (_address_of(config) if config else node_address(None))
     try:
         async with sessions.open_client(address, console.timeout_s) as client:
             answer = await client.inspection.diagnose(bundle=bundle)
             more = [_finding(*found) for found in (*await agent_findings(client), *await host_findings(client))]
+            if house is not None or _is_here(address):
+                more += [_finding(*found) for found in await machine_findings(client, config, house)]
             if address.startswith("unix:"):
                 more += _older_than_this_command(await client.status())
             return answer | {"findings": [*answer["findings"], *more]}
@@ -118,7 +132,19 @@ async def _ask(console: Console, config: NodeConfig | None, *, bundle: bool) -> 
         error = unwrap(exc)
         if getattr(error, "code", None) not in _GONE:
             raise
-        return await _stopped(address, str(error), config, bundle=bundle)
+        why = str(error)
+    if house is None and config is None and os.path.exists(_HOUSE_FILE):  # noqa: ASYNC240  # once, in a command
+        house = FilePath()
+    answer = await _stopped(address, why, config, is_house=house is not None, bundle=bundle)
+    if house is not None or config is not None or _is_here(address):
+        answer["findings"] += [_finding(*found) for found in await machine_findings(None, config, house)]
+    return answer
+
+
+def _is_here(address: str) -> bool:
+    from kvnode.client import parse_address
+
+    return parse_address(address).is_loopback
 
 
 def _older_than_this_command(status: dict[str, Any]) -> list[dict[str, Any]]:
@@ -137,11 +163,15 @@ def _address_of(config: NodeConfig) -> str:
     return str(reachable_form(config.listen_address))
 
 
-async def _stopped(address: str, why: str, config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
+async def _stopped(
+    address: str, why: str, config: NodeConfig | None, *, is_house: bool, bundle: bool
+) -> dict[str, Any]:
     from kvnode.node.diagnosis.doctor import about, config_of, examine_stopped
 
     way = "start it with kv node run or systemctl start"
-    if config is None:
+    if is_house:
+        way = "start the house with kv up"
+    elif config is None:
         way += "; use --config FILE to check its folder, port and peers"
     found = [_finding("error", "node", f"no node answers at {address}: {why}", way)]
     answer: dict[str, Any] = {}

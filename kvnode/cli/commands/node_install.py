@@ -20,7 +20,7 @@ from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.command import command
 from kvnode.cli.commands.node_install_secure import Securing
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, usage
+from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.rows import check_names
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
@@ -103,6 +103,12 @@ _mode = click.option(
 @click.option("--yes", is_flag=True, help="With --secure: do not ask to confirm the recovery code.")
 @click.option("--join", metavar="CODE", help="Join the secured cluster of --peer; - prompts for the code.")
 @click.option(
+    "--invitation",
+    type=click.Path(dir_okay=False, path_type=FilePath),
+    metavar="FILE",
+    help="Join with this file from kv cluster invite, which is then deleted. It needs no network.",
+)
+@click.option(
     "--config", type=click.Path(dir_okay=False, path_type=FilePath), metavar="FILE", help="Use this configuration file."
 )
 @_mode
@@ -116,8 +122,8 @@ async def install(
     Writes a configuration file (unless --config names one) and a unit that can access only its own folder and the
     network. The service is restarted if it fails or hangs. Existing files are kept.
 
-    With --secure the node starts a secured cluster, and with --join it joins one. It then listens on all addresses, and
-    announces itself by mDNS, unless you give --listen. Its name defaults to the host name.
+    With --secure the node starts a secured cluster, and with --join or --invitation it joins one. It then listens on
+    all addresses, and announces itself by mDNS, unless you give --listen. Its name defaults to the host name.
     """
     places = Places.chosen(user)
     given = {key: value for key, value in options.items() if value not in (None, (), False)}
@@ -125,6 +131,8 @@ async def install(
     given = {key: value for key, value in given.items() if key not in Securing._fields}
     if securing.is_wanted and config is None:
         given = {"name": platform.node().partition(".")[0], "listen": EVERYWHERE} | given
+    if securing.invitation is not None and config is None:
+        given = securing.with_invited(given, has_name=options["name"] is not None)
     settings = _checked(places, config, given, secured=securing.is_wanted)
     securing.check(settings, start=start)
     name = settings.name
@@ -136,6 +144,7 @@ async def install(
         service.check_readable(config)
     devices = ["serial"] if any(peer.kind == "serial" for peer in settings.peer_addresses) else []
     plan = plan_install(places, given, config, name, start=start, program=sys.executable, code=code(), devices=devices)
+    _warn_of_host(places, settings, devices)
     out = console.output()
     if not dry_run:
         if securing.is_wanted:
@@ -147,6 +156,17 @@ async def install(
         is_system_socket = settings.socket == "auto" and not places.user
         console.node = f"unix:{f'{SERVICE_DIR}/{name}.sock' if is_system_socket else settings.socket_path}"
         await securing.wait_for_hosts(console, settings)
+
+
+def _warn_of_host(places: Places, config: NodeConfig, devices: Sequence[str]) -> None:
+    from kvnode.node.diagnosis.needs import needs_of_node, node_label
+    from kvnode.service.host_checks import warnings_before_start
+    from kvnode.service.needs import ProgramNeeds, new_account
+
+    is_installed = (places.units / Unit(config.name, ()).file_name).exists()
+    account = new_account(places, places.state, devices)
+    program = ProgramNeeds(node_label(config), needs_of_node(config), account, is_installed, "this command again")
+    complain(warnings_before_start([program]))
 
 
 def _checked(places: Places, config: FilePath | None, options: Mapping[str, Any], *, secured: bool) -> NodeConfig:

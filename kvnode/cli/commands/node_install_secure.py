@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import platform
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kvnode.cli.admin import administering, create_admin
 from kvnode.cli.console import Console
@@ -13,6 +15,8 @@ from kvnode.cli.rows import check_names
 
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
+    from kvnode.security.keys import PrivateKey
+    from kvnode.security.trustset import TrustSet
 
 
 class Securing(NamedTuple):
@@ -22,17 +26,45 @@ class Securing(NamedTuple):
     invite: tuple[str, ...]
     yes: bool
     join: str | None
+    invitation: Path | None = None
 
     @property
     def is_wanted(self) -> bool:
         """True if the node gets a key."""
-        return self.secure or self.join is not None
+        return self.secure or self.join is not None or self.invitation is not None
+
+    def with_invited(self, settings: Mapping[str, Any], *, has_name: bool) -> dict[str, Any]:
+        """Add the name that the invitation is for and, if there are no peers, the members' addresses in it."""
+        from kvnode.security.identity import enclosures_of
+
+        data, key, trust = self._read_invitation()
+        kind, name = trust.whose(key.public) or ("", "")
+        if kind != "node":
+            raise usage(f"{self.invitation} does not invite a host; make one with kv cluster invite NAME --file FILE")
+        if has_name and settings["name"] != name:
+            raise usage(f"{self.invitation} invites {name}, not {settings['name']}")
+        peers = enclosures_of(data).peers
+        return ({"peers": peers} if peers else {}) | {**settings, "name": name}
+
+    def _read_invitation(self) -> tuple[bytes, PrivateKey, TrustSet]:
+        from kvnode.security.identity import read_invitation
+
+        assert self.invitation is not None
+        try:
+            data = self.invitation.read_bytes()
+            return data, *read_invitation(data)
+        except OSError as error:
+            raise usage(f"{self.invitation}: {(error.strerror or str(error)).lower()}") from None
+        except ValueError as error:
+            raise usage(f"{self.invitation}: {error}") from None
 
     def check(self, config: NodeConfig, *, start: bool) -> None:
         """Raise CliError if the options conflict."""
         check_names(self.invite)
         if self.secure and self.join is not None:
             raise usage("--secure starts a cluster and --join joins one: choose one of them")
+        if self.invitation is not None and (self.secure or self.join is not None):
+            raise usage("--invitation cannot be combined with --secure or --join")
         if self.invite and not (self.secure and start):
             raise usage("--invite needs --secure and a started node; use kv cluster invite later")
         if config.name in self.invite:
@@ -54,10 +86,17 @@ class Securing(NamedTuple):
             admin, key, trust = await found_cluster(config.name, sure=self.yes)
             await create_admin(admin, trust)
             complain(f"the admin key is in {admin_folder()}")
+        elif self.invitation is not None:
+            _, key, trust = self._read_invitation()
         else:
             secret = await read_code(None if self.join == "-" else self.join)
             key, trust = await knock(config.peers, secret, config.name)
         Identity.create(config.data_dir, key, trust)
+        if self.invitation is not None:
+            try:
+                self.invitation.unlink()
+            except OSError as error:
+                complain(f"warning: delete {self.invitation}, which has this host's key: {error.strerror}")
 
     async def wait_for_hosts(self, console: Console, config: NodeConfig) -> None:
         """Print the line to type on the invited hosts, and admit them."""

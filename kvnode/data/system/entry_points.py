@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 AGENTS: Final = "kvnode.agents"
 COMMANDS: Final = "kvnode.commands"
 DEMOS: Final = "kvnode.demos"
+NEEDS: Final = "kvnode.needs"
 PAGES: Final = "kvnode.pages"
 _OWN: Final = "kvagents."
 

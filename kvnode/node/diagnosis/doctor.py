@@ -14,12 +14,15 @@ from typing import Any, Final
 import anyio
 import anyio.to_thread
 
+from kvnode.data.clock import system_time_source
 from kvnode.data.schemas import read_schema
 from kvnode.data.system.redact import Redactor, is_secret_name, secret_keys
 from kvnode.data.system.versions import installed_version, is_compiled, version_on_disk
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.driver import Driver, system_wall_ms
+from kvnode.service.host_checks import of_port
+from kvnode.service.needs import ListeningPort, ProgramNeeds
 from kvnode.store.base import StoreError
 from kvnode.store.lock import FileLock
 from kvnode.store.sqlite import FILE_NAME
@@ -28,6 +31,7 @@ from kvnode.transport.address import Address
 from . import facts, findings
 from .findings import ClockFacts, Finding
 from .metrics import metrics_of, render
+from .needs import node_label
 
 Status = Mapping[str, Any]
 
@@ -85,7 +89,7 @@ class Doctor:
 
     def _clock(self, status: Status) -> ClockFacts:
         skews = {row["name"]: row["skew_ms"] for row in status["peers"] if row["skew_ms"] is not None}
-        return ClockFacts(self._driver.now().wall, facts.clock_is_synchronised(), skews)
+        return ClockFacts(self._driver.now().wall, system_time_source(), skews)
 
     async def _ports(self) -> list[Finding]:
         config, address = self._config, self._address
@@ -105,14 +109,10 @@ def _versions(status: Status) -> dict[str, str | None]:
 
 async def examine_stopped(config: NodeConfig) -> list[Finding]:
     """Examine a stopped node using its configuration: data folder, lock, port, clock and peers."""
-    found = list(findings.of_clock(ClockFacts(system_wall_ms(), facts.clock_is_synchronised(), {}), 0))
+    found = list(findings.of_clock(ClockFacts(system_wall_ms(), system_time_source(), {}), 0))
     if config.data_dir is not None:
         found += await anyio.to_thread.run_sync(_data_findings, config)
-    if (why := await facts.bindable(config.listen_address)) is not None:
-        what = f"cannot listen on {config.listen}: {why}"
-        found.append(
-            Finding("error", "ports", what, "stop the program that uses this port, or give the node another one")
-        )
+    found += await _port_findings(config)
     found += findings.of_listening(
         config.listen, loopback=config.listen_address.is_loopback, insecure=config.insecure, reachable=None
     )
@@ -129,6 +129,16 @@ async def examine_stopped(config: NodeConfig) -> list[Finding]:
         {"name": "", "address": at, "state": "waiting", "lag": None, "error": why} for at, why in whys.items() if why
     ]
     return [*found, *findings.of_peers(rows)]
+
+
+async def _port_findings(config: NodeConfig) -> list[Finding]:
+    address = config.listen_address
+    why = await facts.bindable(address)
+    if why is None:
+        return []
+    port = ListeningPort(address.host, address.port)
+    taken = [Finding(*finding) for finding in of_port(ProgramNeeds(node_label(config), [port]), port)]
+    return taken or [Finding("error", "ports", f"cannot listen on {config.listen}: {why}", "give it another address")]
 
 
 def _data_findings(config: NodeConfig) -> list[Finding]:

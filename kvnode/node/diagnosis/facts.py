@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
 import shutil
 import socket
-import sys
 import tempfile
 import time
 from collections import Counter
@@ -36,10 +34,6 @@ PROBE_TIMEOUT_S: Final = 3.0
 """The timeout for connecting to an address, and separately for its reply."""
 DELETES_LOOKED_AT: Final = 1_000
 _PROBE_BYTES: Final = 512
-_TIME_ERROR: Final = 5
-"""The result of adjtimex(2) for an unsynchronised clock."""
-_TIMEX_BYTES: Final = 512
-"""Larger than ``struct timex`` on any platform. An all-zero struct makes the call read-only."""
 
 
 def disk_facts(folder: Path) -> DiskFacts:
@@ -63,20 +57,6 @@ def _time_sync(folder: Path) -> float:
         file.flush()
         os.fsync(file.fileno())
         return (time.perf_counter() - began) * 1000
-
-
-def clock_is_synchronised() -> bool | None:
-    """Return whether the system clock is synchronised, or None if unknown.
-
-    On Linux this uses adjtimex(2), which needs no privileges.
-    """
-    if not sys.platform.startswith("linux"):
-        return None
-    try:
-        state = int(ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.create_string_buffer(_TIMEX_BYTES)))
-    except (OSError, AttributeError):
-        return None
-    return None if state < 0 else state != _TIME_ERROR
 
 
 async def resolve(host: str) -> str | None:

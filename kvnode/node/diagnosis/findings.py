@@ -14,7 +14,9 @@ from kvnode.core.handshake import ITSELF
 from kvnode.data._catching_up import catching_up
 from kvnode.data._health import HostHealth
 from kvnode.data.clock import SET_SINCE_S
+from kvnode.data.system.time_source import TimeSource
 from kvnode.data.text.plural import counted
+from kvnode.service.host_checks import of_time_source
 
 Severity = Literal["error", "warning", "info"]
 
@@ -45,12 +47,12 @@ class DiskFacts(NamedTuple):
 class ClockFacts(NamedTuple):
     """Facts about the clock.
 
-    These are the time in milliseconds since 1970 UTC, whether the system reports it as synchronised (None if unknown),
-    and how far the peers' clocks are ahead.
+    These are the time in milliseconds since 1970 UTC, where the system has that from, and how far the peers'
+    clocks are ahead.
     """
 
     wall_ms: int
-    synchronised: bool | None
+    source: TimeSource
     skew_ms: Mapping[str, int]
 
 
@@ -220,9 +222,11 @@ def of_clock(clock: ClockFacts, max_skew_ms: int) -> Iterator[Finding]:
         year = 1970 + clock.wall_ms // 31_556_952_000
         way = "set it, and let NTP synchronise it before the node starts"
         yield Finding("error", "clock", f"the clock of this machine says {year}: it was never set", way)
-    elif clock.synchronised is False:
+    elif clock.source is TimeSource.BATTERY:
         way = "turn on NTP, for example with timedatectl set-ntp true"
         yield Finding("info", "clock", "the system clock is not synchronised", way)
+    else:
+        yield from (Finding(*finding) for finding in of_time_source(clock.source))
     for name, skew in sorted(clock.skew_ms.items()):
         if abs(skew) > SKEW_WARNING_MS:
             severity: Severity = "error" if abs(skew) > max_skew_ms else "warning"

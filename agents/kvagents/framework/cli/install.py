@@ -14,6 +14,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.admitting import Candidate, Prepared, before_install, may_admit
 from kvagents.framework.cli.console import Console, command, console_of, parameters, usage_errors
+from kvagents.framework.cli.host_needs import needs_of_agent
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.systemd import (
     DRY_RUN,
@@ -28,10 +29,15 @@ from kvagents.framework.cli.systemd import (
     plan_service,
     refuse_own_files,
     remove_service,
+    warn_of_host,
 )
+from kvagents.framework.planning.use import Tie
 from kvagents.framework.running.agent import ROOT, AgentKind
 from kvagents.framework.running.config_watch import override
-from kvagents.framework.running.run import options_of
+from kvagents.framework.running.run import machine_of, options_of
+from kvagents.framework.tree.reads import entries_below
+from kvnode.client import KvError
+from kvnode.core.path import Path
 from kvnode.service import install as service
 from kvnode.service.install import Places
 from kvnode.service.unit import AgentUnit
@@ -89,22 +95,39 @@ async def _install(
     addresses = given["node"] or ([console.node] if console.node else [])
     what = Service(kind.kind, name, (), kind.devices)
     refuse_own_files(places, what, {"--data": given["data"], "--secrets": given["secrets"]})
+    folder = folder_of(places, kind.kind, name)
+    with usage_errors():
+        machine = machine_of(kind, name, {**given, "data": str(folder)})
+    entries = await _entries(console, kind, name, attributes) if kind.devices or kind.tie is Tie.DIALLED else {}
+    warn_of_host(places, what, f"{kind.kind}/{name}", needs_of_agent(kind, name, entries, machine))
     prepared = Prepared(addresses)
     if not dry_run:
         check_readable(places)
-        candidate = Candidate(kind, name, attributes, folder_of(places, kind.kind, name))
+        candidate = Candidate(kind, name, attributes, folder)
         prepared = await _prepare(console, places, candidate, addresses, wait=start and sys.stdin.isatty())
     what = replace(what, words=_run_words(kind, name, prepared.addresses, given))
     plan = plan_service(places, what, start=start, hints=prepared.hints)
     if not dry_run:
         service.carry_out(plan, places, start=start, words=("agent", "install"))
-    entries = {str(ROOT / (kind.kind, name)): attributes} if attributes else {}
-    data = {"entries": entries, **plan.as_data(dry_run)}
-    shown = [f"# {path}\n{json.dumps(value)}\n" for path, value in entries.items() if dry_run]
+    written = {str(ROOT / (kind.kind, name)): attributes} if attributes else {}
+    data = {"entries": written, **plan.as_data(dry_run)}
+    shown = [f"# {path}\n{json.dumps(value)}\n" for path, value in written.items() if dry_run]
     if prepared.admission is not None:
         data |= prepared.admission.as_data()
         shown.append(prepared.admission.for_people())
     console.answer(data, "\n".join([*shown, plan.for_people(dry_run)]))
+
+
+async def _entries(console: Console, kind: AgentKind[Any], name: str, attributes: Mapping[str, Any]) -> dict[Path, Any]:
+    """Return an agent's configuration with its new options. Without a node, there are only those."""
+    root, entries = ROOT / (kind.kind, name), {}
+    with suppress(KvError, OSError, click.ClickException):
+        async with console.client() as client:
+            entries = await entries_below(client, root)
+    if attributes:
+        own = entries.get(root)
+        entries[root] = {**own, **attributes} if isinstance(own, dict) else dict(attributes)
+    return entries
 
 
 async def _prepare(

@@ -16,10 +16,13 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console, console_of
+from kvagents.framework.cli.host_needs import SERVERS, needs_of_server
 from kvnode.client import KvError, parse_address
 from kvnode.service import install
+from kvnode.service.host_checks import warnings_before_start
 from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.unit import DEVICES, AgentUnit
+from kvnode.service.needs import Need, ProgramNeeds, new_account
+from kvnode.service.unit import AgentUnit
 from kvnode.service.whereabouts import code, sudo
 
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
@@ -83,7 +86,6 @@ def plan_service(places: Places, service: Service, *, start: bool, hints: Sequen
         service.by,
     )
     more = ["loginctl enable-linger: lets it run while you are not logged in"] if places.user else []
-    more += [_without_group(key) for key in service.devices if DEVICES[key].group not in unit.groups]
     files = [(places.units / unit.file_name, unit.text())]
     commands = places.starting(unit.file_name, start=start)
     if start and files[0][0].exists():  # a running service must pick up its new options and key
@@ -91,12 +93,13 @@ def plan_service(places: Places, service: Service, *, start: bool, hints: Sequen
     return InstallPlan(files, commands, [*more, *hints])
 
 
-def _without_group(key: str) -> str:
-    group = DEVICES[key].group
-    return (
-        f"this machine has no group {group!r}, so the service may be unable to open {key} devices; create the group, "
-        "give it the devices by a udev rule, and install the agent again"
-    )
+def warn_of_host(places: Places, service: Service, program: str, needs: Sequence[Need]) -> None:
+    """Say what this machine lacks for a service that is about to be installed."""
+    account = new_account(places, folder_of(places, service.kind, service.name), service.devices)
+    is_installed = (places.units / AgentUnit(service.kind, service.name, ()).file_name).exists()
+    install = "this command again"
+    for line in warnings_before_start([ProgramNeeds(program, needs, account, is_installed, install)]).splitlines():
+        click.echo(f"kv: {line}", err=True)
 
 
 def check_readable(places: Places) -> None:
@@ -162,6 +165,9 @@ class HostServer:
         server = Service(kind, "", [*self.words, *words_of(self.options, given)], by=f"kv {kind}", needs_data=True)
         refuse_own_files(places, server, {f"--{key.replace('_', '-')}": given[key] for key in self.files})
         self.launch(**given | {"data": str(folder_of(places, kind, ""))})  # only checks the options
+        if kind in SERVERS:
+            options = {key.replace("_", "-"): value for key, value in given.items()}
+            warn_of_host(places, server, SERVERS[kind], needs_of_server(kind, options))
         hints: list[str] = []
         if not dry_run:
             check_readable(places)

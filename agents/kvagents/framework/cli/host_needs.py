@@ -1,0 +1,120 @@
+"""Lists what agents and servers need of their host, for ``kv doctor`` and the commands that install them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path as FilePath
+from typing import Any, Final
+
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.machine import SECRETS, Machine
+from kvagents.framework.planning.config import Config
+from kvagents.framework.running import registry
+from kvagents.framework.running.agent import ROOT
+from kvagents.framework.running.bindings import planned
+from kvagents.framework.running.run import machine_of
+from kvagents.framework.running.survey import by_agent
+from kvagents.framework.tree.reads import entries_below
+from kvnode.client import Client, parse_address
+from kvnode.client.points import visible
+from kvnode.core.path import Path
+from kvnode.data.applied import RECORD
+from kvnode.data.sources import STATUS
+from kvnode.service.needs import (
+    DeviceFile,
+    InstalledUnit,
+    ListeningPort,
+    Need,
+    ProgramNeeds,
+    SecretFile,
+    installed_units,
+)
+
+_FILES: Final = ("certfile", "keyfile", "cafile", "users", "acl", "programs")
+SERVERS: Final = {"mqtt": "the MQTT broker", "web": "the web page"}
+_PORTS: Final = {
+    "mqtt": {"listen": 1883, "tls-listen": 8883, "websocket": 9001, "tls-websocket": 9001},
+    "web": {"listen": 27580},
+}
+"""The options with which a server listens, and their default ports."""
+
+
+def needs_of_agent(kind: AgentKind[Any], name: str, entries: Mapping[Path, Any], machine: Machine) -> list[Need]:
+    """Return the needs of an agent with these entries and local settings."""
+    specs = planned(kind, Config(ROOT / (kind.kind, name), dict(entries))).plan.bindings.values()
+    needs = [need for spec in specs for need in kind.needs(spec)]
+    if not specs:
+        needs += [DeviceFile(device_class) for device_class in kind.devices]
+    if isinstance(listen := machine.options.get("listen"), tuple):
+        needs.append(ListeningPort(*listen))
+    secrets = machine.secrets or machine.data / SECRETS
+    needs.append(SecretFile(secrets, is_private=True, is_optional=machine.secrets is None))
+    needs.append(SecretFile(machine.data / "key.pem", is_optional=True))
+    return [*needs, *_files(machine.options)]
+
+
+def needs_of_server(kind: str, options: Mapping[str, Any]) -> list[Need]:
+    """Return the needs of the broker or the web server, whose `options` have the names of the command line."""
+    needs: list[Need] = []
+    for key, default_port in _PORTS[kind].items():
+        given = options.get(key) or ()
+        for text in given if isinstance(given, (list, tuple)) else [given]:
+            with suppress(ValueError):  # the server's own check reports it
+                address = parse_address(str(text), default_port)
+                if address.kind == "tcp":
+                    needs.append(ListeningPort(address.host, address.port))
+    if not needs:
+        needs.append(ListeningPort("127.0.0.1", _PORTS[kind]["listen"]))
+    return [*needs, *_files(options)]
+
+
+def _files(options: Mapping[str, Any]) -> Iterator[SecretFile]:
+    return (SecretFile(FilePath(options[key])) for key in _FILES if options.get(key))
+
+
+def options_in(words: Sequence[str]) -> dict[str, Any]:
+    """Return the options of a command line that have a value. That of a repeated one is a list."""
+    values: dict[str, list[str]] = {}
+    for word, following in zip(words, words[1:], strict=False):
+        if word.startswith("--") and not following.startswith("--"):
+            values.setdefault(word.removeprefix("--"), []).append(following)
+    return {key: texts[0] if len(texts) == 1 else texts for key, texts in values.items()}
+
+
+async def of_agents(client: Client | None, house: FilePath | None) -> list[ProgramNeeds]:
+    """List the agents and servers outside a house: those installed here, and those that run here by hand."""
+    agents = {} if client is None else by_agent(await entries_below(client, ROOT))
+    programs = []
+    for unit in installed_units("kvagent-*.service"):
+        with suppress(registry.RegistryError, ValueError):  # its own start reports these
+            programs += _of_unit(unit, agents)
+    if client is None or await visible(client, RECORD) is not None:
+        return programs
+    installed = {program.program for program in programs}
+    for root, entries in agents.items():
+        label, status = f"{root[1]}/{root[2]}", await visible(client, STATUS / root[1:])
+        if label in installed or (status is not None and status.node != client.node):
+            continue
+        with suppress(registry.RegistryError):
+            kind = registry.load(str(root[1]))
+            needs = needs_of_agent(kind, str(root[2]), entries, machine_of(kind, str(root[2]), {}))
+            # It may run in a container, or be meant for another host.
+            present = [need for need in needs if not isinstance(need, DeviceFile) or need.matches()]
+            programs.append(ProgramNeeds(label, present, may_be_running=status is not None))
+    return programs
+
+
+def _of_unit(unit: InstalledUnit, agents: Mapping[Path, Mapping[Path, Any]]) -> list[ProgramNeeds]:
+    folder = unit.places.agents / unit.name.removeprefix("kvagent-").removesuffix(".service")
+    options = options_in(unit.arguments()) | {"data": str(folder)}
+    match unit.arguments():
+        case ["agent", "run", kind_name, name, *_]:
+            kind, label = registry.load(kind_name), f"{kind_name}/{name}"
+            entries = agents.get(ROOT / (kind_name, name), {})
+            needs = needs_of_agent(kind, name, entries, machine_of(kind, name, options))
+        case [server, *_] if server in SERVERS:
+            label, needs = SERVERS[server], needs_of_server(server, options)
+        case _:
+            return []
+    return [ProgramNeeds(label, needs, unit.account(folder), may_be_running=True, install=unit.install_command())]

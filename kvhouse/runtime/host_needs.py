@@ -1,0 +1,121 @@
+"""Lists what a house's programs need of their host, for ``kv doctor`` and ``kv up``."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path as FilePath
+from typing import Any
+
+import msgspec
+
+from kvagents.framework.cli.host_needs import SERVERS, needs_of_agent, needs_of_server
+from kvagents.framework.running import registry
+from kvagents.framework.running.run import machine_of
+from kvagents.framework.running.survey import by_agent
+from kvhouse.files.folder import SECRETS
+from kvhouse.host.hosts import (
+    LOOPBACK,
+    PORTS,
+    SETTINGS_SUFFIX,
+    Layout,
+    Settings,
+    choose_host,
+    folder_kind,
+    lineup,
+    root_of,
+)
+from kvhouse.host.lineup import NODE, Description, Lineup, decoded
+from kvhouse.planning import applying, roster
+from kvhouse.runtime.launching import BadOption, node_settings, option_texts
+from kvhouse.runtime.units import STEWARD, unit_of
+from kvnode.cli.address import is_served
+from kvnode.cli.errors import CliError
+from kvnode.client import Client
+from kvnode.core.path import Path
+from kvnode.node.diagnosis.needs import needs_of_node
+from kvnode.service.install import Places
+from kvnode.service.needs import DeviceFile, InstalledUnit, Need, ProgramNeeds, SecretFile, new_account
+from kvnode.service.whereabouts import sudo
+
+
+def needs_of_host(
+    folder: FilePath, layout: Layout, programs: Lineup, entries: Mapping[Path, Any], *, as_installed: bool = False
+) -> list[ProgramNeeds]:
+    """Return the needs of a host's programs: as they would start now or, with `as_installed`, as their units are."""
+    agents, is_up = by_agent(entries), is_served(layout.socket)
+    install = sudo("up", str(folder.absolute()), "--install")
+    found = [ProgramNeeds("kv up", [SecretFile(folder / SECRETS, is_optional=True)])] if layout.places.user else []
+    for name, program in programs.programs.items():
+        try:
+            label, needs = _needs_of(name, program, agents)
+        except (BadOption, registry.RegistryError, ValueError):
+            continue  # kv plan reports these
+        own = layout.places.state if name == NODE else layout.folder_of(folder_kind(program), program.name)
+        classes = [need.device_class for need in needs if isinstance(need, DeviceFile)]
+        account = new_account(layout.places, own, classes)
+        if as_installed:
+            with suppress(OSError):  # it is not installed
+                account = InstalledUnit(layout.places, unit_of(programs, name)).account(own)
+        found.append(ProgramNeeds(label, needs, account, may_be_running=is_up, install=install))
+    return found
+
+
+def _needs_of(name: str, program: Description, agents: Mapping[Path, Mapping[Path, Any]]) -> tuple[str, list[Need]]:
+    if name == NODE:
+        without_key = Description(NODE, "", program.options | {"insecure": True, "mdns": False})
+        return "the node", needs_of_node(node_settings(without_key).config)
+    if program.name:
+        kind = registry.load(program.kind)
+        machine = machine_of(kind, program.name, option_texts(program))
+        return name, needs_of_agent(kind, program.name, agents.get(root_of(name), {}), machine)
+    server = folder_kind(program)
+    return (SERVERS[server], needs_of_server(server, program.options)) if server in SERVERS else (name, [])
+
+
+async def of_houses(client: Client | None, folder: FilePath | None) -> list[ProgramNeeds]:
+    """List the programs of the house in `folder`, or else of those that this host has run. Raises CliError."""
+    found = []
+    has_run = False
+    for layout, saved in _saved_hosts():
+        if folder is not None and saved.folder != str(folder.absolute()):
+            continue
+        has_run = True
+        is_asked = client is None or client.node == layout.name
+        if is_asked and (folder is not None or is_served(layout.socket) or layout.places.house_units()):
+            with suppress(CliError):  # the steward reports mistakes in the files
+                found += _of_files(FilePath(saved.folder), layout.name, saved, is_user=layout.places.user)
+    if folder is not None and not has_run:
+        found += _of_files(folder, None, None, is_user=os.geteuid() != 0)
+    return found
+
+
+def _saved_hosts() -> Iterator[tuple[Layout, Settings]]:
+    for is_user in (True, False):
+        for file in sorted(Places.chosen(is_user).configs.glob(f"*{SETTINGS_SUFFIX}")):
+            if (saved := Settings.read(file)) is not None:
+                yield Layout.of(saved.name, os.environ, user=is_user), saved
+
+
+def _of_files(folder: FilePath, name: str | None, saved: Settings | None, *, is_user: bool) -> list[ProgramNeeds]:
+    house = applying.load(folder)
+    host = choose_host(house, name)
+    layout = Layout.of(host.name, os.environ, user=is_user)
+    settings = Settings.of(house, host, folder).after(saved).in_force()
+    programs = lineup(settings, layout, roster.placement(house)[host.name])
+    if _has_free_ports(layout, programs):
+        anywhere = settings.at(dict.fromkeys(PORTS, f"{LOOPBACK}:0"))
+        programs = lineup(anywhere, layout, roster.placement(house)[host.name])
+    return needs_of_host(folder, layout, programs, house.entries, as_installed=True)
+
+
+def _has_free_ports(layout: Layout, programs: Lineup) -> bool:
+    """Return True if the host is installed with ``--free-ports``, or runs on other ports than those of its files."""
+    with suppress(OSError):
+        return "--free-ports" in InstalledUnit(layout.places, f"{STEWARD}{layout.name}.service").arguments()
+    with suppress(OSError, msgspec.DecodeError):
+        return (
+            is_served(layout.socket) and decoded(FilePath(programs.file).read_bytes()).listeners != programs.listeners
+        )
+    return False

@@ -1,0 +1,62 @@
+"""The findings of ``kv doctor`` about this machine: the devices, secrets and ports that its programs need.
+
+Agents and houses list their programs through the entry points ``kvnode.needs``. Each is an async function of a client,
+or None if no node answers, and of the folder of a house, or None.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import anyio.to_thread
+
+from kvnode.data.clock import system_time_source
+from kvnode.data.system.entry_points import NEEDS, installed
+from kvnode.node.config.load import ConfigError, load
+from kvnode.node.config.model import NodeConfig
+from kvnode.node.diagnosis.needs import needs_of_node, node_label
+from kvnode.service.host_checks import HostFinding, examine, of_time_source
+from kvnode.service.needs import ProgramNeeds, installed_units
+
+if TYPE_CHECKING:
+    from kvnode.client import Client
+
+
+async def machine_findings(client: Client | None, config: NodeConfig | None, house: Path | None) -> list[HostFinding]:
+    """Check the needs of the installed programs, of the node with `config`, and of a house."""
+    programs = dict(_installed_nodes())
+    if config is not None and config.name not in programs:
+        programs[config.name] = ProgramNeeds(
+            node_label(config), needs_of_node(config), may_be_running=client is not None
+        )
+    others = [program for entry in installed(NEEDS) for program in await entry.load()(client, house)]
+    found = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
+    if client is None:  # otherwise the node has said it
+        found += of_time_source(system_time_source())
+    return [*found, *_outdated_units()]
+
+
+def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
+    for unit in installed_units("kvnode-*.service"):
+        match unit.arguments():
+            case ["node", "run", "--config", file]:
+                with suppress(ConfigError, OSError):  # kv doctor --config reports these
+                    config = load(Path(file), env={}, flags={"insecure": True}).config
+                    account, install = unit.account(unit.places.state), unit.install_command()
+                    needs = needs_of_node(config)
+                    yield (
+                        config.name,
+                        ProgramNeeds(node_label(config), needs, account, may_be_running=True, install=install),
+                    )
+
+
+def _outdated_units() -> Iterator[HostFinding]:
+    """Yield the services of earlier releases, which may not ask the kernel about the clock."""
+    for unit in (*installed_units("kvnode-*.service"), *installed_units("kvagent-*.service")):
+        calls = unit.values("SystemCallFilter")
+        if calls and "adjtimex" not in calls:
+            what = f"{unit.name} is from an earlier release, and cannot tell whether the clock has been set"
+            yield HostFinding("info", "clock", what, f"run {unit.install_command()}")
