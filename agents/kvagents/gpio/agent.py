@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, ClassVar, Literal
@@ -26,12 +27,13 @@ from kvagents.framework import (
     plan_bindings,
 )
 from kvagents.framework.toolbox.counter import Totals
-from kvagents.gpio.backends import open_chip
+from kvagents.gpio.backends import SIMULATED, open_chip
 from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
 from kvagents.gpio.config import OUTPUTS, Pin, read_pin
 from kvagents.gpio.sensing import count, press, read
 from kvagents.gpio.switching import Timed, write
 from kvnode.core.path import Path
+from kvnode.service.needs import DeviceFile, Need
 
 HINT = '{"chip": "pinctrl-rp1"}, and below it {"line": 17, "mode": "read", "dest": "home.door"}'
 
@@ -67,6 +69,13 @@ class Gpio(AgentKind[Pin]):
     def sample_readings(self, spec: Pin, now: float) -> Mapping[Path, Any]:
         """A counter and its rate are numbers."""
         return {flow.dest: 0 for flow in (spec.input, spec.rate) if flow is not None and spec.mode == "count"}
+
+    def needs(self, spec: Pin) -> Iterable[Need]:
+        """The chip's device. One that is named by its label may be any."""
+        if spec.chip.startswith(SIMULATED):
+            return ()
+        is_device = spec.chip.startswith(("/", "gpiochip"))
+        return [DeviceFile("gpio", os.path.join("/dev", spec.chip if is_device else "gpiochip*"))]
 
     def connection(self, spec: Pin) -> Connection:
         """The chip, which is opened once."""

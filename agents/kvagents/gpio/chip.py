@@ -119,5 +119,5 @@ def translating_errors(what: str, user: str = "", *, is_write: bool = False) -> 
         if error.errno in GONE and not is_glitch:
             raise Lost("unplugged", f"{what} is gone: {error.strerror or error}") from None
         if error.errno in (errno.EACCES, errno.EPERM):
-            raise Failed("denied", f"{what} cannot be opened: add the user to the group gpio") from None
+            raise Failed("denied", f"{what} cannot be opened: add the user to the group gpio; see kv doctor") from None
         raise Failed("gpio", f"{what}: {error.strerror or error}") from None

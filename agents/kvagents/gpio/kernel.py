@@ -33,25 +33,37 @@ EDGES: Final = {"rising": Edges.RISING, "falling": Edges.FALLING, "both": Edges.
 
 def devices() -> list[tuple[str, str, int]]:
     """Device, label and number of lines of each chip that may be opened."""
-    found = []
+    return _chips()[0]
+
+
+def _chips() -> tuple[list[tuple[str, str, int]], list[str]]:
+    """Return the result of :func:`devices`, and the devices of the chips that may not be opened."""
+    found, forbidden = [], []
     for entry in os.scandir("/dev"):
         if entry.name.startswith("gpiochip") and gpiod.is_gpiochip_device(entry.path):
             try:
                 with gpiod.Chip(entry.path) as chip:
                     info = chip.get_info()
                     found.append((entry.path, info.label, info.num_lines))
+            except PermissionError:
+                forbidden.append(entry.path)
             except OSError:
                 continue
-    return sorted(found)
+    return sorted(found), forbidden
 
 
 def _device(name: str) -> str:
     """Find the device with this name or label."""
     path = name if name.startswith("/") else f"/dev/{name}"
-    found = [path] if os.path.exists(path) else [device for device, label, _ in devices() if label == name]
-    if not found:
-        raise OSError(errno.ENODEV, "no chip has this name or label")
-    return found[0]
+    if os.path.exists(path):
+        return path
+    chips, forbidden = _chips()
+    for device, label, _ in chips:
+        if label == name:
+            return device
+    if forbidden and not name.startswith(("/", "gpiochip")):  # a chip must be opened to read its label
+        raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), forbidden[0])
+    raise OSError(errno.ENODEV, "no chip has this name or label")
 
 
 @asynccontextmanager
