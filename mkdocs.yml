@@ -43,6 +43,7 @@ nav:
           - Keep a house in one file: how-to/house.md
           - Add or replace a host: how-to/add-a-host.md
           - Use the store without a house: how-to/store.md
+          - Set up three hosts without a house: how-to/three-hosts.md
           - Secure a cluster: how-to/secure.md
           - Link nodes over a serial line: how-to/serial.md
           - Hold only part of the tree: how-to/partial-replica.md

@@ -76,31 +76,35 @@ def _needs_of(name: str, program: Description, agents: Mapping[Path, Mapping[Pat
 
 async def of_houses(client: Client | None, folder: FilePath | None) -> list[ProgramNeeds]:
     """List the programs of the house in `folder`, or else of those that this host has run. Raises CliError."""
+    if folder is not None:
+        return _of_folder(folder)
     found = []
-    has_run = False
     for layout, saved in _saved_hosts():
-        if folder is not None and saved.folder != str(folder.absolute()):
-            continue
-        has_run = True
         is_asked = client is None or client.node == layout.name
-        if is_asked and (folder is not None or is_served(layout.socket) or layout.places.house_units()):
+        if is_asked and (is_served(layout.socket) or layout.places.house_units()):
             with suppress(CliError):  # the steward reports mistakes in the files
-                found += _of_files(FilePath(saved.folder), layout.name, saved, is_user=layout.places.user)
-    if folder is not None and not has_run:
-        found += _of_files(folder, None, None, is_user=os.geteuid() != 0)
+                found += _of_files(FilePath(saved.folder), saved, is_user=layout.places.user)
     return found
 
 
+def _of_folder(folder: FilePath) -> list[ProgramNeeds]:
+    """Describe a house as it has run. Before its first start, root is taken to want system services."""
+    for layout, saved in _saved_hosts():
+        if saved.folder == str(folder.absolute()):
+            return _of_files(folder, saved, is_user=layout.places.user)
+    return _of_files(folder, None, is_user=os.geteuid() != 0)
+
+
 def _saved_hosts() -> Iterator[tuple[Layout, Settings]]:
-    for is_user in (True, False):
+    for is_user in (False, True):
         for file in sorted(Places.chosen(is_user).configs.glob(f"*{SETTINGS_SUFFIX}")):
             if (saved := Settings.read(file)) is not None:
                 yield Layout.of(saved.name, os.environ, user=is_user), saved
 
 
-def _of_files(folder: FilePath, name: str | None, saved: Settings | None, *, is_user: bool) -> list[ProgramNeeds]:
+def _of_files(folder: FilePath, saved: Settings | None, *, is_user: bool) -> list[ProgramNeeds]:
     house = applying.load(folder)
-    host = choose_host(house, name)
+    host = choose_host(house, None if saved is None else saved.name)
     layout = Layout.of(host.name, os.environ, user=is_user)
     settings = Settings.of(house, host, folder).after(saved).in_force()
     programs = lineup(settings, layout, roster.placement(house)[host.name])
@@ -115,7 +119,6 @@ def _has_free_ports(layout: Layout, programs: Lineup) -> bool:
     with suppress(OSError):
         return "--free-ports" in InstalledUnit(layout.places, f"{STEWARD}{layout.name}.service").arguments()
     with suppress(OSError, msgspec.DecodeError):
-        return (
-            is_served(layout.socket) and decoded(FilePath(programs.file).read_bytes()).listeners != programs.listeners
-        )
+        running = decoded(FilePath(programs.file).read_bytes())
+        return is_served(layout.socket) and running.listeners != programs.listeners
     return False

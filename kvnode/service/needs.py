@@ -125,6 +125,10 @@ class InstalledUnit:
         restart = shlex.join(self.places.systemctl("restart", self.name))
         return f"{command} && {'' if self.places.user else 'sudo '}{restart}"
 
+    def program(self, label: str, needs: Sequence[Need], folder: Path) -> ProgramNeeds:
+        """Describe its program, which owns `folder`."""
+        return ProgramNeeds(label, needs, self.account(folder), may_be_running=True, install=self.install_command())
+
     def account(self, folder: Path) -> ServiceAccount | None:
         """Return its account, or None for a user's service."""
         if self.places.user:

@@ -91,7 +91,7 @@ def test_what_would_not_work_is_said_before_anything_is_written(
 
 
 def test_without_a_node_there_is_no_place_for_its_configuration(kv: Kv, fake: FakeClient) -> None:
-    fake.trust, fake.fails = None, errors.error("unavailable", "no node")
+    fake.fails = errors.error("unavailable", "no node")
     assert kv("agent", "install", "onewire", "house", "--user", "--no-start", "--server", "a:1").code == 3
 
 

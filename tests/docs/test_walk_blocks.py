@@ -183,7 +183,12 @@ def test_every_page_with_commands_is_walked() -> None:
     names = [page[len("docs/") : -len(".md")] for page in PAGES if page.startswith("docs/")]
     written = [name for name in names if not name.startswith(("reference/agents", "reference/cli", "reference/config"))]
     others = {f"how-to/{name}" for name in f"{GUIDES} {CLUSTERS}".split()} | {"agents/hass", "reference/import"}
+    others.add("how-to/three-hosts")  # in tests/package
     assert {name for name in written if to_run(name)} == SETTINGS.keys() | others
+
+
+def test_three_hosts_take_at_most_twelve_commands() -> None:
+    assert 3 < len(commands_of("how-to/three-hosts")) <= 12
 
 
 def test_each_exception_is_on_its_page() -> None:

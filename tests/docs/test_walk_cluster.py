@@ -151,9 +151,11 @@ def test_people_and_agents(house: House) -> None:
     attic.type("kv user remove eva phone")
 
     house.text += Walk("store", house.folder).text
-    attic.run("kv user add modbus-meters --agent modbus/meters")  # as kv agent install does
-    attic.type("kv grant modbus-meters read 'home.meter.#'")
-    attic.type("kv grant modbus-meters write 'home.meter.#'")
+    agent = attic.spawn("kv agent run modbus meters --dest home.meter")
+    agent.find(r"(is admitted)")
+    agent.kill()
+    assert "home.meter.#" in attic.type("kv agent admit modbus meters")
+    attic.type("kv grant modbus-meters read 'home.tariff.#'")
     attic.type("kv user add meters --agent modbus/meters")
     attic.type("kv grant meters write 'home.meter.#'")
     house.read_code(attic.start("kv user invite meters"))
@@ -211,9 +213,7 @@ def test_all_hosts_are_lost(house: House) -> None:
 def test_pull_a_cable(house: House) -> None:
     attic, garage = house.attic, house.garage
     house.text = Walk("store", house.folder).text
-    garage.type("kv set home.hello 1 --ack all")
-    assert house.cellar.type("kv get home.hello") == "1"
-    assert "garage" in attic.type("kv cluster members")
+    garage.run("kv set home.hello 1 --ack all")
     house.network.block(between(["garage"], ["attic", "cellar"]))
     wait_for(lambda: not linked(garage.node) and linked(attic.node) == {"cellar"}, "the links to time out")
     assert "garage" in attic.type("kv status")

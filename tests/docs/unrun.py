@@ -40,13 +40,7 @@ UNRUN: Final = {
         "docker build --target house --tag kvnode-house .": IMAGE,
         "docker run --network host --volume ./house:/house:ro --volume kvnode:/var/lib/house kvnode-house": IMAGE,
     },
-    "how-to/store": {
-        "kv node install --name attic --secure --invite cellar --invite garage": SERVICES,
-        "kv node install --name cellar --join 6PJ6GB-VXF8WV-5TSWJ8 --peer attic:27590": SERVICES,
-        "kv node install --name garage --join 6PJ6GB-VXF8WV-5TSWJ8 --peer attic:27590": SERVICES,
-        "kv agent install modbus meters --port /dev/ttyUSB0 --dest home.meters": SERVICES,
-        "kv agent install modbus meters": SERVICES,
-    },
+    "how-to/three-hosts": {"apt install ./kvnode_*.deb": PACKAGES},
     "how-to/upgrade": {
         "kv cluster upgrade --run 'ssh root@$NODE apt-get install -y ./kvnode.deb'": "logs in to other hosts as root",
         "kv cluster upgrade --run 'docker compose up --detach --no-deps $NODE'": "needs a container engine",

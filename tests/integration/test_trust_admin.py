@@ -98,6 +98,19 @@ def test_install_options_that_do_not_go_together(kv, tmp_path, options, message)
     assert not list(tmp_path.iterdir())
 
 
+def test_a_host_is_installed_with_an_invitation(kv, attic, tmp_path):
+    file = tmp_path / "shed.invitation"
+    kv("cluster invite shed --file", file)
+    install_line = "node install --user --no-start --invitation"
+    assert "invites shed, not barn" in kv(install_line, file, "--name", "barn", expect=2)
+    assert "not an invitation" in kv(install_line, attic.log, expect=2)
+    kv(install_line, file)
+    assert f'peers: ["{attic.listen}"]' in (tmp_path / "xdg_config_home/kvnode/shed.yaml").read_text()
+    identity = Identity.load(tmp_path / "xdg_state_home/kvnode/shed")
+    assert identity.trust.whose(identity.key.public) == ("node", "shed")
+    assert not file.exists()
+
+
 def test_an_installed_agent_has_a_key_and_only_its_own_rights(kv, attic, tmp_path):
     kv("user add eva")
     kv("user token eva phone")

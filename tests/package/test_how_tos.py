@@ -65,17 +65,8 @@ def install_agents(sh: Shell) -> None:
     sh("kv agent install series house; kv agent install rules house; kv agent install job house --programs /srv/jobs")
 
 
-def grant_what_the_errors_suggest(sh: Shell) -> None:
-    for grant in (
-        "onewire-house write",
-        "series-house read",
-        "rules-house read",
-        "job-house write",
-        "rules-house write",
-    ):
-        sh(eventually(sh, f"kv errors | grep -o 'kv grant {grant} [^;]*'"))
+def check_that_no_grant_is_needed(sh: Shell) -> None:
     eventually(sh, f"kv series list | grep -F {SENSOR}")
-    sh("kv set home.hall.motion false; kv set home.hall.motion true")  # a rule does not repeat a refused action
     assert eventually(sh, "kv get home.hall.lamp") == "true"
 
 
@@ -103,7 +94,7 @@ def test_a_secured_house_survives_a_power_cut_and_an_upgrade(podman: Podman, dis
 
     install_nodes(sh)
     install_agents(sh)
-    grant_what_the_errors_suggest(sh)
+    check_that_no_grant_is_needed(sh)
     password = re.search(r"Password +(\S+)", sh("kv hass setup"))[1]
     sh("kv hass expose home.hall.lamp --kind light")
     sh("kv user add eva; kv grant eva read 'home.#'; echo long-enough-password | kv user password eva")

@@ -128,7 +128,7 @@ class ForkServer:
 
     def _start(self) -> None:
         with self._other_end as line:
-            command = [sys.executable, "-P", __file__, str(line.fileno())]
+            command = [sys.executable, "-P", __file__, str(line.fileno()), "kvnode"]  # so that forks look like ours
             pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
             self._process = subprocess.Popen(command, env=self._env, pass_fds=[line.fileno()], **pipes)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from dataclasses import asdict
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
@@ -48,9 +49,7 @@ _GONE: Final = ("unavailable", "timeout", "stopping")
     metavar="FILE.tar.gz",
     help="Write a support bundle to this file.",
 )
-async def doctor(
-    console: Console, config: FilePath | None, bundle: FilePath | None, house: FilePath | None = None
-) -> int:
+async def doctor(console: Console, config: FilePath | None, bundle: FilePath | None, house: FilePath | None) -> int:
     """Examine a node, its machine and its links: configuration, clock, disk, ports, peers, versions, deletes,
     conflicts, quarantine, clones. Also name the agents that have open errors, and configuration that nothing reads.
     Each finding names the problem, the place, and the remedy.
@@ -135,7 +134,7 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
         why = str(error)
     if house is None and config is None and os.path.exists(_HOUSE_FILE):  # noqa: ASYNC240  # once, in a command
         house = FilePath()
-    answer = await _stopped(address, why, config, is_house=house is not None, bundle=bundle)
+    answer = await _stopped(_no_node(address, why, config, house), config, bundle=bundle)
     if house is not None or config is not None or _is_here(address):
         answer["findings"] += [_finding(*found) for found in await machine_findings(None, config, house)]
     return answer
@@ -163,17 +162,23 @@ def _address_of(config: NodeConfig) -> str:
     return str(reachable_form(config.listen_address))
 
 
-async def _stopped(
-    address: str, why: str, config: NodeConfig | None, *, is_house: bool, bundle: bool
-) -> dict[str, Any]:
-    from kvnode.node.diagnosis.doctor import about, config_of, examine_stopped
+def _no_node(address: str, why: str, config: NodeConfig | None, house: FilePath | None) -> dict[str, Any]:
+    from kvnode.service.install import Places
 
     way = "start it with kv node run or systemctl start"
-    if is_house:
-        way = "start the house with kv up"
+    if house is not None:
+        way = f"start it with {shlex.join(['kv', 'up', str(house)])}, or as services with --install"
+        if not any(any(Places.chosen(user).configs.glob("*.host.json")) for user in (True, False)):
+            return _finding("info", "node", "this host has not run a house yet", way)
     elif config is None:
         way += "; use --config FILE to check its folder, port and peers"
-    found = [_finding("error", "node", f"no node answers at {address}: {why}", way)]
+    return _finding("error", "node", f"no node answers at {address}: {why}", way)
+
+
+async def _stopped(no_node: dict[str, Any], config: NodeConfig | None, *, bundle: bool) -> dict[str, Any]:
+    from kvnode.node.diagnosis.doctor import about, config_of, examine_stopped
+
+    found = [no_node]
     answer: dict[str, Any] = {}
     if config is not None:
         found += [asdict(finding) for finding in await examine_stopped(config)]

@@ -29,9 +29,8 @@ async def machine_findings(client: Client | None, config: NodeConfig | None, hou
     """Check the needs of the installed programs, of the node with `config`, and of a house."""
     programs = dict(_installed_nodes())
     if config is not None and config.name not in programs:
-        programs[config.name] = ProgramNeeds(
-            node_label(config), needs_of_node(config), may_be_running=client is not None
-        )
+        is_up = client is not None
+        programs[config.name] = ProgramNeeds(node_label(config), needs_of_node(config), may_be_running=is_up)
     others = [program for entry in installed(NEEDS) for program in await entry.load()(client, house)]
     found = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
     if client is None:  # otherwise the node has said it
@@ -45,12 +44,7 @@ def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
             case ["node", "run", "--config", file]:
                 with suppress(ConfigError, OSError):  # kv doctor --config reports these
                     config = load(Path(file), env={}, flags={"insecure": True}).config
-                    account, install = unit.account(unit.places.state), unit.install_command()
-                    needs = needs_of_node(config)
-                    yield (
-                        config.name,
-                        ProgramNeeds(node_label(config), needs, account, may_be_running=True, install=install),
-                    )
+                    yield config.name, unit.program(node_label(config), needs_of_node(config), unit.places.state)
 
 
 def _outdated_units() -> Iterator[HostFinding]:

@@ -24,7 +24,7 @@ from kvagents.framework.running.agent import ROOT
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.running.rights import Rules, mode_of, rights_from, sample_of
 from kvagents.framework.running.start_options import apply_options
-from kvagents.framework.tree.reads import reading_at, values_below
+from kvagents.framework.tree.reads import reading_at
 from kvnode.cli import agent_keys
 from kvnode.cli.address import node_address, sockets_here
 from kvnode.cli.admin import Admin, administering, can_sign_unattended, held_by, is_admin, is_admin_of, load_admin
@@ -33,6 +33,7 @@ from kvnode.cli.members import own_port, socket_for
 from kvnode.cli.session import CommandSession, open_client
 from kvnode.client import Client, Unavailable
 from kvnode.client.points import visible
+from kvnode.core.path import Pattern
 from kvnode.data.applied import RECORD
 from kvnode.data.sources import STATUS
 from kvnode.security.agent_rights import agent_rules
@@ -89,13 +90,21 @@ class Admission:
 
     def for_people(self) -> str:
         """Describe the rights, one rule on each line."""
-        who = f"{self.agent} is admitted" + (f" as {', '.join(self.users)}" if self.users else "")
+        who = f"{self.agent} is admitted as {', '.join(self.users)}"
         if not self.rules:
             return f"{who}; it may use only its own configuration and status"
         lines = [f"{who}; beside its own configuration and status, it may"]
         for texts, left_out, mode in self.rules:
-            lines.append(f"  {mode:<5}  {', '.join(texts)}" + (f", but not {', '.join(left_out)}" if left_out else ""))
+            line = f"  {mode:<5}  {', '.join(texts)}"
+            exceptions = [text for text in left_out if any(_overlap(text, granted) for granted in texts)]
+            lines.append(f"{line}, but not {', '.join(exceptions)}" if exceptions else line)
         return "\n".join(lines)
+
+
+def _overlap(left: str, right: str) -> bool:
+    """Return False for two patterns that plainly have no path in common."""
+    left_prefix, right_prefix = Pattern(left).prefix, Pattern(right).prefix
+    return left_prefix.is_below(right_prefix) or right_prefix.is_below(left_prefix)
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,9 +252,9 @@ async def admit_everywhere(console: Console, agent: Candidate) -> Admission:
             raise click.UsageError(f"{agent.label} belongs to a house; kv apply gives it its rights")
         with link.limit():
             waiting = await agent_keys.waiting_keys(link.client, admin.trust, kind, name)
-            is_configured = bool(await values_below(link.client, ROOT / (kind, name)))
-        if not (waiting or is_configured or _users_of(admin.trust, agent)):
-            raise click.UsageError(f"there is no agent {agent.label}; start it with kv agent run or kv agent install")
+        if not (waiting or _users_of(admin.trust, agent)):
+            way = "first start it on its host, with kv agent run or kv agent install"
+            raise click.UsageError(f"no agent {agent.label} has a key, or waits for one; {way}")
         await _sign_rights(link, admin, agent)
         for host, key in waiting.items():
             if admin.trust.whose(key) is None:

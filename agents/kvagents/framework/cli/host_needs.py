@@ -117,4 +117,4 @@ def _of_unit(unit: InstalledUnit, agents: Mapping[Path, Mapping[Path, Any]]) -> 
             label, needs = SERVERS[server], needs_of_server(server, options)
         case _:
             return []
-    return [ProgramNeeds(label, needs, unit.account(folder), may_be_running=True, install=unit.install_command())]
+    return [unit.program(label, needs, folder)]

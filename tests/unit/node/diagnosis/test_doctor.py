@@ -17,6 +17,7 @@ import pytest
 from kvnode.client import StoreUnavailable, connect
 from kvnode.core.effects import Now
 from kvnode.data.system.redact import Redactor
+from kvnode.data.system.time_source import TimeSource
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import facts, findings
 from kvnode.node.diagnosis.doctor import about, clean_line, cleaner_of, config_of, examine_stopped
@@ -36,7 +37,7 @@ pytestmark = pytest.mark.anyio
 @pytest.fixture(autouse=True)
 def _sound_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whatever the clock and the disk of the machine of the test are like."""
-    monkeypatch.setattr(facts, "clock_is_synchronised", lambda: True)
+    monkeypatch.setattr("kvnode.node.diagnosis.doctor.system_time_source", lambda: TimeSource.SERVER)
     monkeypatch.setattr(findings, "SLOW_SYNC_MS", 60_000.0)
     monkeypatch.setattr(findings, "LOW_BYTES", 0)
 
@@ -207,11 +208,6 @@ def test_facts_of_a_disk(tmp_path: Path) -> None:
     assert facts.disk_facts(tmp_path / "none").error
     (tmp_path / "file").write_text("")
     assert "cannot be written" in facts.disk_facts(tmp_path / "file").error
-
-
-def test_the_clock_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.undo()
-    assert facts.clock_is_synchronised() in (True, False, None)
 
 
 async def test_probing_what_is_no_node() -> None:

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kvnode.data.system.time_source import TimeSource
 from kvnode.node.diagnosis import findings
 from kvnode.node.diagnosis.findings import ClockFacts, DiskFacts, Finding
 
@@ -37,8 +38,8 @@ def only(found: Any) -> Finding:
 
 def test_a_healthy_node_has_none() -> None:
     assert list(findings.of_status(status(peers=[PEER]))) == []
-    assert list(findings.of_clock(ClockFacts(GOOD_TIME, True, {"b": 500}), 60_000)) == []
-    assert list(findings.of_clock(ClockFacts(GOOD_TIME, None, {}), 60_000)) == []
+    assert list(findings.of_clock(ClockFacts(GOOD_TIME, TimeSource.SERVER, {"b": 500}), 60_000)) == []
+    assert list(findings.of_clock(ClockFacts(GOOD_TIME, TimeSource.UNKNOWN, {}), 60_000)) == []
     assert list(findings.of_disk(DiskFacts("/d", 1 << 40, 1 << 41, 3.0))) == []
     assert list(findings.of_versions("1.0", {"b": "1.0"})) == []
     assert list(findings.of_deletes(Counter(), 3)) == []
@@ -143,13 +144,15 @@ def test_what_is_told_elsewhere_is_told_once() -> None:
 
 
 def test_the_clock() -> None:
-    never_set = only(findings.of_clock(ClockFacts(5_000, False, {}), 60_000))
+    never_set = only(findings.of_clock(ClockFacts(5_000, TimeSource.NONE, {}), 60_000))
     assert (never_set.severity, "1970" in never_set.what) == ("error", True)
-    loose = only(findings.of_clock(ClockFacts(GOOD_TIME, False, {}), 60_000))
+    loose = only(findings.of_clock(ClockFacts(GOOD_TIME, TimeSource.BATTERY, {}), 60_000))
     assert (loose.severity, "not synchronised" in loose.what) == ("info", True)
-    ahead = only(findings.of_clock(ClockFacts(GOOD_TIME, True, {"b": 5_000}), 60_000))
+    unkept = only(findings.of_clock(ClockFacts(GOOD_TIME, TimeSource.NONE, {}), 60_000))
+    assert (unkept.severity, "battery clock" in unkept.what, "sudo " in unkept.way_out) == ("warning", True, True)
+    ahead = only(findings.of_clock(ClockFacts(GOOD_TIME, TimeSource.SERVER, {"b": 5_000}), 60_000))
     assert (ahead.severity, ahead.what) == ("warning", "the clock of b is 5 s ahead of this one")
-    behind = only(findings.of_clock(ClockFacts(GOOD_TIME, True, {"b": -90_000}), 60_000))
+    behind = only(findings.of_clock(ClockFacts(GOOD_TIME, TimeSource.SERVER, {"b": -90_000}), 60_000))
     assert (behind.severity, behind.what) == ("error", "the clock of b is 90 s behind this one")
 
 

@@ -1,0 +1,199 @@
+"""Follow three-hosts.md word for word, on three hosts with systemd, of which one has only a serial line.
+
+The hosts borrow this machine's programs and this checkout, so they need no image. tests/package/test_deb.py installs
+the package.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from distribution.commands import ROOT, BuildError
+from kvnode.testing.cable import Cable
+from tests.package.podman import Podman, eventually
+
+pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800), pytest.mark.needs("podman", "runc", "script", "unshare")]
+
+PAGE = (ROOT / "docs/how-to/three-hosts.md").read_text(encoding="utf-8")
+STEPS = re.findall(r"(?m)^(\w+)\$ sudo (.*)\n((?:(?!\w+\$ |```).*\n)*)", PAGE)
+"""The host, the command and the shown output of each step."""
+ADDRESSES = {"attic": "10.78.0.11", "cellar": "10.78.0.12"}
+SENSOR = "home.shed.28:.67452301EF00"
+FILES = {
+    "etc/passwd": "root:x:0:0::/root:/bin/sh\n",
+    "etc/group": "root:x:0:\ndialout:x:20:\n",
+    "etc/nsswitch.conf": "passwd: files systemd\ngroup: files systemd\nhosts: files\n",
+    "etc/machine-id": "0123456789abcdef0123456789abcdef\n",  # without one, systemd would enable every service
+}
+ASK_KERNEL = """
+import ctypes, struct
+libc = ctypes.CDLL(None, use_errno=True)
+print("reads" if libc.adjtimex(ctypes.create_string_buffer(512)) >= 0 else "blind")
+status = open("/proc/self/status").read().split()
+print("sets" if int(status[status.index("CapEff:") + 1], 16) >> 25 & 1 else "harmless")
+"""
+"""It may set the clock if it has CAP_SYS_TIME, which is capability 25."""
+
+
+class Host:
+    """A container with systemd, and `port` as its serial `device`."""
+
+    def __init__(self, podman: Podman, folder: Path, device: str = "", port: Path | None = None) -> None:
+        self.name, self.root, self._podman = folder.name, folder, podman
+        for name in ("etc/systemd/system", "root", "var/log/journal", "var/tmp", "tmp", "opt/bin", "usr"):
+            (folder / name).mkdir(parents=True)
+        for name in ("bin", "sbin", "lib", "lib64"):
+            (folder / name).symlink_to(f"usr/{name}")
+        for name, text in FILES.items():
+            (folder / name).write_text(text)
+        for unit in ("console-getty", "getty@", "e2scrub_reap"):
+            (folder / f"etc/systemd/system/{unit}.service").symlink_to("/dev/null")
+        (folder / "opt/bin/kv").symlink_to(Path(sys.executable).with_name("kv"))
+        options = [f"--volume={path}:{path}:ro" for path in ("/usr", "/etc/alternatives", ROOT)]
+        if port is not None:
+            os.chown(port, 0, 20)
+            port.chmod(0o660)
+            options.append(f"--volume={port.resolve()}:{device}")
+        options += [f"--add-host={name}:{address}" for name, address in ADDRESSES.items()]
+        options += ["--network=three", f"--ip={ADDRESSES[self.name]}"] if self.name in ADDRESSES else ["--network=none"]
+        # systemd needs SYS_ADMIN to set up the sandboxes of our services, and SYS_PTRACE is root's on a real host.
+        options += ["--detach", "--systemd=always", "--cap-add=SYS_ADMIN,SYS_PTRACE", f"--hostname={self.name}"]
+        self._id = podman("run", *options, "--env=PATH=/opt/bin:/usr/bin:/usr/sbin", "--rootfs", folder, "/sbin/init")
+
+    def __call__(self, script: str) -> str:
+        return self._podman("exec", "--workdir=/root", self._id, "sh", "-ec", script)
+
+    def in_terminal(self, command: str) -> str:
+        """Run a command at a terminal, which shows the file `screen`, and whose keyboard is the pipe `keys`."""
+        return self(f"rm -f keys; mkfifo keys; script --quiet --flush --return --command '{command}' screen 0<>keys")
+
+    def reboot(self) -> None:
+        self._podman("restart", "--time=0", self._id)
+
+
+@pytest.fixture
+def hosts(tmp_path: Path) -> Iterator[dict[str, Host]]:
+    holder = ["unshare", "--net", "sh", "-c", "ip link set lo up; echo; cat"]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(holder, **pipes) as namespace, Cable(tmp_path, baud=115_200) as cable:
+        namespace.stdout.readline()
+        podman = Podman(tmp_path / "podman", namespace.pid)
+        podman("network", "create", "--disable-dns", "--subnet=10.78.0.0/24", "three")
+        made = {}
+        try:
+            made["attic"] = Host(podman, tmp_path / "attic", "/dev/ttyUSB0", cable.ports[0])
+            made["cellar"] = Host(podman, tmp_path / "cellar")
+            made["shed"] = Host(podman, tmp_path / "shed", "/dev/ttyAMA0", cable.ports[1])
+            for host in made.values():
+                eventually(host, "systemctl is-active multi-user.target")
+            yield made
+        finally:
+            try:
+                for host in made.values():
+                    sys.stdout.write(host("cat screen || true; journalctl --no-pager --lines=30 --unit='kv*'") + "\n")
+            finally:
+                podman("rm", "--all", "--force", "--time=0")
+                podman("network", "rm", "--force", "--time=0", "three")
+
+
+def walk(hosts: dict[str, Host], pool: ThreadPoolExecutor) -> dict[str, str]:
+    """Type each command of the page, and return what each has printed."""
+    printed: dict[str, str] = {}
+    waiting: Future[str] | None = None
+    code = ""
+    for name, command, shown in STEPS:
+        host = hosts[name]
+        if command.startswith("apt install"):
+            continue
+        if "--secure" in command:
+            waiting = pool.submit(host.in_terminal, command)
+            last_group = eventually(host, r"grep -oP '(\w{6}-){4}\K\w{4}' screen")
+            eventually(host, "grep 'last group' screen")
+            host(f"echo {last_group} > keys")
+            code = eventually(host, r"grep -oP -e '--join \K\S+' screen")
+        elif command.startswith("kv agent install") and name != "attic":
+            waiting = pool.submit(host.in_terminal, command)
+            eventually(host, "grep 'kv agent admit' screen")
+            eventually(hosts["attic"], "kv list @.newcomers --keys | grep shed")
+        else:
+            if "--invitation" in command:
+                shutil.move(hosts["attic"].root / "root/shed.invitation", host.root / "root")
+            typed = f"{command.replace('6PJ6GB-VXF8WV-5TSWJ8', code)} 2>&1"
+            printed[command] = eventually(host, typed) if command == "kv doctor" else host(typed)
+            assert shown.strip() in printed[command]
+            if waiting is not None:
+                printed[f"before {command}"], waiting = waiting.result(timeout=300), None
+    return printed
+
+
+def check_cluster(hosts: dict[str, Host], password: str) -> None:
+    attic, cellar, _ = hosts.values()
+    eventually(cellar, f"kv get {SENSOR}")
+    cellar(f"kv delete {SENSOR}")
+    eventually(cellar, f"kv get {SENSOR}")
+    eventually(attic, f"kv series query {SENSOR} | grep -F {SENSOR}")
+    login = f"KV_MQTT_PASSWORD='{password}' kv mqtt sub -h attic -u homeassistant"
+    subscribe = f"{login} -W 20 -C 1 -t 'homeassistant/device/#'"
+    assert "temperature" in eventually(cellar, subscribe)
+    eventually(attic, 'errors=$(kv errors --format jsonl); echo "$errors"; test -z "$errors"')
+
+
+def check_clock(host: Host) -> None:
+    """Run a question to the kernel in the sandbox of each service."""
+    (host.root / "opt/ask.py").write_text(ASK_KERNEL)
+    for unit in host("cd /etc/systemd/system; ls kv*.service").split():
+        kept = f"grep -vE '^(ExecStart|Type|Watchdog|Restart|State|Runtime|User)' /etc/systemd/system/{unit}"
+        run = r"[Service]\nType=oneshot\nExecStart=/usr/bin/python3 /opt/ask.py\nStandardOutput=truncate:/root/said\n"
+        host(f"({kept}; printf '{run}') > /etc/systemd/system/ask.service; systemctl daemon-reload")
+        assert host("systemctl start ask; cat said").split() == ["reads", "harmless"], unit
+
+
+def check_doctor(shed: Host) -> None:
+    """Give the serial port to a login prompt and the broker's port to another program, and mend both as told."""
+    shed("systemd-run --unit=serial-getty@other sh -c 'exec sleep 1000 < /dev/ttyAMA0'")
+    old = "[Service]\nExecStart=/usr/bin/python3 -m http.server -b 127.0.0.1 -d /var/tmp 1883\n"
+    (shed.root / "etc/systemd/system/old.service").write_text(old)
+    shed("systemctl daemon-reload; systemctl start old")
+    eventually(shed, f"grep :{1883:04X} /proc/net/tcp")
+    assert "(old.service) listens" in shed("kv mqtt install --no-start 2>&1")
+    with pytest.raises(BuildError):
+        shed("kv doctor")
+    remedies = re.findall(r"run sudo (systemctl \w+ --now [^\s,]+)", shed("kv doctor || true"))
+    assert sorted(remedies) == [
+        "systemctl disable --now old.service",
+        "systemctl mask --now serial-getty@other.service",
+    ]
+    shed("; ".join(remedies))
+    eventually(shed, "kv doctor")
+
+
+def test_twelve_commands_set_up_three_hosts(hosts: dict[str, Host]) -> None:
+    attic, _, shed = hosts.values()
+    bus = f"[Service]\nExecStart={sys.executable} -m kvagents.onewire.simulated --port 4304\n"
+    (shed.root / "etc/systemd/system/bus.service").write_text(f"{bus}[Install]\nWantedBy=multi-user.target\n")
+    shed("systemctl enable --now bus")
+    pool = ThreadPoolExecutor()
+    try:
+        printed = walk(hosts, pool)
+    finally:
+        pool.shutdown(wait=False)  # a command that still waits ends with its host
+    assert [text for text in printed.values() if "warning" in text] == []
+    assert not (shed.root / "root/shed.invitation").exists()
+    password = re.search(r"Password +(\S+)", printed["kv hass setup"])[1]
+    check_cluster(hosts, password)
+    assert attic("kv may onewire-shed-shed write home.door || true").startswith("no")
+
+    for host in hosts.values():
+        host.reboot()
+    check_cluster(hosts, password)
+    check_clock(attic)
+    check_doctor(shed)
