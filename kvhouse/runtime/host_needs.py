@@ -44,9 +44,10 @@ def needs_of_host(
     folder: FilePath, layout: Layout, programs: Lineup, entries: Mapping[Path, Any], *, as_installed: bool = False
 ) -> list[ProgramNeeds]:
     """Return the needs of a host's programs: as they would start now or, with `as_installed`, as their units are."""
-    agents, is_up = by_agent(entries), is_served(layout.socket)
+    agents = by_agent(entries)
+    is_up = is_served(layout.socket)
     install = sudo("up", str(folder.absolute()), "--install")
-    found = [ProgramNeeds("kv up", [SecretFile(folder / SECRETS, is_optional=True)])] if layout.places.user else []
+    all_needs = [ProgramNeeds("kv up", [SecretFile(folder / SECRETS, is_optional=True)])] if layout.places.user else []
     for name, program in programs.programs.items():
         try:
             label, needs = _needs_of(name, program, agents)
@@ -58,8 +59,8 @@ def needs_of_host(
         if as_installed:
             with suppress(OSError):  # it is not installed
                 account = InstalledUnit(layout.places, unit_of(programs, name)).account(own)
-        found.append(ProgramNeeds(label, needs, account, may_be_running=is_up, install=install))
-    return found
+        all_needs.append(ProgramNeeds(label, needs, account, may_be_running=is_up, install=install))
+    return all_needs
 
 
 def _needs_of(name: str, program: Description, agents: Mapping[Path, Mapping[Path, Any]]) -> tuple[str, list[Need]]:
@@ -78,13 +79,13 @@ async def of_houses(client: Client | None, folder: FilePath | None) -> list[Prog
     """List the programs of the house in `folder`, or else of those that this host has run. Raises CliError."""
     if folder is not None:
         return _of_folder(folder)
-    found = []
+    all_needs = []
     for layout, saved in _saved_hosts():
         is_asked = client is None or client.node == layout.name
         if is_asked and (is_served(layout.socket) or layout.places.house_units()):
             with suppress(CliError):  # the steward reports mistakes in the files
-                found += _of_files(FilePath(saved.folder), saved, is_user=layout.places.user)
-    return found
+                all_needs += _of_files(FilePath(saved.folder), saved, is_user=layout.places.user)
+    return all_needs
 
 
 def _of_folder(folder: FilePath) -> list[ProgramNeeds]:

@@ -72,11 +72,11 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
         return chosen
     served = local_sockets(socket_dirs(environ))
     found = [path for path in served if os.access(path, os.W_OK)]
-    if served and not found and not _answers(DEFAULT_ADDRESS):
+    if served and not found and not answers(DEFAULT_ADDRESS):
         raise CliError(_other_user_hint(served[0]), Exit.UNREACHABLE)
     if not served:
         houses = local_sockets(house_socket_dirs(environ))
-        if houses and not _answers(DEFAULT_ADDRESS):
+        if houses and not answers(DEFAULT_ADDRESS):
             found = houses
     if len(found) > 1:
         names = ", ".join(f"unix:{path}" for path in found)
@@ -84,7 +84,8 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
     return f"unix:{found[0]}" if found else DEFAULT_ADDRESS
 
 
-def _answers(address: str) -> bool:
+def answers(address: str) -> bool:
+    """Return True if a program accepts connections at a TCP address."""
     try:
         with socket.create_connection(split_host(address), _PROBE_TIMEOUT_S):
             return True

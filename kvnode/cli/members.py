@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -12,6 +11,7 @@ import anyio
 from kvnode.client import KvError, NotFound
 from kvnode.core.path import Path
 from kvnode.security.certificates import dialler, shown_key
+from kvnode.security.rights import rights_of
 from kvnode.security.statements import NODE
 from kvnode.security.trustset import TrustSet
 from kvnode.transport.address import DEFAULT_PORT, Address, AddressError, parse_address
@@ -37,24 +37,29 @@ async def member_at(address: Address, trust: TrustSet) -> str | None:
     return known[1] if known is not None and known[0] == NODE else None
 
 
-async def socket_for(addresses: Sequence[str], sockets: Sequence[str], timeout_s: float) -> str | None:
-    """Return the one of this host's `sockets` that leads into the secured cluster at `addresses`, with full rights."""
-    usable = []
-    for socket in sockets:
-        if not os.access(socket.removeprefix("unix:"), os.W_OK):
+async def way_in(addresses: Sequence[str], candidates: Sequence[str], timeout_s: float) -> str | None:
+    """Return the one of `candidates` that gives this user all rights in the secured cluster at `addresses`."""
+    at_other_nodes = []
+    for candidate in candidates:
+        node, trust = await _as_operator(candidate, timeout_s)
+        if trust is None:
             continue
-        with suppress(KvError):
-            async with open_client(socket, timeout_s) as client:
-                trust = await client.trust.get() if client.user is None else None
-                node = client.node
-            if trust is None:
-                continue
-            member = node if socket in addresses else await _first_member(addresses, trust)
-            if member == node:
-                return socket
-            if member is not None:
-                usable.append(socket)
-    return usable[0] if usable else None
+        member = node if candidate in addresses else await _first_member(addresses, trust)
+        if member == node:
+            return candidate
+        if member is not None:
+            at_other_nodes.append(candidate)
+    return next(iter(at_other_nodes), None)
+
+
+async def _as_operator(address: str, timeout_s: float) -> tuple[str, TrustSet | None]:
+    """Return a node's name and, if it is secured and gives this user all rights, its trust set."""
+    with suppress(KvError):
+        async with open_client(address, timeout_s) as client:
+            trust = await client.trust.get()
+            if trust is not None and (client.user is None or rights_of(trust, client.user).operator):
+                return client.node, trust
+    return "", None
 
 
 async def _first_member(addresses: Sequence[str], trust: TrustSet) -> str | None:

@@ -35,11 +35,12 @@ def is_console(device: os.stat_result) -> bool:
 
 def holders_of_device(path: str) -> list[Holder]:
     """Return the other processes that have a device open. The one that provides a virtual port does not count."""
-    device, real = os.stat(path), os.path.realpath(path)
+    device = os.stat(path)
+    real = os.path.realpath(path)
     pids = set(_lockers(device))
     for pid in _pids():
         files = dict(_open_files(pid))
-        is_user = real in files.values() or _stat_fields(pid)[4:5] == [str(device.st_rdev)]
+        is_user = real in files.values() if files else _has_as_terminal(pid, device)
         if is_user and not _provides(pid, files, device):
             pids.add(pid)
     return [_holder(pid) for pid in sorted(pids - {os.getpid()})]
@@ -76,6 +77,10 @@ def _open_files(pid: int) -> Iterator[tuple[str, str]]:
 def _stat_fields(pid: int) -> list[str]:
     """Return the fields after the name, which may have spaces: state, parent, group, session, terminal, and so on."""
     return _text(PROC / f"{pid}/stat").rpartition(")")[2].split()
+
+
+def _has_as_terminal(pid: int, device: os.stat_result) -> bool:
+    return _stat_fields(pid)[4:5] == [str(device.st_rdev)]
 
 
 def _lockers(device: os.stat_result) -> Iterator[int]:

@@ -43,23 +43,23 @@ class HostFinding(NamedTuple):
 
 def examine(programs: Sequence[ProgramNeeds]) -> list[HostFinding]:
     """Check the devices, secrets and ports of some programs. Blocks."""
-    found = list(_shared_lines(programs))
+    findings = list(_shared_lines(programs))
     for program in programs:
         for need in dict.fromkeys(program.needs):
             match need:
                 case DeviceFile():
-                    found += _of_device(program, need)
+                    findings += _of_device(program, need)
                 case SecretFile():
-                    found += _of_secret(program, need)
+                    findings += _of_secret(program, need)
                 case ListeningPort():
-                    found += of_port(program, need)
-    return list(dict.fromkeys(found))
+                    findings += of_port(program, need)
+    return list(dict.fromkeys(findings))
 
 
 def warnings_before_start(programs: Sequence[ProgramNeeds]) -> str:
     """Return a line for each finding about some programs and the clock, for a command that starts them. Blocks."""
-    found = [*examine(programs), *of_time_source(system_time_source())]
-    return "\n".join(f"warning: {finding.what}; {finding.way_out}" for finding in found)
+    findings = [*examine(programs), *of_time_source(system_time_source())]
+    return "\n".join(f"warning: {finding.what}; {finding.way_out}" for finding in findings)
 
 
 def of_time_source(source: TimeSource) -> Iterator[HostFinding]:
@@ -95,7 +95,8 @@ def _of_device(program: ProgramNeeds, device: DeviceFile) -> Iterator[HostFindin
 
 
 def _forbidden(program: ProgramNeeds, device: DeviceFile, path: str) -> HostFinding:
-    status, wanted = os.stat(path), DEVICES[device.device_class].group
+    status = os.stat(path)
+    wanted = DEVICES[device.device_class].group
     group = _group_name(status.st_gid)
     who = program.program if program.account is not None else f"{program.program}, as the user {_user_name()},"
     what = f"{who} may not open {path}, which has the group {group} and the mode {stat.S_IMODE(status.st_mode):o}"
@@ -207,7 +208,8 @@ def _stop(holder: Holder) -> str:
 
 
 def _of_secret(program: ProgramNeeds, secret: SecretFile) -> Iterator[HostFinding]:
-    path, account = secret.path.absolute(), program.account
+    path = secret.path.absolute()
+    account = program.account
     quoted = shlex.quote(str(path))
     try:
         mode = path.stat().st_mode

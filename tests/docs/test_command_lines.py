@@ -28,7 +28,7 @@ def commands(text: str) -> Iterator[list[str]]:
 
 def test_commands_parse() -> None:
     found = [(page.name, words) for page in PAGES for words in commands(page.read_text())]
-    assert ("store.md", ["cluster", "members"]) in found
+    assert ("three-hosts.md", ["agent", "admit", "onewire", "shed"]) in found
     wrong = []
     for page, words in found:
         try:

@@ -81,6 +81,11 @@ def test_an_admin_starts_an_agent_with_its_own_key_and_rights(kv, attic, start, 
     assert kv(f"may {USER} write home.door", expect=1).startswith("no")
 
 
+def test_an_admin_needs_no_socket_until_the_cluster_is_locked(attic, start):
+    start(f"series past --node {attic.listen}")("series/past is admitted as series-past-attic")
+    assert writer_of(attic, "@.status.agent.series.past") == "series-past-attic"
+
+
 def test_an_agent_on_another_host_waits_for_an_admin(kv, attic, start, tmp_path):
     kv("cluster lock")
     kv("cluster invite shed --file", tmp_path / "invitation")

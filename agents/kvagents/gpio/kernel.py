@@ -38,18 +38,19 @@ def devices() -> list[tuple[str, str, int]]:
 
 def _chips() -> tuple[list[tuple[str, str, int]], list[str]]:
     """Return the result of :func:`devices`, and the devices of the chips that may not be opened."""
-    found, forbidden = [], []
+    chips = []
+    forbidden = []
     for entry in os.scandir("/dev"):
         if entry.name.startswith("gpiochip") and gpiod.is_gpiochip_device(entry.path):
             try:
                 with gpiod.Chip(entry.path) as chip:
                     info = chip.get_info()
-                    found.append((entry.path, info.label, info.num_lines))
+                    chips.append((entry.path, info.label, info.num_lines))
             except PermissionError:
                 forbidden.append(entry.path)
             except OSError:
                 continue
-    return sorted(found), forbidden
+    return sorted(chips), forbidden
 
 
 def _device(name: str) -> str:

@@ -123,7 +123,7 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
             answer = await client.inspection.diagnose(bundle=bundle)
             more = [_finding(*found) for found in (*await agent_findings(client), *await host_findings(client))]
             if house is not None or _is_here(address):
-                more += [_finding(*found) for found in await machine_findings(client, config, house)]
+                more += [_finding(*row) for row in await machine_findings(client, config, house)]
             if address.startswith("unix:"):
                 more += _older_than_this_command(await client.status())
             return answer | {"findings": [*answer["findings"], *more]}
@@ -136,7 +136,7 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
         house = FilePath()
     answer = await _stopped(_no_node(address, why, config, house), config, bundle=bundle)
     if house is not None or config is not None or _is_here(address):
-        answer["findings"] += [_finding(*found) for found in await machine_findings(None, config, house)]
+        answer["findings"] += [_finding(*row) for row in await machine_findings(None, config, house)]
     return answer
 
 

@@ -32,10 +32,10 @@ async def machine_findings(client: Client | None, config: NodeConfig | None, hou
         is_up = client is not None
         programs[config.name] = ProgramNeeds(node_label(config), needs_of_node(config), may_be_running=is_up)
     others = [program for entry in installed(NEEDS) for program in await entry.load()(client, house)]
-    found = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
+    findings = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
     if client is None:  # otherwise the node has said it
-        found += of_time_source(system_time_source())
-    return [*found, *_outdated_units()]
+        findings += of_time_source(system_time_source())
+    return [*findings, *_outdated_units()]
 
 
 def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:

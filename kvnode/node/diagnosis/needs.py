@@ -15,8 +15,10 @@ def node_label(config: NodeConfig) -> str:
 
 def needs_of_node(config: NodeConfig) -> list[Need]:
     """Return its ports, its serial lines with their keys, and its own key."""
-    addresses = (config.listen_address, config.http_address)
-    needs: list[Need] = [ListeningPort(one.host, one.port) for one in addresses if one and one.kind == "tcp"]
+    needs: list[Need] = []
+    for address in (config.listen_address, config.http_address):
+        if address is not None and address.kind == "tcp":
+            needs.append(ListeningPort(address.host, address.port))
     for peer in config.peer_addresses:
         if peer.kind == "serial":
             needs.append(DeviceFile("serial", peer.path))

@@ -26,10 +26,10 @@ from kvagents.framework.running.rights import Rules, mode_of, rights_from, sampl
 from kvagents.framework.running.start_options import apply_options
 from kvagents.framework.tree.reads import reading_at
 from kvnode.cli import agent_keys
-from kvnode.cli.address import node_address, sockets_here
+from kvnode.cli.address import answers, node_address, sockets_here
 from kvnode.cli.admin import Admin, administering, can_sign_unattended, held_by, is_admin, is_admin_of, load_admin
-from kvnode.cli.errors import complain
-from kvnode.cli.members import own_port, socket_for
+from kvnode.cli.errors import CliError, complain
+from kvnode.cli.members import own_port, way_in
 from kvnode.cli.session import CommandSession, open_client
 from kvnode.client import Client, Unavailable
 from kvnode.client.points import visible
@@ -103,7 +103,8 @@ class Admission:
 
 def _overlap(left: str, right: str) -> bool:
     """Return False for two patterns that plainly have no path in common."""
-    left_prefix, right_prefix = Pattern(left).prefix, Pattern(right).prefix
+    left_prefix = Pattern(left).prefix
+    right_prefix = Pattern(right).prefix
     return left_prefix.is_below(right_prefix) or right_prefix.is_below(left_prefix)
 
 
@@ -117,34 +118,46 @@ class Prepared:
 
 
 async def before_run(console: Console, agent: Candidate, addresses: Sequence[str]) -> list[str]:
-    """Admit the agent of ``kv agent run``, if a socket of this host allows that. Returns the addresses to use."""
-    socket = await socket_for(addresses, await _sockets(console, addresses), console.timeout_s)
-    if socket is None:
+    """Admit the agent of ``kv agent run``, if this user can do that. Returns the addresses to use."""
+    way = await way_in(addresses, await _candidates(console, addresses), console.timeout_s)
+    if way is None:
         return list(addresses)
-    async with open_client(socket, console.timeout_s) as client:
-        link = CommandSession(client, socket, console.timeout_s)
+    async with open_client(way, console.timeout_s) as client:
+        link = CommandSession(client, way, console.timeout_s)
         trust = await held_by(link)
         user = agent_keys.user_in(agent.folder, trust)
         if await visible(client, RECORD) is not None or (user is not None and not _is_managed(trust, user, agent)):
             return list(addresses)
         may_ask = user is None and sys.stdin.isatty()
         if is_admin_of(trust) and (can_sign_unattended() or may_ask):
-            await _admit_and_print(console, link, agent)
+            try:
+                await _admit_and_print(console, link, agent)
+            except CliError as error:
+                if user is None:
+                    raise
+                complain(f"warning: {agent.label} keeps the rights that it has: {error}")
         elif user is None:
-            if socket in addresses or (trust.value(SETTING, "plain") or {}).get("allowed"):
+            if way in addresses or (trust.value(SETTING, "plain") or {}).get("allowed"):
                 return list(addresses)  # it gets in without a key
             await _write_options(client, trust, agent)
             await _get_key(client, trust, agent, wait=True)
         return await _without_socket(link, trust, agent, addresses)
 
 
-async def _sockets(console: Console, addresses: Sequence[str]) -> list[str]:
-    """Return this host's sockets. An admin's node gets a moment, as it may be starting too."""
-    given = [*addresses, console.node or ""]
-    with anyio.move_on_after(console.timeout_s):
-        while is_admin() and not sockets_here(given):  # noqa: ASYNC110  # nothing announces a socket
-            await anyio.sleep(LOOK_AGAIN_S)
-    return sockets_here(given)
+async def _candidates(console: Console, addresses: Sequence[str]) -> list[str]:
+    """Return this host's sockets and, for an admin, the agent's TCP addresses that answer.
+
+    An admin's node gets a moment, as it may be starting too.
+    """
+
+    def look() -> list[str]:
+        ports = [address for address in addresses if is_admin() and not address.startswith("unix:")]
+        return [*sockets_here([*addresses, console.node or ""]), *filter(answers, ports)]
+
+    deadline = anyio.current_time() + console.timeout_s
+    while not (candidates := look()) and is_admin() and anyio.current_time() < deadline:  # noqa: ASYNC110  # no event
+        await anyio.sleep(LOOK_AGAIN_S)
+    return candidates
 
 
 async def _admit_and_print(console: Console, link: CommandSession, agent: Candidate) -> None:
@@ -160,7 +173,7 @@ async def _without_socket(
     link: CommandSession, trust: TrustSet, agent: Candidate, addresses: Sequence[str]
 ) -> list[str]:
     """Replace the node's own socket among an agent's addresses by its port. The socket would give it all rights."""
-    if link.address not in addresses:
+    if link.address not in addresses or not link.address.startswith("unix:"):
         return list(addresses)
     port = await own_port(link.client, trust)
     if port is None:
@@ -236,7 +249,8 @@ async def _get_key(client: Client, trust: TrustSet, agent: Candidate, *, wait: b
 async def _admit(link: CommandSession, admin: Admin, agent: Candidate) -> Admission:
     """Give an agent on this host its key and its rights. Needs a turn."""
     await _sign_rights(link, admin, agent)
-    kind, host = agent.kind.kind, link.client.node
+    kind = agent.kind.kind
+    host = link.client.node
     await agent_keys.enrol_agent(admin, kind, agent.name, host, agent.folder, groups=[agent.configured_group])
     user = agent_keys.user_in(agent.folder, admin.trust)
     assert user is not None
@@ -246,7 +260,8 @@ async def _admit(link: CommandSession, admin: Admin, agent: Candidate) -> Admiss
 
 async def admit_everywhere(console: Console, agent: Candidate) -> Admission:
     """Sign the keys that wait on other hosts, and bring the rights of all the agent's users up to date."""
-    kind, name = agent.kind.kind, agent.name
+    kind = agent.kind.kind
+    name = agent.name
     async with administering(console) as (link, admin):
         if f"house-{agent.group}" in admin.trust.names(GRANT):
             raise click.UsageError(f"{agent.label} belongs to a house; kv apply gives it its rights")
@@ -292,11 +307,11 @@ def _users_of(trust: TrustSet, agent: Candidate) -> list[str]:
 
 async def _sign_rights(link: CommandSession, admin: Admin, agent: Candidate) -> None:
     held = _held(admin.trust, agent)
-    found = await configured_rights(link.client, admin.trust, agent.kind, agent.name, agent.options, held)
-    await admin.change(GRANT, agent.configured_group, {"rules": found.rules})
+    configured = await configured_rights(link.client, admin.trust, agent.kind, agent.name, agent.options, held)
+    await admin.change(GRANT, agent.configured_group, {"rules": configured.rules})
     by_hand = rights_from(_rules_in(admin.trust.value(GRANT, agent.group) or {}))
     lines = []
-    for use, entry in found.withheld.items():
+    for use, entry in configured.withheld.items():
         if not by_hand.may(sample_of(use), mode_of(use)):
             grant = shlex.join(["kv", "grant", agent.group, mode_of(use), use.pattern.text])
             lines.append(f"not granted, because an agent wrote {entry}; if that is right, run: {grant}")

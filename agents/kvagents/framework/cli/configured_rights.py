@@ -55,14 +55,14 @@ async def configured_rights(
     agents = {writer for writer, row in writers.items() if is_by_an_agent(row, trust, is_first=held is None)}
     by_agents = {path for path, row in rows.items() if _writer(row) in agents}
 
-    found = survey(oldest_first(rows.values()), [root])
-    own = [use for use in found.uses if use.entry.is_below(root)]
+    surveyed = survey(oldest_first(rows.values()), [root])
+    own = [use for use in surveyed.uses if use.entry.is_below(root)]
     uses = list(rights.without_widening(own, by_agents, {user: held or []}))
     if root in by_agents and options:
         uses += survey({root: dict(options)}).uses
-    rules = rights.grants_of(found, [root], uses)[user]
+    rules = rights.grants_of(surveyed, [root], uses)[user]
     if held is not None:
-        has_mistakes = any(not problem.is_warning for problem in found.plans[root].plan.problems)
+        has_mistakes = any(not problem.is_warning for problem in surveyed.plans[root].plan.problems)
         if has_mistakes or rights.orphaned(await values_below(client, HOLDS), {user: held}, {user: rules}):
             rules = rights.joined({user: held}, {user: rules})[user]  # it needs them once mended, or to lift a hold
 
@@ -83,8 +83,8 @@ def _writer(row: Reading) -> tuple[str | None, str, bool]:
 async def _rows(client: Client, kind: AgentKind[Any], root: Path) -> dict[Path, Reading]:
     """Read the entries that an agent's uses follow from. Only a kind that looks at points needs the other agents'."""
     patterns = [Pattern.below(ROOT if kind.reads else root), Pattern.below(ABOUT), *map(Pattern, kind.reads)]
-    found: dict[Path, Reading] = {}
+    by_path: dict[Path, Reading] = {}
     for pattern in patterns:
         async with client.tree(TREE, pattern) as rows:
-            found |= {row.path: row async for row in rows}
-    return found
+            by_path |= {row.path: row async for row in rows}
+    return by_path

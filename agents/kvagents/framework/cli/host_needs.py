@@ -93,7 +93,8 @@ async def of_agents(client: Client | None, house: FilePath | None) -> list[Progr
         return programs
     installed = {program.program for program in programs}
     for root, entries in agents.items():
-        label, status = f"{root[1]}/{root[2]}", await visible(client, STATUS / root[1:])
+        label = f"{root[1]}/{root[2]}"
+        status = await visible(client, STATUS / root[1:])
         if label in installed or (status is not None and status.node != client.node):
             continue
         with suppress(registry.RegistryError):
@@ -110,11 +111,13 @@ def _of_unit(unit: InstalledUnit, agents: Mapping[Path, Mapping[Path, Any]]) -> 
     options = options_in(unit.arguments()) | {"data": str(folder)}
     match unit.arguments():
         case ["agent", "run", kind_name, name, *_]:
-            kind, label = registry.load(kind_name), f"{kind_name}/{name}"
+            kind = registry.load(kind_name)
+            label = f"{kind_name}/{name}"
             entries = agents.get(ROOT / (kind_name, name), {})
             needs = needs_of_agent(kind, name, entries, machine_of(kind, name, options))
         case [server, *_] if server in SERVERS:
-            label, needs = SERVERS[server], needs_of_server(server, options)
+            label = SERVERS[server]
+            needs = needs_of_server(server, options)
         case _:
             return []
     return [unit.program(label, needs, folder)]

@@ -120,7 +120,8 @@ async def _install(
 
 async def _entries(console: Console, kind: AgentKind[Any], name: str, attributes: Mapping[str, Any]) -> dict[Path, Any]:
     """Return an agent's configuration with its new options. Without a node, there are only those."""
-    root, entries = ROOT / (kind.kind, name), {}
+    root = ROOT / (kind.kind, name)
+    entries: dict[Path, Any] = {}
     with suppress(KvError, OSError, click.ClickException):
         async with console.client() as client:
             entries = await entries_below(client, root)

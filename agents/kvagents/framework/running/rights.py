@@ -84,7 +84,8 @@ def _target(pattern: Pattern) -> _Target:
 
 def _fitted(base: Rules, reads: set[_Target], writes: set[_Target]) -> Rules:
     """Add the targets to `base`, cut to ever shorter prefixes until the rules fit a statement."""
-    rules, both = base, reads | writes
+    rules = base
+    both = reads | writes
     for depth in range(max((len(prefix) for prefix, _ in both), default=1) or 1, 0, -1):
         if depth > 1 and len({prefix[:depth] for prefix, _ in both}) > MAX_BYTES // 4:
             continue
