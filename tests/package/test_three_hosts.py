@@ -159,10 +159,12 @@ def check_clock(host: Host) -> None:
 
 def check_doctor(shed: Host) -> None:
     """Give the serial port to a login prompt and the broker's port to another program, and mend both as told."""
-    shed("systemd-run --unit=serial-getty@other sh -c 'exec sleep 1000 < /dev/ttyAMA0'")
+    prompt = "[Service]\nExecStart=/bin/sh -c 'exec sleep 1000 < /dev/ttyAMA0'\n"
+    (shed.root / "root/old-getty@.service").write_text(prompt)
+    shed("mv old-getty@.service /run/systemd/system")
     old = "[Service]\nExecStart=/usr/bin/python3 -m http.server -b 127.0.0.1 -d /var/tmp 1883\n"
     (shed.root / "etc/systemd/system/old.service").write_text(old)
-    shed("systemctl daemon-reload; systemctl start old")
+    shed("systemctl daemon-reload; systemctl start old old-getty@line")
     eventually(shed, f"grep :{1883:04X} /proc/net/tcp")
     assert "(old.service) listens" in shed("kv mqtt install --no-start 2>&1")
     with pytest.raises(BuildError):
@@ -170,7 +172,7 @@ def check_doctor(shed: Host) -> None:
     remedies = re.findall(r"run sudo (systemctl \w+ --now [^\s,]+)", shed("kv doctor || true"))
     assert sorted(remedies) == [
         "systemctl disable --now old.service",
-        "systemctl mask --now serial-getty@other.service",
+        "systemctl mask --now old-getty@line.service",
     ]
     shed("; ".join(remedies))
     eventually(shed, "kv doctor")
