@@ -101,7 +101,7 @@ def _provides(pid: int, files: dict[str, str], device: os.stat_result) -> bool:
 
 def _holder(pid: int) -> Holder:
     words = _text(PROC / f"{pid}/cmdline").split("\0")
-    service = re.search(r"(?m):/system\.slice/(?:.*/)?([^/\n]+\.service)$", _text(PROC / f"{pid}/cgroup"))
+    service = re.search(r"(?m)/system\.slice/(?:.*/)?([^/\n]+\.service)$", _text(PROC / f"{pid}/cgroup"))
     is_main = _stat_fields(pid)[1:2] == ["1"]  # a job of cron is not cron
     unit = service[1] if service and is_main else ""
     return Holder(pid, _text(PROC / f"{pid}/comm").strip(), unit, any(map(_KV.fullmatch, words)))

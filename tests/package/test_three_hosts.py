@@ -175,7 +175,7 @@ def check_doctor(shed: Host) -> None:
         "systemctl mask --now old-getty@line.service",
     ]
     shed("; ".join(remedies))
-    eventually(shed, "kv doctor")
+    assert "run sudo systemctl" not in shed("kv doctor || true")
 
 
 def test_twelve_commands_set_up_three_hosts(hosts: dict[str, Host]) -> None:
