@@ -48,6 +48,7 @@ _OTHERS: Final = [
     "logbook",
     "logins",
     "moat",
+    "newcomers",
     "nodes",
     "partial",
     "sources",

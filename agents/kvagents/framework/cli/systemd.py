@@ -16,10 +16,13 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console, console_of
+from kvagents.framework.cli.host_needs import SERVERS, needs_of_server
 from kvnode.client import KvError, parse_address
 from kvnode.service import install
+from kvnode.service.host_checks import warnings_before_start
 from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.unit import DEVICES, AgentUnit
+from kvnode.service.needs import Need, ProgramNeeds, new_account
+from kvnode.service.unit import AgentUnit
 from kvnode.service.whereabouts import code, sudo
 
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
@@ -83,7 +86,6 @@ def plan_service(places: Places, service: Service, *, start: bool, hints: Sequen
         service.by,
     )
     more = ["loginctl enable-linger: lets it run while you are not logged in"] if places.user else []
-    more += [_without_group(key) for key in service.devices if DEVICES[key].group not in unit.groups]
     files = [(places.units / unit.file_name, unit.text())]
     commands = places.starting(unit.file_name, start=start)
     if start and files[0][0].exists():  # a running service must pick up its new options and key
@@ -91,12 +93,13 @@ def plan_service(places: Places, service: Service, *, start: bool, hints: Sequen
     return InstallPlan(files, commands, [*more, *hints])
 
 
-def _without_group(key: str) -> str:
-    group = DEVICES[key].group
-    return (
-        f"this machine has no group {group!r}, so the service may be unable to open {key} devices; create the group, "
-        "give it the devices by a udev rule, and install the agent again"
-    )
+def warn_of_host(places: Places, service: Service, program: str, needs: Sequence[Need]) -> None:
+    """Say what this machine lacks for a service that is about to be installed."""
+    account = new_account(places, folder_of(places, service.kind, service.name), service.devices)
+    is_installed = (places.units / AgentUnit(service.kind, service.name, ()).file_name).exists()
+    install = "this command again"
+    for line in warnings_before_start([ProgramNeeds(program, needs, account, is_installed, install)]).splitlines():
+        click.echo(f"kv: {line}", err=True)
 
 
 def check_readable(places: Places) -> None:
@@ -162,6 +165,9 @@ class HostServer:
         server = Service(kind, "", [*self.words, *words_of(self.options, given)], by=f"kv {kind}", needs_data=True)
         refuse_own_files(places, server, {f"--{key.replace('_', '-')}": given[key] for key in self.files})
         self.launch(**given | {"data": str(folder_of(places, kind, ""))})  # only checks the options
+        if kind in SERVERS:
+            options = {key.replace("_", "-"): value for key, value in given.items()}
+            warn_of_host(places, server, SERVERS[kind], needs_of_server(kind, options))
         hints: list[str] = []
         if not dry_run:
             check_readable(places)
@@ -200,13 +206,9 @@ async def give_key(console: Console, places: Places, kind: str, name: str, *, op
     if not await is_secured(console):
         return []
     folder = folder_of(places, kind, name)
-    holder = await console.enrol(kind, name, folder, operator=operator)
-    if holder is None:
-        if (folder / "key.pem").exists():
-            return []
-        return key_hints(kind, name, places, operator=operator, host=await _local_node(console))
-    grants = f"kv grant {holder} read 'PATTERN', kv grant {holder} write 'PATTERN'"
-    return [] if not name else [f"the agent has a key of its own; grant it access to its values: {grants}"]
+    if await console.enrol(kind, name, folder, operator=operator) is not None or (folder / "key.pem").exists():
+        return []
+    return key_hints(kind, name, places, operator=operator, host=await _local_node(console))
 
 
 async def _local_node(console: Console) -> str:
@@ -228,7 +230,7 @@ def key_hints(kind: str, name: str, places: Places, *, operator: bool = False, h
     join = ["user", "join", "CODE", "--name", user, "--folder", folder, "--node", "ADMIN-HOST:PORT"]
     restart = places.systemctl("restart", AgentUnit(kind, name, ()).file_name)
     rights = "--operator" if operator else f"--agent {kind}/{name or 'NODE'}"
-    rights += f" --group {group}, kv grant {group} write 'PATTERN'" if name else ""
+    rights += f" --group {group}, kv agent admit {kind} {name}" if name else ""
     return [
         f"the cluster is secured, so give the agent a user of its own. As an admin: kv user add {user} --host {host} "
         f"{rights}, kv user invite {user}",
