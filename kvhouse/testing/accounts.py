@@ -29,7 +29,8 @@ def wrong_by_own_account(output: Demands) -> Iterator[str]:
             continue
         values = _accounted_values(output, looks)
         if values and channel.at(last.time) not in values:
-            yield f"{channel.path} is {channel.at(last.time)} at {last.time:.1f} s, not {values[0]}, by the house's own account"
+            found = f"{channel.path} is {channel.at(last.time)} at {last.time:.1f} s"
+            yield f"{found}, not {values[0]}, by the house's own account"
 
 
 def _windows(looks: Sequence[Look]) -> Iterator[Sequence[Look]]:

@@ -23,6 +23,7 @@ from tests.model.setups import (
 )
 
 LOST_FOR_S = 60
+LATE_S = 600
 
 
 class Bid(NamedTuple):
@@ -54,7 +55,7 @@ class Output:
         """The wishes that a person has chosen against. They count again after a hold or a release."""
         self.paused: list[Rule] = []
         self.is_edge = True
-        """False while rules act because a sensor is lost or back."""
+        """False while rules act because a sensor is lost, or on a change that nobody has seen happen."""
         self.hold = None
         self.has_danger = False
         self.has_power = True
@@ -170,6 +171,8 @@ class Rules:
         """The values of the runs that wait for their second step."""
         self.lent: dict[str, Any] | None = None
         self.postponed: Bid | None = None
+        self.owed: Bid | None = None
+        """The value of a time that has not reached the device."""
         self.are_hands_off = False
 
     def leaders(self, *, borrowers: bool) -> list[Rule]:
@@ -225,6 +228,8 @@ class Rules:
         self.running = [bid for bid in self.running if bid.rule != rule]
         if self.postponed and self.postponed.rule == rule:
             self.postponed = None
+        if self.owed and self.owed.rule == rule:
+            self.owed = None
 
     def end(self, rule: Rule) -> None:
         had_turn = self._has_turn(rule)
@@ -290,6 +295,8 @@ class Rules:
         elif stands:
             output.wish(bid)
         elif not output.command(bid.value):
+            if bid.rule.form == "at" and not output.moves_door(bid.value):
+                self.owed = bid
             return False
         self._replace_older(bid)
         if self.lent is not None:
@@ -303,6 +310,13 @@ class Rules:
         self.waiting += [old for old in older if bid.rule in self.active and self._is_outranked(old)]
         if self.postponed and self.output.conflict(self.postponed.value, bid.value):
             self.postponed = None
+        if self.owed and self.output.conflict(self.owed.value, bid.value):
+            self.owed = None
+
+    def pay(self) -> None:
+        """Send what is owed, once the device is back."""
+        if self.owed and self.output.is_reachable and self.owed.rule not in self.paused:
+            self.trigger(self.owed)
 
     def recall(self) -> None:
         """A person has decided. When they let go, the active rules count, whatever a command had done to them."""
@@ -324,7 +338,6 @@ class Model:
         self.now = STEP_S
         self.inputs = {rule.name: False for rule in setup.rules}
         self.is_lost = False
-        self.lapsed: Bid | None = None
         self.is_unseen = False
         """True if a wall switch has been used while the agent is down."""
         self.is_tied = False
@@ -372,6 +385,11 @@ class Model:
         self.now += STEP_S
 
     def _come_to_rest(self) -> None:
+        self.rules.pay()
+        if self.rules.owed is None:
+            self.timers.pop("late", None)
+        else:
+            self.timers.setdefault("late", self.now + LATE_S)
         self.output.deliver()
         self.output.is_edge = True
         self.rules.note_passed_over()
@@ -384,7 +402,7 @@ class Model:
         output = vars(self.output) | {"sent": None, "device": None}
         rules = vars(self.rules) | {"output": None}
         timers = sorted(self.timers, key=self.timers.get)
-        return repr((output, rules, timers, self.inputs, self.is_lost, self.lapsed, self.is_unseen))
+        return repr((output, rules, timers, self.inputs, self.is_lost, self.is_unseen))
 
     def _rule(self, name: str) -> Rule:
         return next(rule for rule in self.setup.rules if rule.name == name)
@@ -394,6 +412,7 @@ class Model:
     def _choose(self) -> None:
         self.output.choose()
         self.rules.waiting = []
+        self.rules.owed = None
         self.rules.recall()
         self.timers.pop("hold", None)
         if any(rule.form == "hands" for rule in self.setup.rules):
@@ -436,6 +455,7 @@ class Model:
             self._choose()
 
     def _on_release(self) -> None:
+        self.rules.owed = None
         self.rules.recall()
         self._end_hold()
         self.timers.pop("hands", None)
@@ -535,6 +555,7 @@ class Model:
         rules.paused.remove(rule)
         was_passed_over = rule in rules.passed_over
         if rule.is_state:
+            self.output.is_edge = False
             self._follow_condition(rule)
         elif rule.form == "week":
             self._follow_week(rule)
@@ -549,23 +570,16 @@ class Model:
     def _on_lose(self, name: str) -> None:
         rule = self._rule(name)
         self.is_lost = not self.is_lost
-        output = self.output
         if self.is_lost and rule in self.rules.active:
             self.timers["lapse"] = self.now + LOST_FOR_S
         elif not self.is_lost:
-            lapsed, self.lapsed = self.lapsed, None
-            output.is_edge = lapsed is None or not self.inputs[name]
+            self.output.is_edge = False
             self._follow_condition(rule)
-            if lapsed is not None and output.is_edge and rule.form != "bare" and output.moves_door(lapsed.value):
-                self.rules.lent = self.rules.lent or {"": lapsed.value}
-                self.rules.end(rule)
 
     def _lapse(self) -> None:
-        """The rule ends with its sensor. For a door, its ``else`` waits until the sensor says so."""
-        rule = self._rule("a")
-        self.lapsed = Bid(rule, self.rules.lent[""] if rule.borrows else rule.second)
+        """The rule ends with its sensor, which moves no door."""
         self.output.is_edge = False
-        self.rules.end(rule)
+        self.rules.end(self._rule("a"))
 
     # -- time --------------------------------------------------------------------------------------------------------
 
@@ -577,6 +591,8 @@ class Model:
             self._end_hold()
         elif name == "hands":
             self._end_hands()
+        elif name == "late":
+            self.rules.owed = None
         elif name == "lapse":
             self._lapse()
         elif name == "hour":
