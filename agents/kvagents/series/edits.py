@@ -9,7 +9,19 @@ import msgspec
 from msgspec.structs import replace
 
 from kvagents.framework import Failed
-from kvagents.framework.past.track import DAY, EMPTY, HOUR, Span, Track, between, edges_of, merged, number
+from kvagents.framework.past.track import (
+    DAY,
+    EMPTY,
+    HOUR,
+    SECOND,
+    Span,
+    Track,
+    between,
+    edges_of,
+    merged,
+    number,
+    with_held,
+)
 from kvagents.series.corrections import Correction
 from kvagents.series.meaning import conversion, converted_hour, converted_track
 from kvagents.series.store import Series, Store
@@ -18,6 +30,8 @@ from kvnode.core.path import Path
 
 SAMPLES: Final = 5
 """How many points the preview of a deletion shows."""
+SEAM: Final = 90 * SECOND
+"""A value that is back this soon after it has moved to another path has had no gap."""
 
 
 class Deletion(msgspec.Struct, frozen=True):
@@ -149,13 +163,49 @@ def rename(store: Store, deletion: Deletion, to: Path) -> None:
     if to not in store.series:
         store.name([(to, old.about)])
     insert(store, to, old.about.unit, EMPTY, store.hourly.frozen(old.id))
+    new = store.series[to]
+    end_of_old = _end_of(store, old)
+    resumed = _resumed(store, new, end_of_old)
     days = store.blocks.days(old.id)
     for month in (days[at : at + 31] for at in range(0, len(days), 31)):
         start, end = month[0], month[-1] + DAY
+        if resumed is not None:
+            end = min(end, end_of_old)
         insert(store, to, old.about.unit, between(store.blocks.read(old.id, start, end), start, end))
+    if resumed is not None:
+        _join(store, new, end_of_old, resumed)
     for correction in store.corrections.read(deletion.path):
         store.corrections.add(replace(correction, path=str(to)))
     delete(store, replace(deletion, end=max(deletion.end, old.last + 1)))
+
+
+def _end_of(store: Store, series: Series) -> int:
+    """Return the time at which the last gap of a series began, if it has not ended. Otherwise return NEVER."""
+    end = NEVER
+    times, values = store.blocks.read(series.id, series.last - SEAM, NEVER)
+    for time, value in zip(reversed(times), reversed(values), strict=True):
+        if value is not None:
+            break
+        end = time
+    return end
+
+
+def _resumed(store: Store, series: Series, seam: int) -> int | None:
+    """Return the time of the last value that a series has up to SEAM after `seam`. None if it then has none."""
+    if seam == NEVER:
+        return None
+    points = zip(*with_held(store.blocks.read(series.id, seam, seam + SEAM), seam, seam + SEAM), strict=True)
+    return max((max(time, seam) for time, value in points if value is not None), default=None)
+
+
+def _join(store: Store, series: Series, start: int, end: int) -> None:
+    """Remove the gaps that begin in a period."""
+    with store.transaction():
+        for day in store.blocks.days(series.id, start, end):
+            points = zip(*between(store.blocks.read(series.id, day, day + DAY), day, day + DAY), strict=True)
+            kept = {time: value for time, value in points if value is not None or not start <= time < end}
+            store.rewrite(series, day, day + DAY, Track(list(kept), list(kept.values())))
+        refresh(store, series)
 
 
 def expire(store: Store, series: Series, before: int) -> None:

@@ -28,6 +28,7 @@ from kvagents.series.meaning import About
 from kvagents.series.store import Store
 from kvagents.series.tables import NEVER
 from kvagents.series.union import observed, union
+from kvnode.core.path import Path
 from tests.agents.series.support import BERLIN, T0, TEMP, track
 
 pytestmark = pytest.mark.usefixtures("zone")
@@ -311,3 +312,24 @@ def test_the_mean_of_directions_either_side_of_north_is_north(tmp_path: FilePath
     assert gathered(hours, [T0, T0 + 2 * HOUR], "wind_direction")[0].mean == 350
     flapping = track({T0 + minute * 60 * SECOND: 350 if minute % 2 else 10 for minute in range(60)})
     assert points_of(flapping, T0, T0 + HOUR, 2, "°", "wind_direction").mean == [0, 0]
+
+
+@pytest.mark.parametrize(
+    ("since_the_move", "values"),
+    [
+        ({0: 7}, [5, 6, 7]),
+        ({-1: 6}, [5, 6, 6]),
+        ({1: None, 2: 7}, [5, 6, 7]),
+        ({0: 6, 1: None, 2: 7}, [5, 6, 6, 7]),
+        ({600: 7}, [5, 6, None, 7]),
+        ({}, [5, 6, None]),
+    ],
+)
+def test_a_rename_leaves_a_gap_only_if_the_value_stays_away(store: Store, since_the_move: dict, values: list):
+    old = Path.parse("home.old")
+    moved = T0 + DAY
+    store.name([(old, store.series[TEMP].about)])
+    edits.insert(store, old, None, track({T0: 5, T0 + HOUR: 6, moved: None}))
+    edits.insert(store, TEMP, None, track({moved + at * SECOND: value for at, value in since_the_move.items()}))
+    edits.rename(store, edits.Deletion("id", str(old), 0, moved + HOUR), TEMP)
+    assert list(store.blocks.read(store.series[TEMP].id, 0, NEVER).values) == values
