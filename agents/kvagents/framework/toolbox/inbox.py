@@ -9,7 +9,7 @@ The ID cannot be guessed. Those who may read PATH see its questions, and those w
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 from typing import Any, Final, Self
 
@@ -19,9 +19,10 @@ from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
+from kvnode.data._effects import ANSWER as ANSWER
+from kvnode.data._effects import INBOX as INBOX
+from kvnode.data._effects import Effect
 
-INBOX: Final = Path(("@", "inbox"))
-ANSWER: Final = "answer"
 MAX_BUTTONS: Final = 3
 """ntfy shows no more."""
 MAX_LABEL: Final = 40
@@ -59,15 +60,18 @@ class Question(msgspec.Struct, frozen=True, omit_defaults=True):
     expires: datetime
     title: str = ""
     answer: Answer | None = None
+    effects: tuple[Effect, ...] = ()
+    """The writes that the asking rule may make after an answer."""
 
     @classmethod
-    def of(cls, event: Mapping[str, Any], now: datetime) -> Self:
+    def of(cls, event: Mapping[str, Any], now: datetime, effects: Iterable[Effect] = ()) -> Self:
         """Read the question in a message. Raises AttributeProblem."""
         expires = event.get("expires")
         if not isinstance(expires, datetime):
             expires = now + timedelta(seconds=read_seconds(event, "expires", DEFAULT_OPEN_S))
         title = str(event.get("title") or "")
-        return cls(str(event["message"])[:MAX_TEXT], read_buttons(event["actions"]), now, expires, title[:MAX_TITLE])
+        message = str(event["message"])[:MAX_TEXT]
+        return cls(message, read_buttons(event["actions"]), now, expires, title[:MAX_TITLE], effects=tuple(effects))
 
     @classmethod
     def from_value(cls, value: Any) -> Self | None:

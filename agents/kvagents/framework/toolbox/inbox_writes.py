@@ -34,9 +34,9 @@ EXPIRED: Final = "This question has expired."
 class Closed(Failed):
     """The question takes no answer. The message is meant for the person who has tried."""
 
-    def __init__(self, question: Question | None) -> None:
+    def __init__(self, question: Question | None, otherwise: str = EXPIRED) -> None:
         given = None if question is None else question.answer
-        super().__init__("expired", EXPIRED if given is None else f"{given.by} has answered already.")
+        super().__init__("expired", otherwise if given is None else f"{given.by} has answered already.")
 
 
 async def open_question(kv: Client, entry: Path, question: Question) -> None:

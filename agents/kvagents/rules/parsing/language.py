@@ -104,6 +104,7 @@ class _Reader:
             recent=self._names.recent,
             found=frozenset(self._names.found),
             helpers=self._names.helpers(),
+            plain_values=self._names.plain_values(),
             problems=tuple(self._names.problems),
             warnings=tuple(self._names.warnings),
             written=self._config.written.get(self._path),

@@ -122,6 +122,12 @@ class Names:
         paths = (path for path in self.inputs.values() if isinstance(path, Path))
         return tuple(filter(self.catalogue.has_first_value, paths))
 
+    def plain_values(self) -> tuple[Path, ...]:
+        """Return the values that the rule reads and that no device provides, except for weeks."""
+        paths = dict.fromkeys(one for one in (*self.inputs.values(), *self.when.values()) if isinstance(one, Path))
+        points = map(self.catalogue.point, paths)
+        return tuple(point.path for point in points if point.source is None and point.kind_name != WEEK)
+
     def is_known(self, name: str) -> bool:
         """Return True if a name without dots is in ``use``, or is a declared point or a device of ``in``."""
         if name in self.use or self._in_room(name):

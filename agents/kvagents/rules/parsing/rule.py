@@ -265,6 +265,8 @@ class Rule:
     found: frozenset[Found] = frozenset()
     helpers: tuple[Path, ...] = ()
     """Those of its inputs that have a value from the day on which they are made."""
+    plain_values: tuple[Path, ...] = ()
+    """Those of its inputs that no device provides, except for weeks."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
     warnings: tuple[Problem, ...] = field(default=(), compare=False)
