@@ -1,7 +1,8 @@
 """Lists, in the agent's status, the values that follow a week or a timer, and those that only rules need.
 
 The family may not read the rules. Pages learn from these lists what a thermostat does next, how long a valve stays
-open, and which values need no tile. The node learns which devices the family must leave as they are.
+open, and which values need no tile. The node learns which devices the family must leave as they are, and what
+a scene sets.
 """
 
 from __future__ import annotations
@@ -12,9 +13,12 @@ from contextlib import contextmanager
 from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
+import msgspec
+
 from kvagents.framework import Link
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.engine.state import PendingSteps
+from kvagents.rules.parsing.effects import effects_of
 from kvagents.rules.parsing.rule import Rule, Send, Write
 from kvagents.rules.parsing.weeks import followers
 from kvnode.core.path import Path
@@ -32,10 +36,11 @@ class _Share(NamedTuple):
 
     weeks: list[dict[str, Any]]
     scratch: list[str]
+    effects: list[dict[str, Any]]
 
 
 class Outline:
-    """Keeps the fields ``weeks``, ``timers``, ``scratch``, ``by_room``, ``by_name`` and ``helpers`` of a status."""
+    """Keeps the lists ``weeks``, ``timers``, ``scratch``, ``effects``, ``by_room``, ``by_name`` and ``helpers``."""
 
     def __init__(self) -> None:
         self._shares: Final[dict[Path, _Share]] = {}
@@ -46,8 +51,8 @@ class Outline:
     @contextmanager
     def including(self, rule: Rule, link: Link) -> Iterator[None]:
         """List a rule during a block."""
-        share = _Share(weeks_of(rule), scratch_of(rule))
-        if share.weeks or share.scratch:
+        share = _Share(weeks_of(rule), scratch_of(rule), msgspec.to_builtins(list(effects_of(rule))))
+        if any(share):
             self._shares[rule.path] = share
             self._publish(link)
         self._count_found(rule, 1, link)
@@ -86,6 +91,8 @@ class Outline:
         weeks = [week for share in shares for week in share.weeks]
         scratch = sorted({path for share in shares for path in share.scratch})
         link.facts(weeks=weeks[:MAX_LISTED] or None, scratch=scratch[:MAX_LISTED] or None)
+        effects = [effect for share in shares for effect in share.effects]
+        link.facts(effects=effects[:MAX_FOUND] or None)
 
 
 def timers_of(rule: Rule, state: Mapping[str, Any]) -> list[dict[str, Any]]:
