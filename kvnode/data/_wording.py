@@ -31,6 +31,7 @@ MOST_NAMED: Final = 3
 _RULES: Final = ("agent", "rules")
 _OF_HOSTS: Final = ("node", "host", "house", "address")
 _SILENCE: Final = ("offline", "silent", "no_answer", "timeout", "unreachable", "gateway", "broker")
+_OF_GATEWAYS: Final = ("gateway", "broker")
 _LACKING: Final = ("unprovided", "input", "week", "no_time")
 _PATH: Final = re.compile(r"(?<![\w./])\w+(?:\.[\w-]+)+")
 _GATEWAY: Final = re.compile(r"(Zigbee2MQTT|Z-Wave JS UI) is offline")
@@ -70,7 +71,7 @@ ADVICE: Final = {
     Headline.GATEWAY: _CHECK_GATEWAY,
     Headline.ITS_GATEWAY: _CHECK_GATEWAY,
     Headline.WITHDRAWN: "Pair it again, replace it, or remove it.",
-    Headline.COMMAND: _CHECK_DEVICE,
+    Headline.COMMAND: "Try again, and check the device if that fails too.",
     Headline.DEVICE: "Check the device and its settings.",
     Headline.PERSON: "Check the phone and its app.",
     Headline.RULE_LACKS: "Bring that back, or edit the rule.",
@@ -79,6 +80,16 @@ ADVICE: Final = {
     Headline.HOST_DOWN: "Check the computer's power and network cable.",
     Headline.HOST: "Run kv doctor there.",
 }
+_REFUSALS: Final = ("bad_value", "conversion", "illegal_value", "out_of_range", "refused", "rejected", "value")
+ADVICE_BY_CODE: Final = {
+    **dict.fromkeys(_SILENCE, _CHECK_DEVICE),
+    **dict.fromkeys(_OF_GATEWAYS, _CHECK_GATEWAY),
+    **dict.fromkeys(_REFUSALS, "The value was refused. Choose another, or correct the rule that sets it."),
+    **dict.fromkeys(("busy", "acknowledged"), "It or its gateway is busy. Try again in a moment."),
+    "internal": "The fault is in the program, not in the device. Update it, or report the fault.",
+    "stopped": "Check whether something is in its way.",
+}
+"""For one device, the code of the error says more than the headline."""
 
 
 class Explanation(NamedTuple):
@@ -89,6 +100,12 @@ class Explanation(NamedTuple):
     names: Mapping[str, str]
     page: str
     subject: str = ""
+    own_advice: str | None = None
+
+    @property
+    def advice(self) -> str:
+        """The sentence that says what to try."""
+        return "" if self.headline is None else self.own_advice or ADVICE[self.headline]
 
     def text(self, record: ErrorRecord, now: datetime, zone: tzinfo | None) -> str:
         """Say what is wrong and what to try, or that it is over. Without a headline, the text is empty."""
@@ -99,14 +116,14 @@ class Explanation(NamedTuple):
         since = record.opened.astimezone(zone)
         is_today = since.date() == now.astimezone(zone).date()
         time = f"{since:%H:%M}" if is_today else f"{since.day} {since:%b, %H:%M}"
-        return f"{self.headline.format(time=time, **self.names)} {ADVICE[self.headline]}"
+        return f"{self.headline.format(time=time, **self.names)} {self.advice}"
 
     def row(self) -> dict[str, Any]:
         """Return it for a page, which fills in the names and the time."""
         place = {"page": self.page, "subject": self.subject}
         if self.headline is None:
             return place
-        return place | {"headline": str(self.headline), "names": dict(self.names), "advice": ADVICE[self.headline]}
+        return place | {"headline": str(self.headline), "names": dict(self.names), "advice": self.advice}
 
 
 def detail_of(record: ErrorRecord) -> str:
@@ -197,7 +214,9 @@ class Wording:
             return Explanation(Headline.DEVICE, names, "agents", record.subsystem)
         if record.code == "key":
             return Explanation(Headline.DEVICE, names, "setup")
-        return Explanation(_headline(record, devices[0]), names, "value", str(devices[0].parts[0].path))
+        headline = _headline(record, devices[0])
+        advice = _advice(record, headline)
+        return Explanation(headline, names, "value", str(devices[0].parts[0].path), advice)
 
     def _devices_of(self, entry: Path) -> list[Device]:
         """Return the devices that an entry configures, or that of which it is a detail, such as its command."""
@@ -225,6 +244,13 @@ def _headline(record: ErrorRecord, device: Device) -> Headline:
     if record.path[-1] == "command":
         return Headline.COMMAND
     return Headline.SILENT if record.code in _SILENCE else Headline.DEVICE
+
+
+def _advice(record: ErrorRecord, headline: Headline) -> str | None:
+    """Return the advice that the code of a device's error calls for. A bad reading is not a refused value."""
+    if headline is Headline.PERSON or (headline is not Headline.COMMAND and record.code in _REFUSALS):
+        return None
+    return ADVICE_BY_CODE.get(record.code)
 
 
 def _with_room(name: str, room: str | None) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from kvagents.web.assets import STATIC, installed_pages
-from kvnode.data._wording import ADVICE, Headline
+from kvnode.data._wording import ADVICE, ADVICE_BY_CODE, Headline
 from kvnode.data.kinds import catalogue
 from kvnode.data.outcomes import Outcome
 from kvnode.data.sources import Quality
@@ -82,7 +82,7 @@ def test_the_words_that_come_from_python_have_german_ones():
     kinds = catalogue()["kinds"].values()
     words = {text for kind in kinds for text in (kind["title"], *kind.get("states", ()))}
     words |= {page.title for page in installed_pages().values()} | {one.value for one in (*Outcome, *Quality)}
-    words |= {*Headline, *(ADVICE[headline] for headline in Headline)}
+    words |= {*Headline, *(ADVICE[headline] for headline in Headline), *ADVICE_BY_CODE.values()}
     assert words - GERMAN.keys() == set()
 
 

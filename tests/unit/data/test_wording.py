@@ -74,3 +74,24 @@ def test_an_old_error_has_its_date_and_a_resolved_one_no_advice() -> None:
 def test_the_detail_has_no_python_in_it() -> None:
     error = record("knx.house", "internal", "OSError: [Errno 111] Connect call failed ('10.0.0.2', 3671)")
     assert detail_of(error) == "internal error: Connect call failed 10.0.0.2:3671"
+
+
+@pytest.mark.parametrize(
+    ("code", "advice"),
+    [
+        ("no_answer", "power or battery"),
+        ("offline", "power or battery"),
+        ("illegal_value", "The value was refused"),
+        ("bad_value", "The value was refused"),
+        ("busy", "is busy"),
+        ("gateway", "the gateway has power"),
+        ("internal", "The fault is in the program"),
+        ("stopped", "in its way"),
+        ("read_back", "Try again"),
+        ("a_plug_ins_own", "Try again"),
+    ],
+)
+def test_only_silence_is_blamed_on_power_or_battery(code: str, advice: str) -> None:
+    text, _ = explained(record("mqtt.house.a.command", code))
+    assert advice in text
+    assert ("battery" in text) == ("battery" in advice)

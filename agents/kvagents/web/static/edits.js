@@ -5,7 +5,7 @@ import { changed, live } from "./live.js";
 import { attempt, confirm, icon, say } from "./parts.js";
 import { session } from "./session.js";
 import { ago } from "./values.js";
-import { html, nothing } from "./vendor/lit.js";
+import { html, nothing, render } from "./vendor/lit.js";
 import { t } from "./words.js";
 
 /** @typedef {Parameters<typeof import("./api.js").batch>[0]} Writes */
@@ -41,6 +41,19 @@ function warning(affected) {
   return html`<ul class="notice affected">${affected.slice(0, LISTED).map(item)}${more}</ul>`;
 }
 
+/** Cover the page during a request. On a small board, checking an edit takes seconds. @type {<T>(request: () => Promise<T>) => Promise<T>} */
+async function working(request) {
+  const cover = document.createElement("div");
+  cover.className = "working";
+  render(html`<span role="status">${t("Working …")}</span>`, cover);
+  document.body.append(cover);
+  try {
+    return await request();
+  } finally {
+    cover.remove();
+  }
+}
+
 /**
  * Send an edit, and again once the user has accepted what it affects. A `question` is asked in any case.
  * @param {{writes: Writes} | {undo: Step[]}} edit
@@ -48,12 +61,7 @@ function warning(affected) {
  * @returns {Promise<Step[] | undefined>} undefined if nothing was written
  */
 async function send(edit, question) {
-  const post = async (/** @type {object} */ more) => {
-    document.body.classList.add("checking"); // on a small board, this takes seconds
-    const answer = await attempt(() => ask("edits", { method: "POST", body: { ...edit, ...more }, exact: true }));
-    document.body.classList.remove("checking");
-    return answer;
-  };
+  const post = (/** @type {object} */ more) => working(() => attempt(() => ask("edits", { method: "POST", body: { ...edit, ...more }, exact: true })));
   const { title, body = nothing, yes } = question ?? { title: t("This is in use"), yes: t("Change it anyway") };
   let answer = await post({ dry_run: !!question });
   while (answer && !answer.done) {

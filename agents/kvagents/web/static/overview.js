@@ -2,7 +2,7 @@
 
 import { onHomeScreen } from "./devices.js";
 import { changed, live } from "./live.js";
-import { command, icon } from "./parts.js";
+import { command, href, icon } from "./parts.js";
 import { pattern, split } from "./paths.js";
 import { openQuestions } from "./questions.js";
 import { ALARMS, freshValue, stateWords } from "./states.js";
@@ -18,6 +18,8 @@ import { t } from "./words.js";
 
 export const LOW_BATTERY = 20;
 export const SILENT = ["lost", "stale", "fault"];
+/** The alarms that cannot wait, by kind. @type {Record<string, string>} */
+const DANGERS = { smoke: "Smoke!", leak: "Water!" };
 const MOST_NAMED = 2;
 const MOST_PEOPLE = 4;
 const MOST_LISTED = 120;
@@ -108,7 +110,11 @@ export const summary = (room, counted) =>
 /** @param {Device} device */
 const alarmsOf = (device) => device.parts.filter((part) => part.isEveryday && ALARMS.includes(part.kind));
 /** @param {Device} device */
-const raisedAlarm = (device) => alarmsOf(device).find((part) => live.get(part.path)?.value === true);
+const raisedAlarms = (device) => alarmsOf(device).filter((part) => live.get(part.path)?.value === true);
+/** @param {Device} device */
+const dangerOf = (device) => raisedAlarms(device).find((part) => part.kind in DANGERS);
+/** @param {Device} device */
+const raisedAlarm = (device) => dangerOf(device) ?? raisedAlarms(device).find((part) => part !== batteryWarningOf(device));
 /** @param {Device} device */
 const batteryWarningOf = (device) => device.parts.find((part) => part.kind === "problem" && part.source?.device_class === "battery");
 
@@ -123,13 +129,26 @@ function concernOf(device) {
   return freshValue(batteryWarningOf(device)) === true ? t("battery low") : "";
 }
 
+/** Smoke and water come first, then other alarms, then silence, and a weak battery last. @param {Device} device */
+function urgencyOf(device) {
+  const isSilent = SILENT.includes(live.judged(device.main.path)?.quality ?? "");
+  return [dangerOf(device)?.kind === "smoke", dangerOf(device), raisedAlarm(device), isSilent, true].findIndex(Boolean);
+}
+
+/** @param {Device} device */
+function alarmBanner(device) {
+  const part = dangerOf(device);
+  if (!part) return nothing;
+  return html`<div class="alarm" role="alert"><a href=${href(part.path)}>${icon("alert")}<b>${t(DANGERS[part.kind])}</b><span>${[device.room, device.name].filter(Boolean).join(", ")}</span></a></div>`;
+}
+
 /** The texts of the questions and errors that wait in the inbox. @returns {string[]} */
 const messages = () => [...openQuestions(), ...openErrors().filter((error) => !acknowledgement(error))].map(headline);
 
 /** @type {(devices: Device[]) => Answer} */
 function attention(devices) {
   const alarmed = devices.filter(raisedAlarm);
-  const listed = [...new Set([...alarmed, ...devices.filter(concernOf)])];
+  const listed = devices.filter(concernOf).sort((a, b) => urgencyOf(a) - urgencyOf(b));
   const count = listed.length + messages().length;
   const answer = { name: "attention", title: t("Attention"), devices: listed };
   if (!count) return { ...answer, icon: "good", colour: "", text: t("All is well") };
@@ -248,7 +267,8 @@ export class Overview {
   draw() {
     if (!this.#devices.length) return nothing;
     const chosen = this.#answers.find(({ name }) => name === this.#chosen);
-    return html`<div class="overview" role="group" aria-label=${t("Whole house")}>${this.#answers.map((answer) => this.#button(answer))}</div>
+    const concerned = this.#answers.find(({ name }) => name === "attention")?.devices ?? [];
+    return html`${concerned.slice(0, MOST_LISTED).map(alarmBanner)}<div class="overview" role="group" aria-label=${t("Whole house")}>${this.#answers.map((answer) => this.#button(answer))}</div>
       ${chosen ? this.#list(chosen) : nothing}`;
   }
 }

@@ -124,6 +124,14 @@ function requestOf(device, rows) {
   return { path, value: { dest: plain(dest), ...row?.value, adopt_device: id }, expect: row?.dots ?? [] };
 }
 
+/** Name an announced device as the house does. A gateway calls it by its address until it is named there. @param {any} announced */
+async function choiceOf({ id, path, name, model }) {
+  const about = path ? (await entryAt(`@.about.${plain(path)}`))?.value : undefined;
+  const isAddress = /^(0x[0-9a-f]{16}|nodeID_\d+)$/i.test(name ?? "");
+  const words = about?.name ? [about.name, about.area] : isAddress && model ? [model, `…${name.slice(-4)}`] : [name, model];
+  return { id, label: words.filter(Boolean).join(", "), isInUse: !!about?.name };
+}
+
 /** Hand a device's paths, and so its rules and history, to another device. @param {Device} device */
 export async function replaceDevice(device) {
   const agent = adopterOf(device) ?? "";
@@ -133,9 +141,11 @@ export async function replaceDevice(device) {
   const announced = [...discovered.map((row) => row.value), ...rows.filter((row) => row.value?.announced && !row.value.announced.withdrawn).map((row) => row.value.device)];
   const others = [...new Map(announced.filter((one) => one?.id && one.id !== request.value.adopt_device).map((one) => [one.id, one])).values()];
   if (!others.length) return say(t("Pair the new device first."));
+  const choices = (await attempt(() => Promise.all(others.map(choiceOf)))) ?? [];
+  choices.sort((a, b) => Number(a.isInUse) - Number(b.isInUse) || a.label.localeCompare(b.label));
   const fields = html`<p>${t("The new device takes over its name, room, rules and history.")}</p>
     <div class="field"><label for="successor">${t("New device")}</label>
-      <select id="successor"><option value=""></option>${others.map((one) => html`<option value=${one.id}>${[one.name, one.model].filter(Boolean).join(", ")}</option>`)}</select></div>`;
+      <select id="successor"><option value=""></option>${choices.map(({ id, label }) => html`<option value=${id}>${label}</option>`)}</select></div>`;
   const id = (await confirm(t("Replace {name}", device), fields, t("Replace"))) && entered("successor");
   if (!id) return;
   const former = rows.filter((row) => row.value?.adopt_device === id).map(deletion);
