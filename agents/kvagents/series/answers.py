@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from itertools import pairwise
 from typing import Annotated, Any, Final, Protocol, TypeVar
+from zoneinfo import ZoneInfo
 
 import anyio.to_thread
 import msgspec
@@ -46,6 +47,7 @@ class _Query(msgspec.Struct):
     most: Annotated[int, msgspec.Meta(ge=1, le=MOST)] = MOST
     by: By = "hour"
     held: bool = False
+    zone: str | None = None
 
     def __post_init__(self) -> None:
         if not all(isinstance(path, Path) for path in self.paths):
@@ -88,7 +90,7 @@ class Answers:
         query, known = await self._query(question)
         if query.end - query.start > MOST_HOURS * HOUR * (1 if query.by == "hour" else 24):
             raise Failed("limit", "the period is too long")
-        edges = edges_of(query.start, query.end, query.by)
+        edges = edges_of(query.start, query.end, query.by, _zone_of(query))
         for path, about in known.items():
             spans = gathered(await self._archive.hours(path, edges[0], edges[-1]), edges, about.kind)
             yield {"path": path, "spans": wire.from_spans(spans), "unit": about.unit, "record": about.record}
@@ -123,6 +125,14 @@ class Answers:
         query = checked(dict(question), _Query)
         await self._flush()
         return query, await self._archive.known(await question.permitted(query.paths))
+
+
+def _zone_of(query: _Query) -> ZoneInfo | None:
+    """Return the zone of a query's days. Hours are always those of the store. Raises Failed."""
+    try:
+        return None if query.zone is None or query.by == "hour" else ZoneInfo(query.zone)
+    except (ValueError, KeyError, OSError):
+        raise Failed("bad_request", f"the time zone {query.zone!r} is not known here") from None
 
 
 def gathered(hours: Sequence[Span], edges: Sequence[int], kind: str | None = None) -> list[Span]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final
+from zoneinfo import ZoneInfo
 
 from aiohttp import web
 
@@ -84,9 +85,17 @@ async def totals(request: web.Request, visitor: Visitor) -> web.Response:
         raise Problem("bad_request", f"start must be within the last {MAX_DAYS} days")
     with suppress(NotFound):
         await visitor.kv.get(path)  # the node refuses this unless the user may read the path
-    found = await Past(visitor.kv).totals(path, start, now, "day")
+    found = await Past(visitor.kv).totals(path, start, now, "day", zone=_zone_of(request))
     rows = [{"start": one.start, "value": one.value, "unit": one.unit, "covered": one.covered} for one in found]
     return answer({"rows": rows})
+
+
+def _zone_of(request: web.Request) -> ZoneInfo | None:
+    name = request.query.get("zone")
+    try:
+        return None if name is None else ZoneInfo(name)
+    except (ValueError, KeyError, OSError):
+        raise Problem("bad_request", "zone must be a time zone such as Europe/Berlin") from None
 
 
 async def logbook(request: web.Request, visitor: Visitor) -> web.Response:

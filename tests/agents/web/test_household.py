@@ -116,7 +116,7 @@ def test_a_plug_is_not_taken_for_the_grid(tab, web):
     washer = device("home.washer", {"switch": ("switch", True, "set"), "power": ("power", 1900)}, name="Washer")
     web.write(washer | {"web.energy": {"meter": False}})
     page = tab.open("#/energy")
-    expect(page.locator(".list li")).to_have_text([re.compile("Meter.*3.4 kW"), re.compile("Washer.*1.9 kW")])
+    expect(page.locator(".costs tbody tr")).to_have_text([re.compile("Meter.*3.4 kW"), re.compile("Washer.*1.9 kW")])
     expect(page.locator(".flow")).to_have_count(0)
     page.get_by_label("Which meter").select_option("home.cellar.meter.power")
     expect(page.locator(".flow")).to_contain_text(re.compile("Grid"))

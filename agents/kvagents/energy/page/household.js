@@ -1,5 +1,6 @@
 // The parts of the Energy page for everyday use: cars, accounts, and a house that has only a meter.
 
+import { counterOf, deviceCosts, wattsAt } from "./costs.js";
 import { flow, money, power } from "./flow.js";
 import { DAYS, dailyBars, dayBefore } from "./past.js";
 
@@ -72,6 +73,12 @@ export function accountsTable(kv, periods) {
   </table></section>`;
 }
 
+/** The price that was entered on this page. @param {Kv} kv */
+export function fixedTariff({ live }) {
+  const { price, currency } = live.get(PRICE)?.value ?? {};
+  return typeof price === "number" ? { price, currency: currency ?? "" } : {};
+}
+
 /**
  * The page for a house without a site: what measures power and, once the grid's meter is known, the totals from its time series.
  * @param {Kv} kv
@@ -80,8 +87,7 @@ export function meterView(kv) {
   const { api, live, changed, html, nothing, parts, values, t } = kv;
   /** @type {Map<string, {at: number, days: Entry[]}>} */
   const totals = new Map();
-  const wattsAt = (/** @type {string} */ path, row = live.get(path)) =>
-    typeof row?.value === "number" && values.judge(path) === "fresh" ? row.value * ({ mW: 1e-3, kW: 1e3, MW: 1e6 }[values.about(path).unit] ?? 1) : null;
+  const costs = deviceCosts(kv);
 
   /** @param {string} path */
   function daysOf(path) {
@@ -90,7 +96,7 @@ export function meterView(kv) {
       const [now, mine] = [new Date(live.now()), { at: live.now(), days: known?.days ?? [] }];
       const start = new Date(Math.min(+new Date(now.getFullYear(), now.getMonth(), 1), +dayBefore(kv, DAYS - 1)) + 1000).toISOString();
       totals.set(path, mine);
-      api.ask(`totals/${api.place(path)}`, { query: { start } }).then(({ rows }) => ((mine.days = rows), changed()), () => {});
+      api.ask(`totals/${api.place(path)}`, { query: { start, zone: Intl.DateTimeFormat().resolvedOptions().timeZone } }).then(({ rows }) => ((mine.days = rows), changed()), () => {});
     }
     return known?.days ?? [];
   }
@@ -125,7 +131,7 @@ export function meterView(kv) {
 
   /** While nobody has chosen: the only device that its agent declares to be a meter and nothing else. @param {Meter[]} meters */
   function likelyMeter(meters) {
-    const declared = meters.filter(({ device }) => device.main.source?.device?.type === "meter");
+    const declared = meters.filter(({ device, path }) => device.main.source?.device?.type === "meter" && path !== counterOf(device));
     return live.get(PRICE)?.value?.meter === undefined && declared.length === 1 ? declared[0] : undefined;
   }
 
@@ -145,32 +151,28 @@ export function meterView(kv) {
     </div></section>`;
   }
 
-  /** @param {Meter[]} meters */
-  function consumers(meters) {
-    if (!meters.length) return nothing;
-    const drawing = meters.map((one) => ({ ...one, watts: wattsAt(one.path) })).sort((a, b) => (b.watts ?? 0) - (a.watts ?? 0));
-    return html`<section class="card"><h2>${t("Devices")}</h2><ul class="list">
-      ${drawing.map((one) => html`<li><a href=${parts.href(one.path)}><span class="fill">${one.device.name} <span class="quiet">${one.device.room}</span></span><b>${power(kv, one.watts)}</b></a></li>`)}
-    </ul></section>`;
+  function priceButton() {
+    const { price, currency } = live.get(PRICE)?.value ?? {};
+    if (!kv.may("write", PRICE)) return nothing;
+    return html`<p><button @click=${askPrice}>${parts.icon("edit")}${t("Price per kWh")}${typeof price === "number" ? `: ${money(kv, price, currency)}` : ""}</button></p>`;
   }
 
   /** @param {Meter} meter @param {string} title */
   function totalsOf({ device, path }, title) {
     const partAt = (/** @type {string} */ name) => device.parts.find((part) => part.path === `${device.path}.${name}`)?.path;
     const exported = partAt("exported");
-    const counter = partAt("energy") ?? device.parts.find((part) => part.kind === "energy" && part.path !== exported)?.path;
+    const counter = counterOf(device);
     const { price, currency } = live.get(PRICE)?.value ?? {};
     /** Some days, counted back from today. @type {(first: number, last?: number) => Entry} */
     const period = (first, last) => ({
       currency,
       accounts: { ...account(daysOf(counter ?? path).slice(first, last), "import", price), ...(exported && account(daysOf(exported).slice(first, last), "export", null)) },
     });
-    const [watts, table] = [wattsAt(path), accountsTable(kv, [period(-1), period(-new Date(live.now()).getDate())])];
+    const [watts, table] = [wattsAt(kv, path), accountsTable(kv, [period(-1), period(-new Date(live.now()).getDate())])];
     const days = Array.from({ length: DAYS }, (_, at) => ({ date: dayBefore(kv, DAYS - 1 - at), ...period(at - DAYS, at + 1 - DAYS || undefined) }));
     const grid = { icon: "grid", colour: "violet", title, watts, note: watts < 0 ? t("feeding in") : t("importing") };
     return html`${flow(kv, [grid], [{ icon: "rooms", colour: "accent", title: t("House"), watts, note: watts < 0 ? t("surplus") : "" }])}
       ${table === nothing ? html`<p class="card quiet">${t("Totals appear once the series agent records the meter.")}</p>` : table} ${dailyBars(kv, days)}
-      ${kv.may("write", PRICE) ? html`<p><button @click=${askPrice}>${parts.icon("edit")}${t("Price per kWh")}${typeof price === "number" ? `: ${money(kv, price, currency)}` : ""}</button></p>` : nothing}
       <section class="card"><h2><a href=${parts.href(path)}>${device.name}</a></h2>${parts.plot(path, { span: "24h" })}</section>`;
   }
 
@@ -178,10 +180,10 @@ export function meterView(kv) {
   return (meters) => {
     const grid = gridMeter(meters);
     const likely = grid ? undefined : likelyMeter(meters);
-    const others = consumers(meters.filter((one) => one !== (grid ?? likely)));
+    const others = html`${costs(meters.filter((one) => one !== (grid ?? likely)), fixedTariff(kv))}${priceButton()}`;
     if (grid) return html`${totalsOf(grid, t("Grid"))}${others}${question(meters, grid)}`;
     if (live.get(PRICE)?.value?.meter === false) return html`${others}${question(meters, grid)}`;
     const assumption = likely && html`<p class="notice">${t("This assumes that {name} measures the whole house.", likely.device)}</p>${totalsOf(likely, likely.device.name)}`;
-    return html`${question(meters, grid)}${assumption ?? nothing}${others}`;
+    return assumption ? html`${question(meters, grid)}${assumption}${others}` : html`${others}${question(meters, grid)}`;
   };
 }

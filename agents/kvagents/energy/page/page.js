@@ -2,8 +2,9 @@
 
 import { House, partOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
+import { counterOf, deviceCosts } from "./costs.js";
 import { IDLE_W, flow, money, power } from "./flow.js";
-import { PRICE, accountsTable, carCard, meterView } from "./household.js";
+import { PRICE, accountsTable, carCard, fixedTariff, meterView } from "./household.js";
 import { sitePast } from "./past.js";
 
 const MODES = { auto: "Follow plan", self: "Self-consumption", charge: "Charge", hold: "Hold", sell: "Sell" };
@@ -48,6 +49,7 @@ export default function energy(kv) {
   /** @type {House | null} */ let house = null;
   const [state, settings] = [new Follower(), new Follower()];
   const drawMeter = meterView(kv);
+  const costs = deviceCosts(kv);
   const past = sitePast(kv);
   const clock = (/** @type {number} */ time) => `${values.weekday(time)} ${values.clock(time)}`;
   const kw = (/** @type {number} */ watts) => power(kv, watts);
@@ -64,12 +66,17 @@ export default function energy(kv) {
     return [...found].map(([dest, name]) => ({ name, dest }));
   }
 
-  /** The devices that measure power, those that are nothing but a meter first. */
+  /** A helper that holds some kWh is not a meter. @param {import("../../web/static/devices.js").Device} device */
+  const meteredBy = (device) => (device.main.source ? counterOf(device) : undefined);
+
+  /** The devices that measure power or count energy, those that are nothing but a meter first. */
   function meters() {
     const rank = (/** @type {any} */ { device }) => Number(device.type === "meter");
-    const found = (house?.devices ?? []).map((device) => ({ device, path: (partOf(device, "power") ?? device.parts.find((part) => part.kind === "power"))?.path }));
+    const found = (house?.devices ?? []).map((device) => ({ device, path: (partOf(device, "power") ?? device.parts.find((part) => part.kind === "power"))?.path ?? meteredBy(device) }));
     return found.filter(({ path }) => path).sort((a, b) => rank(b) - rank(a)).slice(0, MOST_METERS);
   }
+
+  const switchedMeters = () => meters().filter(({ device }) => ["switch", "light"].includes(device.main.kind));
 
   const carsOf = (/** @type {Entry | undefined} */ why) => Object.entries(why?.parts ?? {}).filter(([, part]) => part.car);
 
@@ -172,15 +179,23 @@ export default function energy(kv) {
       <section class="card"><h2>${t("Plan")}</h2>${outlook(state.whole(`${dest}.plan`), why?.currency)}</section>`;
   }
 
+  /** A site's own meters are in its accounts, so this lists what can be switched. */
+  function withSites() {
+    const { dest } = sites()[0];
+    const { price, currency } = fixedTariff(kv);
+    const tariff = { price, site: dest, currency: state.whole(`${dest}${TODAY}`)?.currency ?? currency ?? "" };
+    return html`${sites().map(section)}${costs(switchedMeters(), tariff)}`;
+  }
+
   function withoutSite() {
-    house ??= new House();
     if (meters().length) return state.isComplete ? drawMeter(meters()) : nothing;
-    return house.isComplete ? html`<p class="card">${t("No site is configured, and no device measures power.")}</p>` : nothing;
+    return house?.isComplete ? html`<p class="card">${t("No site is configured, and no device measures power.")}</p>` : nothing;
   }
 
   return {
     open() {
       config ??= live.watch({ patterns: [`${SITES}+`, `+.+${TODAY}`, PRICE] });
+      house ??= new House();
     },
     close() {
       state.follow([]);
@@ -191,14 +206,15 @@ export default function energy(kv) {
     },
     drawn() {
       const ofSite = (/** @type {string} */ dest) => ["why", "plan", "mode", "accounts.today", "accounts.this_month"].map((name) => `${dest}.${name}`);
-      const wanted = sites().length ? sites().flatMap(({ dest }) => ofSite(dest)) : meters().map(({ path }) => path);
+      const metered = sites().length ? switchedMeters() : meters();
+      const wanted = [...sites().flatMap(({ dest }) => ofSite(dest)), ...metered.map(({ path }) => path)];
       state.follow(wanted.map(paths.pattern));
       settings.follow(sites().flatMap(({ dest }) => carsOf(state.whole(`${dest}.why`)).map(([, { car }]) => `${paths.pattern(car.at)}.+`)));
     },
     draw() {
       return html`<div class="stack">
         <div class="page-head"><h1>${t("Energy")}</h1></div>
-        ${!config.isComplete ? nothing : !sites().length ? withoutSite() : state.isComplete ? sites().map(section) : nothing}
+        ${!config.isComplete ? nothing : !sites().length ? withoutSite() : state.isComplete ? withSites() : nothing}
       </div>`;
     },
   };

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from heapq import heapify, heappop, heappush
 from typing import Any, Final
+from zoneinfo import ZoneInfo
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.past import wire
@@ -103,14 +104,19 @@ class Past:
         arguments = {"start": since, "end": until, "most": most}
         return await self._each("points", _paths(paths), arguments, wire.to_points, of_node)
 
-    async def spans(self, paths: Paths, start: datetime, end: datetime, by: By = "hour") -> dict[Path, Spans]:
-        """Return low, mean, high, last and gain per path, for each local hour, day or month the range touches."""
+    async def spans(
+        self, paths: Paths, start: datetime, end: datetime, by: By = "hour", *, zone: ZoneInfo | None = None
+    ) -> dict[Path, Spans]:
+        """Return low, mean, high, last and gain per path, for each local hour, day or month the range touches.
+
+        Days and months are those of `zone`, or else of the recording host.
+        """
         since, until = self._limits(start, end)
         if by == "hour" and until - since > MOST_HOURS * HOUR:
             raise ValueError(f"that is more than {MOST_HOURS} hours; ask by day or month, or for a shorter time")
 
         async def of_node(path: Path) -> Spans:
-            edges = edges_of(since, until, by)
+            edges = edges_of(since, until, by, zone)
             edges[-1] = max(min(edges[-1], micros(self._wall())), edges[-2])
             unit, kind = await meaning_of(self._kv, path)
             known = kinds().get(kind) if kind else None
@@ -120,12 +126,14 @@ class Past:
         def read(reply: Mapping[str, Any]) -> Spans:
             return Spans(wire.to_spans(reply["spans"]), reply["unit"], reply["record"])
 
-        arguments = {"start": since, "end": until, "by": by}
+        arguments = {"start": since, "end": until, "by": by, "zone": None if zone is None else zone.key}
         return await self._each("spans", _paths(paths), arguments, read, of_node)
 
-    async def totals(self, path: Path | str, start: datetime, end: datetime, by: By = "hour") -> list[Total]:
+    async def totals(
+        self, path: Path | str, start: datetime, end: datetime, by: By = "hour", *, zone: ZoneInfo | None = None
+    ) -> list[Total]:
         """Return a counter's increase, or a power value's energy, per hour, day or month."""
-        (found,) = (await self.spans(path, start, end, by)).values()
+        (found,) = (await self.spans(path, start, end, by, zone=zone)).values()
         return found.totals()
 
     async def changes(self, patterns: Paths, start: datetime, end: datetime) -> AsyncGenerator[PastChange]:

@@ -3,7 +3,8 @@
 import { ask, place } from "./api.js";
 import { lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
-import { about, number, when } from "./values.js";
+import { session } from "./session.js";
+import { about, number, plain, when } from "./values.js";
 import { html, nothing, ref } from "./vendor/lit.js";
 import { locale, t } from "./words.js";
 
@@ -15,6 +16,8 @@ const FEW = 100;
 const LEAST_MS = 5000;
 /** Other plots are refreshed after their span divided by this number. */
 const SHARE = 500;
+/** Over these spans, a counter is shown by what it gained each day. */
+const BY_DAY = ["7d", "31d", "365d"];
 const LENGTHS = /** @type {Record<string, number>} */ ({ s: 1, min: 60, h: 3600, d: DAY });
 const COLOURS = ["accent", "orange", "violet", "blue", "yellow", "quiet"];
 /** Time formats for the axis, by tick distance. uPlot's documentation explains the columns. */
@@ -45,6 +48,15 @@ const colour = (name) => getComputedStyle(document.documentElement).getPropertyV
 function monthNames() {
   const format = new Intl.DateTimeFormat(locale, { month: "short" });
   return { MMM: Array.from({ length: 12 }, (_, month) => format.format(new Date(2000, month))) };
+}
+
+/** @type {(path: string, span: string) => Promise<Points>} */
+async function dailyGains(path, span) {
+  const zone = session.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const { rows } = await ask(`totals/${place(path)}`, { query: { start: span, zone } });
+  const times = rows.map((/** @type {any} */ day) => Date.parse(plain(day.start)) / 1000);
+  // An empty day at the end makes room for the last bar.
+  return { times: [...times, times.at(-1) + DAY], mean: [...rows.map((/** @type {any} */ day) => day.value), null], low: null, high: null, end: 0, source: "days" };
 }
 
 /** A plot of one or more paths. It loads their points and refreshes them periodically. */
@@ -92,6 +104,10 @@ class Chart {
     return Math.max(0, ...(this.points ?? []).map((points) => points.mean.filter((one) => one !== null).length));
   }
 
+  get isByDay() {
+    return this.points?.[0].source === "days";
+  }
+
   /** Reload the points if a refresh is due. */
   refresh() {
     const [, count, unit] = /^(\d+)([a-z]+)$/.exec(this.span) ?? ["", "1", "d"];
@@ -101,7 +117,8 @@ class Chart {
     if (!live.node || this.#isZoomed() || age < every || (now === this.seen && this.points && age < every * 10)) return;
     this.readAt = performance.now();
     this.seen = now;
-    const asked = this.paths.map((path) => ask(`series/${place(path)}`, { query: { start: this.span } }));
+    const isByDay = this.paths.length === 1 && about(this.paths[0]).kind?.record === "counter" && BY_DAY.includes(this.span);
+    const asked = this.paths.map((path) => isByDay ? dailyGains(path, this.span) : ask(`series/${place(path)}`, { query: { start: this.span } }));
     Promise.all(asked).then(
       (points) => {
         this.points = points;
@@ -138,6 +155,7 @@ class Chart {
       const common = { points: { show: false }, value, paths: isHistory ? step : undefined };
       const label = this.points?.length === 1 ? what.title : `${what.title} ${what.subtitle}`;
       series.push(/** @type {any} */ ({ ...common, label, stroke: line, width: 2, fill: isHistory && this.points?.length === 1 ? `${line}1f` : undefined }));
+      if (this.isByDay) Object.assign(series[1], { label: t("By day"), paths: UPlot.paths.bars({ size: [0.85], align: 1 }), fill: line, width: 0 });
       const columns = [points.times, points.mean];
       if (points.low && points.high) {
         bands.push({ series: [series.length, series.length + 1], fill: `${line}2b` });
@@ -153,7 +171,7 @@ class Chart {
     const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map(label);
     this.drawn?.destroy();
     this.drawn = new UPlot(
-      { ...this.#size(), series, bands, fmtDate: (/** @type {string} */ format) => UPlot.fmtDate(format, monthNames()), scales: { y: { range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: states ? 86 : 58, values: ticks }], cursor: { drag: { x: true, y: false } } },
+      { ...this.#size(), series, bands, fmtDate: (/** @type {string} */ format) => UPlot.fmtDate(format, monthNames()), scales: { y: { range: this.isByDay ? [0, null] : range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: states ? 86 : 58, values: ticks }], cursor: { drag: { x: true, y: false } } },
       tables.length === 1 ? tables[0] : UPlot.join(tables),
       this.element,
     );
@@ -181,6 +199,7 @@ export function plot(paths, { span = "24h", hasEnded = false } = {}) {
   }
   chart.refresh();
   const label = t("Plot of {name}", { name: all.join(", ") });
-  return html`<div class="plot" ?hidden=${chart.count < 2} role="img" aria-label=${label} ${ref(chart.attach)}></div>
-    ${chart.points && chart.count < 2 ? html`<p class="quiet">${t("No changes were recorded in this time.")}</p>` : nothing}`;
+  const isEmpty = chart.count < (chart.isByDay ? 1 : 2);
+  return html`<div class="plot" ?hidden=${isEmpty} role="img" aria-label=${label} ${ref(chart.attach)}></div>
+    ${chart.points && isEmpty ? html`<p class="quiet">${t("No changes were recorded in this time.")}</p>` : nothing}`;
 }
