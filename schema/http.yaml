@@ -276,9 +276,10 @@ paths:
       parameters:
         - $ref: "#/components/parameters/path"
         - {name: start, in: query, description: "RFC 3339, or an age such as 7d; 400 days at most.", schema: {type: string}}
+        - {name: zone, in: query, description: "The time zone of the days, such as Europe/Berlin. The default is that of the recording host.", schema: {type: string}}
       responses:
         "200":
-          description: One row for each day in the zone of the recording host.
+          description: One row for each day.
           content: {application/json: {schema: {$ref: "#/components/schemas/Totals"}}}
         default: {$ref: "#/components/responses/Problem"}
   /logbook:
@@ -838,6 +839,7 @@ components:
       type: object
       properties:
         role: {enum: [adult, child, guest]}
+        entrances: {type: boolean, description: "Whether a child may open the ways into the house. Without it, that stays as it is, and a new child may."}
         rooms: {type: array, items: {type: string}, maxItems: 50, description: The rooms of a guest.}
         until: {$ref: "#/components/schemas/Time"}
     Users:
@@ -858,6 +860,7 @@ components:
               logins: {type: array, items: {type: string}}
               service: {type: boolean, description: "The user of an agent, a server or an MQTT device, not a person."}
               role: {enum: [adult, child, guest]}
+              entrances: {type: boolean, description: Whether a child may open the ways into the house.}
               rooms: {type: array, items: {type: string}}
               until: {$ref: "#/components/schemas/Time"}
     QrCode:

@@ -136,6 +136,14 @@ def check_names(names: Sequence[str]) -> None:
             check_name(name)
 
 
+def checked_user_name(typed: str) -> str:
+    """Return the name for a user, or raise a usage error."""
+    from kvnode.security.user_names import user_name
+
+    with reported(ValueError):
+        return user_name(typed)
+
+
 async def value_of(text: str, as_text: bool) -> Any:
     """Parse a value argument. ``-`` reads standard input; --string strips one trailing newline."""
     if text == "-":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Collection
 from typing import Any, Final
 
 import anyio
@@ -29,6 +30,7 @@ QUOTED_CHARS: Final = 200
 """A confirmation repeats this much of its question."""
 MAX_CONFIRMED: Final = 100
 """The number of ntfy's buttons that are remembered, so that each is confirmed once."""
+FOR_ADULTS: Final = "Only an adult can answer this question."
 
 
 class Answers:
@@ -151,5 +153,19 @@ class Answers:
     async def _store(self, entry: Path, button: Button, by: str, via: str) -> None:
         """Store an answer. ntfy does not say who has pressed, so the channel's name does. Raises Closed."""
         answer = Answer(button.action, by or str(self._link.path[-1]), via, self._link.wall())
+        await self._check_rights(entry, {answer.by, str(self._link.path[-1])})
         await answer_question(self._link.kv, entry, answer)
         self._failures = 0
+
+    async def _check_rights(self, entry: Path, names: Collection[str]) -> None:
+        """Raise Closed if one of the names is that of a child, and the question is not for it."""
+        calls = self._link.kv.trust
+        trust = await calls.get()
+        if trust is None:
+            return
+        folded = {name.casefold() for name in names}
+        for user in trust.names("user"):
+            if user.casefold() not in folded or not (await calls.rights(user)).is_child:
+                continue
+            if await calls.may(user, [entry], write=True) != [True]:
+                raise Closed(None, FOR_ADULTS)

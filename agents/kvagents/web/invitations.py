@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, urlsplit
 
 from kvnode.cli.errors import usage
-from kvnode.cli.rows import check_names
+from kvnode.cli.rows import checked_user_name
 from kvnode.client.points import load_subtree
 from kvnode.data._dialling import ADDRESS
 from kvnode.data.about import ABOUT
@@ -19,7 +19,7 @@ from kvnode.data.points import Points
 from kvnode.data.sources import SOURCES, STATUS, state_of
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.security.logins import new_token
-from kvnode.security.rights import CHILDREN, GUEST, Visit, rights_of
+from kvnode.security.rights import CHILDREN, ENTRANCES, GUEST, Visit, rights_of
 from kvnode.security.rights import FAMILY as FAMILY
 from kvnode.security.statements import GRANT, LOGIN, USER
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
     from kvnode.client import Client
 
-FAMILY_RULES: Final = ([["home.#", "web.rooms"], [], "read"], [["home.#"], [], "write"])
+FAMILY_RULES: Final = ([["home.#", "web.rooms", "web.energy"], [], "read"], [["home.#"], [], "write"])
 DEVICE: Final = "phone"
 MAX_ROOMS: Final = 50
 
@@ -45,12 +45,20 @@ async def served_url(client: Client) -> str | None:
     return min(filter(None, (status.get("url") for status in shared or running)), key=is_local, default=None)
 
 
-def membership(role: str, rooms: Sequence[str] = (), until: datetime | None = None) -> dict[str, Any]:
-    """Return the fields that make a user an ``adult``, a ``child`` or a ``guest``. Raises CliError."""
+def membership(
+    role: str, rooms: Sequence[str] = (), until: datetime | None = None, *, entrances: bool | None = None
+) -> dict[str, Any]:
+    """Return the fields that make a user an ``adult``, a ``child`` or a ``guest``. Raises CliError.
+
+    `entrances` says whether a child may open the ways into the house. None leaves that as it is.
+    """
+    if entrances is not None and role != "child":
+        raise usage("only for a child can you choose whether it opens the ways into the house")
     if role != GUEST:
         if rooms or until is not None:
             raise usage("only a guest has rooms and an end")
-        return {"groups": [FAMILY, CHILDREN] if role == "child" else [FAMILY]}
+        choice = {} if entrances is None else {ENTRANCES: entrances}
+        return {"groups": [FAMILY, CHILDREN] if role == "child" else [FAMILY], **choice}
     if not 0 < len(rooms) <= MAX_ROOMS or until is None:
         raise usage(f"a guest needs 1 to {MAX_ROOMS} rooms, and a time at which the visit ends")
     if until <= SYSTEM.now():
@@ -84,10 +92,22 @@ async def set_membership(admin: Admin, user: str, fields: Mapping[str, Any]) -> 
         raise usage(f"{user} is an operator or an agent; change that with kv user add")
     if GUEST in fields and (other_groups or admin.trust.value(GRANT, user)):
         raise usage(f"{user} has grants that reach beyond a guest's rooms; choose another name")
-    kept = {key: value for key, value in old.items() if key != GUEST}
+    dropped = (GUEST,) if CHILDREN in fields["groups"] else (GUEST, ENTRANCES)
+    kept = {key: value for key, value in old.items() if key not in dropped}
     await admin.change(USER, user, {**kept, **fields, "groups": [*other_groups, *fields["groups"]]})
     if FAMILY in fields["groups"] and admin.trust.value(GRANT, FAMILY) is None:
         await admin.grant(FAMILY, FAMILY_RULES)
+
+
+def invited_name(admin: Admin, typed: str) -> str:
+    """Return the name of a known user, or one that nobody could take for another user's. Raises CliError."""
+    name = checked_user_name(typed)
+    if admin.trust.value(USER, name) is not None:
+        return name
+    for known in admin.trust.names(USER):
+        if known.casefold() == name.casefold():
+            raise usage(f"there is a user {known} already; invite them by that spelling, or choose another name")
+    return name
 
 
 async def invite(admin: Admin, user: str, url: str, fields: Mapping[str, Any] | None = None) -> tuple[str, str]:
@@ -95,9 +115,6 @@ async def invite(admin: Admin, user: str, url: str, fields: Mapping[str, Any] | 
 
     `fields` come from :func:`membership`. Without them, a new user is an adult, and any other stays as they are.
     """
-    check_names([user])
-    if "." in user:
-        raise usage(f"{user!r}: the name must not contain a dot")
     visit = rights_of(admin.trust, user).visit
     if visit is not None and visit.until_s <= SYSTEM.now().timestamp():
         if fields is None:

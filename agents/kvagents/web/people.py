@@ -38,6 +38,7 @@ class _Role(msgspec.Struct):
     role: Literal["adult", "child", "guest"]
     rooms: tuple[str, ...] = ()
     until: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
+    entrances: bool | None = None
 
 
 async def users(request: web.Request, visitor: Visitor) -> web.Response:
@@ -65,7 +66,7 @@ def _role_row(rights: Rights, groups: list[str]) -> dict[str, Any]:
         until = datetime.fromtimestamp(rights.visit.until_s, UTC)
         return {"role": "guest", "rooms": rights.visit.rooms, "until": rfc3339(until)}
     if FAMILY in groups and not rights.operator:
-        return {"role": "adult" if rights.is_adult else "child"}
+        return {"role": "adult"} if rights.is_adult else {"role": "child", "entrances": rights.opens_entrances}
     return {}
 
 
@@ -86,7 +87,7 @@ async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
     """``POST invitations``: add a user if necessary, give them a token, and return the link that logs them in."""
-    from kvagents.web.invitations import invite
+    from kvagents.web.invitations import invite, invited_name
 
     await check_operator(visitor)
     given = await object_in(request)
@@ -94,6 +95,7 @@ async def invitation(request: web.Request, visitor: Visitor) -> web.Response:
     if not (isinstance(user, str) and isinstance(url, str) and len(url) <= MAX_URL_CHARACTERS and url.isprintable()):
         raise Problem("bad_request", f"an invitation needs a user, and a url of up to {MAX_URL_CHARACTERS} characters")
     async with administering(request, visitor, "kv web invite") as admin:
+        user = invited_name(admin, user)
         has_role = not given.keys().isdisjoint(_Role.__struct_fields__)
         fields = await _membership(visitor, given) if has_role else None
         label, link = await invite(admin, user, url, fields)
@@ -132,7 +134,7 @@ async def _membership(visitor: Visitor, given: dict[str, Any]) -> dict[str, Any]
         wanted = msgspec.convert(given, _Role)
     except msgspec.ValidationError as error:
         raise Problem("bad_request", f"expected the role adult, child or guest: {error}") from None
-    fields = membership(wanted.role, wanted.rooms, wanted.until)
+    fields = membership(wanted.role, wanted.rooms, wanted.until, entrances=wanted.entrances)
     await check_rooms(visitor.kv, wanted.rooms)
     return fields
 

@@ -11,7 +11,7 @@ from kvnode.cli.admin import administering, held_by
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.rows import PATH, check_names
+from kvnode.cli.rows import PATH, checked_user_name
 from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.data.text.plural import counted
 
@@ -59,7 +59,7 @@ async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...
 async def _grant_as(console: Console, name: str, others: tuple[str, ...]) -> None:
     from kvnode.security.statements import GRANT, USER
 
-    check_names(others)
+    others = tuple(map(checked_user_name, others))
     async with administering(console) as (_, admin):
         if admin.trust.value(USER, name) is None:  # nodes ignore "as" in the grant of a group
             raise CliError(f"no user {name!r}; only a user can act as others", Exit.NOT_FOUND)

@@ -12,7 +12,7 @@ from kvnode.cli.admin import administering, held_by, read_secret
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.rows import check_names
+from kvnode.cli.rows import check_names, checked_user_name
 from kvnode.cli.table import print_rows
 
 if TYPE_CHECKING:
@@ -80,16 +80,17 @@ async def add(
     --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
     """
     from kvnode.security.agent_rights import agent_rules
+    from kvnode.security.rights import ENTRANCES
     from kvnode.security.statements import NODE, USER
 
-    _check_name(name)
+    name = checked_user_name(name)
     check_names([] if host is None else [host])
     kind, _, own = (agent or "").partition("/")
     if agent is not None and not (kind and own):
         raise usage("--agent: expected KIND/NAME, such as modbus/meters")
     async with administering(console) as (_, admin):
         old = admin.trust.value(USER, name) or {}
-        value: dict[str, Any] = {key: old[key] for key in ("key", "host") if key in old}
+        value: dict[str, Any] = {key: old[key] for key in ("key", "host", ENTRANCES) if key in old}
         if host is not None:
             value["host"] = host
             if admin.trust.value(NODE, host) is None:
@@ -137,7 +138,7 @@ async def token(console: Console, name: str, device: str, clear: bool) -> None:
 async def _add_login(console: Console, name: str, label: str, login: Mapping[str, Any]) -> None:
     from kvnode.security.statements import LOGIN, USER
 
-    _check_name(label)
+    _check_label(label)
     async with administering(console) as (_, admin):
         if admin.trust.value(USER, name) is None:
             raise CliError(f"no user {name!r}; run kv user add {name}", Exit.NOT_FOUND)
@@ -179,7 +180,7 @@ async def remove(console: Console, name: str, login: str | None) -> None:
     console.output().one({"removed": name, "login": login}, lambda: f"{gone} is removed")
 
 
-def _check_name(name: str) -> None:
+def _check_label(name: str) -> None:
     check_names([name])
     if "." in name:
         raise usage(f"{name!r}: the name must not contain a dot")

@@ -20,6 +20,7 @@ from kvnode.data.sources import SOURCES
 from kvnode.security.household import BRANCH_DEPTH, Household, refusal
 from kvnode.security.rights import WRITE, Rights
 
+from .child_guard import beyond_role
 from .device_index import DESCRIPTIONS, DeviceIndex, unpacked, value_at
 from .validation import checked_path
 
@@ -46,8 +47,7 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
             described[path] = unpacked(value)
         if value is None and _is_needed_helper(index, rights, path):
             return "delete a helper that a rule reads; an admin can"
-        is_value = path[:1] != ("@",)
-        if is_value and rights.depends_on_devices and (reason := refusal(index.household, rights, path)):
+        if rights.depends_on_devices and (reason := _refusal(index, rights, path, unpacked(value))):
             return reason
     for entry in described:
         subject = Path(entry[2:])
@@ -56,6 +56,13 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
         if entry[:2] == SOURCES and rights.is_for_everyday_use(subject):
             return f"declare where {subject} comes from; an admin can"
     return _lost_protection(index, rights, described) if described else None
+
+
+def _refusal(index: DeviceIndex, rights: Rights, path: Path, value: Any) -> str | None:
+    is_value = path[:1] != ("@",)
+    if is_value and (reason := refusal(index.household, rights, path, value)):
+        return reason
+    return None if rights.is_adult else beyond_role(index, rights, path, value)
 
 
 def _is_needed_helper(index: DeviceIndex, rights: Rights, path: Path) -> bool:

@@ -16,6 +16,9 @@ from kvnode.security.rights import READ, Rights, Visit
 
 from .device_index import DESCRIPTIONS, DeviceIndex
 
+_RECORDERS: Final = (("series",), ("akumuli",))
+"""A client finds the agents that know the past by their statuses."""
+
 
 class GuestRights(Rights):
     """A guest's rights. They remember their answers, so replace them when the devices change."""
@@ -50,6 +53,8 @@ class GuestRights(Rights):
             return self._is_in_rooms(Path(entry[4:]))
         if entry[:2] == HOLDS:
             return self._is_in_rooms(Path(entry[2:-1]))
+        if entry.is_below(STATUS) and entry[len(STATUS) :][:1] in _RECORDERS:
+            return len(entry) >= len(STATUS) + 2
         if entry[:-2] == STATUS:
             provided = self._index.household.configured_below(("agent", *entry[-2:]))
             return any(map(self._is_in_rooms, provided))

@@ -11,6 +11,7 @@ import anyio
 from kvnode.codec import greeting as g
 from kvnode.codec import trust_messages as t
 from kvnode.codec.client_messages import Message
+from kvnode.data._effects import INBOX
 from kvnode.node.membership import Caller, Membership
 from kvnode.security.greeting import Knock, raw_statements, read_statements
 from kvnode.security.identity import set_of
@@ -126,7 +127,7 @@ class TrustCalls:
     def _may_write(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
         if not rights.may(path, WRITE):
             return False
-        is_guarded = rights.depends_on_devices and path[:1] != ("@",)
+        is_guarded = rights.depends_on_devices and (path[:1] != ("@",) or path[:2] == INBOX)
         return not is_guarded or forbidden(self._devices, rights, {path: None}) is None
 
     async def _secure(self, request: t.Secure) -> Any:

@@ -2,6 +2,7 @@
 
 import json
 from datetime import UTC, datetime, timedelta
+from urllib.parse import quote, unquote
 
 import pytest
 
@@ -123,6 +124,36 @@ def test_a_write_is_judged_by_what_its_point_is(people, node, path, value, allow
         assert answers == ["child" in allowed]
 
 
+def test_a_child_that_may_not_open_the_house_can_still_lock_it(people):
+    people.invite("small", role="child", entrances=False)
+    for body, unlocking in ((None, 403), ({"role": "child"}, 403), ({"role": "child", "entrances": True}, 200)):
+        if body is not None:
+            assert people.ask("owner", "PUT", "users/small", body).status == 200
+        assert people.ask("small", "PUT", "entries/home.back.lock.set", False).status == unlocking
+        assert people.ask("small", "PUT", "entries/home.back.lock.set", True).status == 200
+
+
+@pytest.mark.parametrize(
+    ("typed", "name"),
+    [
+        ("Ju\N{COMBINING DIAERESIS}rgen", "Jürgen"),
+        (" Tante  Erna ", "Tante Erna"),
+        ("Zoë O'Neil", "Zoë O'Neil"),
+        ("美咲", "美咲"),
+    ],
+)
+def test_people_are_invited_by_their_own_names(people, node, typed, name):
+    made = people.ask("owner", "POST", "invitations", {"user": typed, "url": people.web.url}).data
+    login = tuple(unquote(made["link"].partition("#login=")[2]).split(":"))
+    with sync.connect(node.address, login=login, author=name) as person:
+        person.set("home.holiday", False)
+        assert (person.get("home.holiday").author, made["user"]) == (name, name)
+    with sync.connect(node.address, login=people.login("adult"), author=name) as other:
+        other.set("home.holiday", True)
+        assert other.get("home.holiday").author == "adult"
+    assert people.ask("owner", "DELETE", f"users/{quote(name)}").status == 200
+
+
 def test_a_reading_can_neither_be_deleted_nor_sent_as_an_event(people, node):
     with sync.connect(node.address, login=people.login("adult")) as adult:
         with pytest.raises(Refused, match="overwrite the reading"):
@@ -206,6 +237,11 @@ def test_a_visit_ends_by_itself_and_its_link_never_works_again(people):
         ({"role": "child"}, "only a guest"),
         ({"user": "owner"}, "operator"),
         ({"user": "family"}, "group"),
+        ({"user": "Owner"}, "a user owner already"),
+        ({"user": "a:b"}, "not a name"),
+        ({"user": "Dr. Who"}, "dot"),
+        ({"user": "node attic"}, "another name"),
+        ({"entrances": True}, "only for a child"),
     ],
 )
 def test_a_mistaken_invitation_names_its_mistake(people, change, message):

@@ -7,11 +7,11 @@ import { html, nothing, render } from "./vendor/lit.js";
 import { localTime } from "./week.js";
 import { locale, t } from "./words.js";
 
-/** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], role?: string, rooms?: string[], until?: string}} Person */
+/** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], role?: string, entrances?: boolean, rooms?: string[], until?: string}} Person */
 
 const ROLES = /** @type {Record<string, {title: string, hint: string}>} */ ({
   adult: { title: "Adult", hint: "Uses all devices, but cannot change their settings." },
-  child: { title: "Child", hint: "Uses all devices except those for adults only." },
+  child: { title: "Child", hint: "Uses all devices except those for adults only, and cannot overrule a rule." },
   guest: { title: "Guest", hint: "Uses the devices of some rooms, but no locks or doors." },
 });
 const USUAL_VISIT_MS = 3 * 86_400_000;
@@ -28,6 +28,7 @@ export function roleFields(allRooms, person = {}) {
   const element = document.createElement("div");
   const rooms = new Set(allRooms().filter((room) => person.rooms?.some((own) => own.toLowerCase() === room.toLowerCase())));
   let role = person.role ?? "adult";
+  let entrances = person.entrances ?? false;
   let lastDay = dayOf(person.until ? Date.parse(person.until) : live.now() + USUAL_VISIT_MS);
 
   const tick = (/** @type {string} */ room) =>
@@ -35,6 +36,13 @@ export function roleFields(allRooms, person = {}) {
   const visit = () => html`<fieldset class="ticks pairs"><legend>${t("Rooms")}</legend>${allRooms().map(tick)}</fieldset>
     <div class="field"><label for="last-day">${t("Last day")}</label>
       <input id="last-day" type="date" min=${dayOf(live.now())} max="9998-12-31" .value=${lastDay} @input=${(/** @type {any} */ event) => (lastDay = event.target.value)} /></div>`;
+  const waysIn = () => html`<fieldset class="ticks"><legend>${t("Locks, gates and the garage")}</legend>
+    <label><input type="checkbox" .checked=${entrances} @change=${(/** @type {any} */ event) => (entrances = event.target.checked)} />${t("May open the ways into the house")}</label></fieldset>`;
+  const elsewhere = () => html`<p class="quiet small">${t("Apple Home and Home Assistant have their own users. These limits do not apply there.")}</p>`;
+  function chosen() {
+    if (role === "guest") return { role, rooms: [...rooms], until: new Date(`${lastDay}T23:59:59`).toJSON() };
+    return role === "child" ? { role, entrances } : { role };
+  }
   function draw() {
     const options = Object.entries(ROLES).map(([name, { title }]) => html`<option value=${name} ?selected=${name === role}>${t(title)}</option>`);
     const choose = (/** @type {any} */ event) => {
@@ -42,15 +50,16 @@ export function roleFields(allRooms, person = {}) {
       draw();
     };
     const field = html`<div class="field"><label for="role">${t("Role")}</label><select id="role" @change=${choose}>${options}</select><span class="hint">${t(ROLES[role].hint)}</span></div>`;
-    render([field, role === "guest" ? visit() : nothing], element);
+    render([field, role === "guest" ? visit() : nothing, role === "child" ? waysIn() : nothing, role === "adult" ? nothing : elsewhere()], element);
   }
   draw();
-  return { element, chosen: () => (role === "guest" ? { role, rooms: [...rooms], until: new Date(`${lastDay}T23:59:59`).toJSON() } : { role }) };
+  return { element, chosen };
 }
 
 /** @param {Person} person */
-export function roleInWords({ role, groups, rooms = [], until }) {
+export function roleInWords({ role, groups, entrances, rooms = [], until }) {
   if (!role) return groups.join(", ");
+  if (entrances) return t("Child, may open the ways into the house");
   if (!until) return t(ROLES[role].title);
   if (Date.parse(until) < live.now()) return t("The visit has ended.");
   return t("Guest in {rooms} until {day}", { rooms: rooms.join(", "), day: new Date(until).toLocaleDateString(locale, { day: "numeric", month: "long" }) });

@@ -5,7 +5,7 @@ import { nameOf, spokenNames } from "./devices.js";
 import { changed, live } from "./live.js";
 import { attempt, awaited, href, icon } from "./parts.js";
 import { shown, split } from "./paths.js";
-import { may } from "./session.js";
+import { may, session } from "./session.js";
 import { about, ago, clock, commandPaths, plain, spoken, weekday, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { locale, t } from "./words.js";
@@ -106,10 +106,11 @@ export function holder(path, what) {
   const hold = () => attempt(() => ask(`holds/${place(path)}`, { method: "PUT", body: present?.value, query: { for: "2h" } }));
   const release = () => attempt(() => ask(`holds/${place(path)}`, { method: "DELETE" }));
   const isHeld = typeof record?.hold === "number";
+  const mayHold = what.writes && session.role !== "child";
   return html`<div class="holder actions">
     ${isHeld ? html`<span class="tag warn">${t("Held by {who} until {time}", { who: who(record.by), time: soon(plain(record.until)) })}</span>` : nothing}
-    ${what.writes && present ? html`<button @click=${hold}>${t("Keep for 2 hours")}</button>` : nothing}
-    ${what.writes && (isHeld || record?.choice) ? html`<button @click=${release}>${icon("undo")}${t("Back to automatic")}</button>` : nothing}
+    ${mayHold && present ? html`<button @click=${hold}>${t("Keep for 2 hours")}</button>` : nothing}
+    ${mayHold && (isHeld || record?.choice) ? html`<button @click=${release}>${icon("undo")}${t("Back to automatic")}</button>` : nothing}
   </div>`;
 }
 

@@ -92,7 +92,7 @@ export default function setup(kv) {
     });
     const listed = rated.filter((one) => one.isDead || one.level < Infinity).sort((a, b) => Number(b.isDead) - Number(a.isDead) || a.level - b.level || 0);
     const item = (/** @type {(typeof rated)[0]} */ { device, quality, reason, isDead, level }) => html`<li><a href=${parts.href(device.main.path)}>
-      <span class="fill"><b>${device.name}</b> <span class="quiet">${device.room}</span>${isDead ? html`<br /><span class="quiet small">${reason}</span>` : nothing}</span>
+      <span class="fill"><b>${device.name}</b> <span class="quiet">${device.room}</span>${isDead ? html`<span class="quiet small address">${reason}</span>` : nothing}</span>
       ${isDead ? html`<span class="tag bad">${parts.trouble(quality, live.get(device.main.path))}</span>` : nothing}
       ${level < Infinity ? html`<span class="tag ${level < LOW_BATTERY ? "warn" : ""}">${parts.icon("battery")}${values.number(level, 0)} %</span>` : nothing}
     </a></li>`;
@@ -115,7 +115,8 @@ export default function setup(kv) {
     const ofHouse = shared && new URL(shared).port === location.port && shared; // on another port, this is a proxy
     const url = (isLocal && phones) || ofHouse || (isLocal && served.map((row) => values.words(row.status?.url)).find((one) => one && !LOCAL.test(one))) || location.origin + location.pathname;
     if (!canInvite) {
-      const words = ["kv web invite", user ?? "NAME", ...(isLocal ? [] : ["--url", url])];
+      const quoted = user && /[ ']/.test(user) ? `"${user}"` : user;
+      const words = ["kv web invite", quoted ?? "NAME", ...(isLocal ? [] : ["--url", url])];
       const how = html`<p>${t("Run this on the computer that has the cluster's admin key. It shows the QR code:")}</p>
         <pre class="commands">${kv.session.user ? "" : "kv cluster secure\n"}${words.join(" ")}</pre>
         <p class="quiet small">${t("To get the code on this page instead, start kv web with --admin-key.")}
@@ -123,11 +124,11 @@ export default function setup(kv) {
       return void parts.confirm(title, how, t("Done"), false, false);
     }
     const role = roleFields(roomNames);
-    const fields = html`${user ? nothing : html`<div class="field"><label for="person">${t("Name")}</label><input id="person" autocapitalize="none" /></div>${role.element}`}
+    const fields = html`${user ? nothing : html`<div class="field"><label for="person">${t("Name")}</label><input id="person" autocapitalize="words" /></div>${role.element}`}
       ${isLocal ? html`<div class="field"><label for="address">${t("Address of this page, as the phone reaches it")}</label><input id="address" .value=${url} /></div>` : nothing}`;
     if ((!user || isLocal) && !(await parts.confirm(title, fields, t("Show QR code")))) return;
-    const name = user ?? parts.entered("person").toLowerCase();
-    if (!user && users?.some((one) => one.user === name)) return parts.say(t("{name} is in the list already. Choose Invite there.", { name }));
+    const name = user ?? parts.entered("person").normalize().replace(/\s+/g, " ");
+    if (!user && users?.some((one) => one.user.toLowerCase() === name.toLowerCase())) return parts.say(t("{name} is in the list already. Choose Invite there.", { name }));
     const body = { user: name, url: parts.entered("address") || url, ...(user ? {} : role.chosen()) };
     const made = await parts.attempt(() => api.ask("invitations", { method: "POST", body }));
     if (!made) return;
