@@ -114,3 +114,12 @@ def test_a_new_house_has_no_error(real_house: RealHouse) -> None:
         real_house.until("@.rules.house.hall", bool)
         assert open_errors(real_house) == doctors_findings(real_house) == []
     assert run_house(live_on) == {}
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize(
+    "story", [pytest.param(name, marks=IN_THE_FAMILYS_HOUSE) for name in ("children", "costs", "troubles")]
+)
+def test_people_costs_and_troubles(story: str) -> None:
+    done = live(1, story)
+    assert done.returncode == 0, done.stderr

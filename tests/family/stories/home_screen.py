@@ -55,7 +55,7 @@ def story(home: Family) -> None:
     guest(as_a_guest)
     home.check({"Hall lamp": True})
     owner(revoke_the_guest)
-    assert "visitor" not in home.kv("user", "list")
+    assert "Visitor" not in home.kv("user", "list")
 
     owner(make_a_rule)  # last, since a new rule has a warning until it has recorded its ten minutes
     assert "change_over(home.bath_climate.temperature, 10 min) >= 2.5" in home.kv("get", "agent.rules.house.Reminder")
@@ -186,6 +186,6 @@ def revoke_the_guest(tab: Tab) -> None:
     page = tab.open("#/setup")
     expect(page.get_by_text("Guest in Garage, Hall until")).to_be_visible()
     tab.check("people")
-    tab.press(button(page, "Revoke visitor"))
+    tab.press(button(page, "Revoke Visitor"))
     tab.press(button(page.get_by_role("dialog"), "Revoke"))
-    expect(button(page, "Revoke visitor")).to_have_count(0)
+    expect(button(page, "Revoke Visitor")).to_have_count(0)
