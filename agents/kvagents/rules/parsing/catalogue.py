@@ -17,18 +17,22 @@ from kvagents.rules.parsing.rooms import Room, listed
 from kvagents.rules.parsing.rule import Lamp
 from kvnode.core.path import ROOT, Element, Path, Pattern
 from kvnode.data._channels import CHANNELS
+from kvnode.data._groups import Group
+from kvnode.data._locale import LOCALE, Locale
 from kvnode.data.about import ABOUT, HELPERS
 from kvnode.data.applied import RECORD, hashes_in, provided_in
 from kvnode.data.device_model import Device, Devices, find_devices
-from kvnode.data.device_model.doors import TRIGGER
+from kvnode.data.device_model.doors import DOOR, TRIGGER
 from kvnode.data.device_model.functions import FUNCTIONS
+from kvnode.data.device_model.lookup import shown_part
 from kvnode.data.device_model.roles import role_of
-from kvnode.data.kinds import device_types, kind
+from kvnode.data.device_model.types import types_called, words_of
+from kvnode.data.kinds import device_types, kind, kinds
 from kvnode.data.points import Point, Points
 from kvnode.data.sources import ACTION, SOURCES
 from kvnode.data.text.spelling import did_you_mean
 
-READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#")
+READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#", str(LOCALE))
 """The entries against which rules are checked."""
 _KIND_IN_PLACE: Final = re.compile(r"(?P<kind>\w+) in (?P<place>.+)")
 _LAMP_PARTS: Final = ("brightness", "colour_temp", "colour", FADE)
@@ -76,6 +80,7 @@ class Catalogue:
             self._index.take(path, value)
         self._tree: Final = config.tree
         self._provided: Final = provided_in(config.tree.get(RECORD))
+        self.locale: Final = Locale.from_value(config.tree.get(LOCALE)) or Locale()
         self.is_from_files: Final = RECORD in config.tree
         self.is_complete: Final = self._provided is not None
         """True if it knows all values of the house, because ``kv apply`` has recorded the undeclared ones."""
@@ -95,6 +100,11 @@ class Catalogue:
     def commanded(self, path: Path, value: Any = None) -> Path:
         """Return the point that a command for a path is meant for: itself, or a part of a device."""
         return self._index.commanded(path, value)
+
+    def group(self, path: Path) -> Group | None:
+        """Return the group that no bus has at a path, if any of its members can be set."""
+        group = self._index.group(path)
+        return group if group is not None and group.points else None
 
     def place(self, point: Point) -> tuple[Path, Habits]:
         """Return the device with which a point shares the answer to who decides, and its habits as a part of it."""
@@ -196,6 +206,13 @@ class Catalogue:
         is_from_page = path.is_below(HELPERS) and not self.point(path).is_event  # release 0.5 noted no first value
         return is_from_page or "initial" in about
 
+    def is_helper(self, path: Path) -> bool:
+        """Return True for a state that no agent provides, also after it has been deleted."""
+        point = self.point(path)
+        if self._index.is_declared(path) or point.is_event or self.group(path):
+            return False
+        return path in self or path.is_below(HELPERS) or self.is_deleted(path)
+
     def exists(self, path: Path) -> bool:
         """Return True for a point, for the path that takes its commands, and for a listed value."""
         return path in self or path in self._commands or self.is_listed(path)
@@ -221,7 +238,10 @@ class Catalogue:
         return below
 
     def select(self, text: str) -> Selection:
-        """Resolve a pattern, or ``KIND in PLACE``, where PLACE is a path, a pattern or an area. Raises ValueError."""
+        """Resolve a pattern, or ``KIND in PLACE``. Raises ValueError.
+
+        KIND may also be a type of device. PLACE is a path, a pattern or an area.
+        """
         found = _KIND_IN_PLACE.fullmatch(text)
         pattern = Pattern(text if found is None else f"{found['place']}.#")
         points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
@@ -232,15 +252,42 @@ class Catalogue:
             points = [part.point for device in in_room for part in device.parts]
             points.sort(key=lambda point: point.path.key)
             pattern = pattern_of(points) if points else pattern
-        wanted = kind(found["kind"])
-        chosen = {point.path: point for point in points if point.kind is wanted or self._stands_for(point, wanted.name)}
+        word = found["kind"]
+        if not types_called(word):
+            kind(word)
+        chosen = {point.path: point for point in points if self._is_called(point, word)}
         devices = (device for device in in_room if any(part.path in chosen for part in device.parts))
         return Selection(pattern, tuple(chosen.values()), is_open=False, in_room=tuple(devices))
 
-    def _stands_for(self, point: Point, kind: str) -> bool:
-        """Return True for a switch that a person has declared to be a light or a fan."""
-        device = self._devices.owner(point.path) if point.kind_name == "switch" and kind in FUNCTIONS else None
-        return device is not None and device.type.name == kind and device.parts[0].path == point.path
+    def _is_called(self, point: Point, word: str) -> bool:
+        """Return True for a value of the kind `word`, and for the main part of a device of that type."""
+        if point.kind_name == word:
+            return True
+        device = self._devices.owner(point.path)
+        if device is None or device.type.name not in types_called(word):
+            return False
+        if word in kinds():  # a switch that a person has declared to be a light or a fan
+            return word in FUNCTIONS and point.kind_name == "switch" and device.parts[0].path == point.path
+        shown = shown_part(device)
+        return shown is not None and shown.path == point.path
+
+    def way_in_beside(self, text: str, point: Point) -> Device | None:
+        """Return the way into the house that a selected point would move, unless the selection asks for it.
+
+        It asks by its type, as in ``lock in home`` or ``home.gates.+``, or by lying within that one device.
+        """
+        device = self._devices.owner(point.path)
+        if device is None or point.kind_name in ("light", *_LAMP_PARTS):
+            return None
+        in_place = _KIND_IN_PLACE.fullmatch(text)
+        top = Pattern(text if in_place is None else f"{in_place['place']}.#").prefix
+        words = words_of(text if in_place is None else in_place["kind"]).split()
+        asked = {name for word in words for name in types_called(word)}
+        for moved in (device, *self._devices.members_of(device)):
+            sort = "lock" if "lock" in (moved.type.name, point.kind_name) else DOOR
+            if moved.is_entrance and sort not in asked and not Path(top).is_below(device.path):
+                return moved
+        return None
 
     def label(self, point: Point) -> str:
         """Name a point in a message: by its own name, its device's, or its path."""

@@ -26,6 +26,7 @@ from kvagents.rules.parsing.rule import (
     UNANSWERED,
     Aggregate,
     Found,
+    Rule,
 )
 from kvnode.core.path import Path
 from kvnode.data._times_of_day import time_text
@@ -34,6 +35,7 @@ from kvnode.data.device_model import Device
 from kvnode.data.device_model.lookup import commanded_part
 from kvnode.data.kinds import COUNTER
 from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
+from kvnode.data.points import Point
 
 _OWN_DOMAINS: Final = {
     "hour": Domain(unit="h"),
@@ -55,6 +57,12 @@ def as_list(given: Any) -> list[Any]:
     return given if isinstance(given, list) else [given]
 
 
+def _combined(how: str, points: Sequence[Point]) -> Aggregate:
+    paths = [point.path for point in points]
+    text = f"{how} of {', '.join(map(str, paths))}"
+    return Aggregate(how, pattern_of(points), frozenset(paths), domain=Domain.of(points[0]), text=text)
+
+
 class Names:
     """The scope of the rule at `path`. It collects the rule's `inputs`, and the `problems` that do not stop it."""
 
@@ -67,6 +75,8 @@ class Names:
         self.warnings: Final[list[Problem]] = []
         self.undeclared: Final[dict[Path, str]] = {}
         self.found: Final[set[Found]] = set()
+        self.left_out: Final[dict[str, None]] = {}
+        """A sentence for each value that a selection does not set."""
         self._mentioned: Final[set[str]] = set()
         self.answers: list[str | None] = []
         """The actions of the messages that have been read so far. A computed one is None."""
@@ -112,15 +122,26 @@ class Names:
             return replace(Domain.of(point), kind=None) if point.kind_name == WEEK else Domain.of(point)
         return what.domain if what.how in ("min", "max", "mean") else ANYTHING
 
+    def unit_of(self, key: str, expression: Expression) -> str | None:
+        """Return the unit of an expression that only names a temperature. Any other may be a difference."""
+        domain = self._domain_of(key, expression.text) if expression.used == {expression.text} else None
+        return domain.unit if domain is not None and domain.kind is not None else None
+
     def weeks(self) -> dict[Path, Domain]:
         """Return the weeks among the values that the rule reads."""
         paths = (one for one in (*self.inputs.values(), *self.when.values()) if isinstance(one, Path))
         return {path: self.domain(path) for path in paths if self.catalogue.point(path).kind_name == WEEK}
 
-    def helpers(self) -> tuple[Path, ...]:
-        """Return the helpers among the inputs that were made with a value."""
+    def helpers(self, rule: Rule) -> tuple[Path, ...]:
+        """Return the helpers that must have a value: those that were made with one, and those that ``if`` needs."""
+        condition = rule.only_if
+        tested = set() if condition is None or condition.is_tolerant else set(map(self.inputs.get, condition.used))
+        tested -= {*rule.when.values(), *(write.path for write in rule.writes)}
+        catalogue = self.catalogue
         paths = (path for path in self.inputs.values() if isinstance(path, Path))
-        return tuple(filter(self.catalogue.has_first_value, paths))
+        return tuple(
+            path for path in paths if catalogue.has_first_value(path) or (path in tested and catalogue.is_helper(path))
+        )
 
     def plain_values(self) -> tuple[Path, ...]:
         """Return the values that the rule reads and that no device provides, except for weeks."""
@@ -215,6 +236,8 @@ class Names:
         matches = self._in_room(name)
         if not matches:
             found = self._written_as(key, name)
+            if isinstance(found, Path) and (group := self.catalogue.group(found)):
+                return _combined(group.combines_by, group.points)
             return self._checked(key, name, found) if isinstance(found, Path) else found
         points = [match.part.point for match in matches]
         if len(points) == 1:
@@ -222,9 +245,7 @@ class Names:
         can_combine = all(match.device.type.name == "light" or match.part.point.command is None for match in matches)
         if not can_combine or any(Domain.of(point).type != "boolean" for point in points):
             raise self._ambiguous(key, name, matches)
-        paths = [point.path for point in points]
-        text = f"any of {', '.join(map(str, paths))}"
-        return Aggregate("any", pattern_of(points), frozenset(paths), domain=Domain.of(points[0]), text=text)
+        return _combined("any", points)
 
     def _written_as(self, key: str, name: str) -> Path | Aggregate:
         """Resolve a name through ``use``, or else as a child of ``in``. One with a dot is a full path."""
@@ -254,7 +275,10 @@ class Names:
 
     def reading(self, key: str, name: Any) -> Path:
         """Resolve a name to the one value that it stands for."""
-        return self._checked(key, str(name), self.target(key, name))
+        path = self.target(key, name)
+        if self.catalogue.group(path) and path not in self.catalogue:
+            self.report(key, f"{path} is a group without a value of its own: test it in while, if or becomes")
+        return self._checked(key, str(name), path)
 
     def target(self, key: str, name: Any) -> Path:
         """Resolve a name to a single path. Text with a dot is a full path."""
