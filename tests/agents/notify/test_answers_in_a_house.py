@@ -24,7 +24,7 @@ pytestmark = pytest.mark.integration
 HOUSE = """
 values:
   home.garage: {kind: open, initial: closed}
-  home.closed: {kind: count, initial: 0}
+  home.closed: {kind: count, initial: 0, adults: true}
 rules:
   garage:
     while: home.garage
@@ -69,6 +69,8 @@ def test_telegram_and_the_page(real_house: RealHouse):
             assert (
                 press(second, "Close", "Eva") == press(second, foreign["Close"], "Eva") == "This question has expired."
             )
+            house.kv("web", "invite", "ben", "--child")
+            assert press(second, own["Close"], "Ben") == "Only an adult can answer this question."
             assert press(second, own["Close"], "Eva") == "Close"
             assert press(first, foreign["Close"], "Tom") == "Eva has answered already."
             house.until("home.closed", 1)
@@ -89,7 +91,7 @@ def test_telegram_and_the_page(real_house: RealHouse):
 
             house.kv("notify", "send", "Dinner?", "--action", "Yes", "--action", "No")
             wait_for(lambda: len(telegram.messages) == 6, "the question from the command line")
-            assert press(telegram.messages[-1], buttons_of(telegram.messages[-1])["No"], "Tom") == "No"
+            assert press(telegram.messages[-1], buttons_of(telegram.messages[-1])["No"], "Ben") == "No"
             assert (telegram.conflicts, house.kv("--format", "jsonl", "errors", "list")) == (0, "")
         telegram.hang_up()
 

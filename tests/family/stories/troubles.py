@@ -56,6 +56,7 @@ def see_the_alarms(tab: Tab) -> None:
 def look_for_a_successor(tab: Tab) -> None:
     page = tab.page
     tile(tab, "freezer").get_by_role("link").tap()
+    expect(page.locator(".hero .reason")).to_be_hidden()
     button(page, "Replace").tap()
     page.get_by_label("New device").select_option(label="Coffee plug, Kitchen")
     tab.check("replace")

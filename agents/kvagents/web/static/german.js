@@ -25,6 +25,10 @@ export const GERMAN_REASONS = {
   "take this device out of {room}, where a rule looks for it": "dieses Gerät aus {room} nehmen, wo eine Regel es sucht",
   "rename {name}, which a rule finds by that name": "{name} umbenennen, denn eine Regel findet es an diesem Namen",
   "rename or move {name}, which safety rules may rely on": "{name} umbenennen oder verschieben, denn Sicherheitsregeln können davon abhängen",
+  "hold or release a device": "ein Gerät halten oder freigeben",
+  "change {name} while the rule {rule} is active": "{name} ändern, solange die Regel {rule} aktiv ist",
+  "{name} is not a name: use letters, digits, spaces and '-', with a letter or digit first": "{name} geht nicht als Name. Erlaubt sind Buchstaben, Ziffern, Leerzeichen und '-', am Anfang ein Buchstabe oder eine Ziffer",
+  "the name must not contain a dot": "der Name darf keinen Punkt enthalten",
   "change what {path} means": "ändern, was {path} bedeutet",
   "too many logins from this address; try again in a moment": "Zu viele Anmeldungen von dieser Adresse. Bitte gleich noch einmal versuchen",
   "kv web cannot reach its node": "kv web erreicht seinen Knoten nicht",
@@ -174,6 +178,7 @@ export const GERMAN = {
   "Open errors: {count}.": "Offene Fehler: {count}.", "Sign of life": "Lebenszeichen", "Info": "Hinweis", "Warning": "Warnung", "Error": "Fehler", "Critical": "Kritisch",
   "Resolved": "Behoben", "and {count} more; see kv errors list": "und {count} weitere; siehe kv errors list", "1 error": "1 Fehler", "{count} errors": "{count} Fehler",
   "{count} resolved": "{count} behoben", "{count} messages": "{count} Nachrichten", "The channel {name} works.": "Der Kanal {name} funktioniert.",
+  "Only an adult can answer this question.": "Diese Frage kann nur ein Erwachsener beantworten.",
   "This question has expired.": "Diese Frage ist abgelaufen.", "{name} has answered already.": "{name} hat schon geantwortet.",
 
   // Kinds and their states

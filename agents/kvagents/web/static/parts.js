@@ -428,3 +428,8 @@ function outline(times, values) {
  * @param {any} more
  */
 export const empty = (name, title, more) => html`<div class="empty">${icon(name)}<h2>${title}</h2>${more}</div>`;
+
+const PHONE = matchMedia("(max-width: 760px)");
+
+/** Text with paths and addresses, which a phone folds away. @param {unknown} content */
+export const technical = (content) => (PHONE.matches ? html`<details class="technical"><summary>${t("Details")}</summary>${content}</details>` : content);

@@ -8,7 +8,6 @@ import { drawQuestions, openQuestions } from "../questions.js";
 
 const LOOK_MS = 5000;
 const SHOWN = 50;
-const PHONE = matchMedia("(max-width: 760px)");
 /** The pages on which errors are mended. @type {Record<string, string>} */
 const PLACES = { value: "Open the device", rules: "Open the rule", agents: "Open its settings", nodes: "Show the computers", setup: "Open Set up" };
 
@@ -91,13 +90,10 @@ export default function inbox(kv) {
       <div>
         <h3>${values.headline(error)}</h3>
         ${explanation?.advice ? html`<p>${t(explanation.advice)}</p>` : nothing}
-        <details class="technical" ?open=${!PHONE.matches}>
-          <summary>${t("Details")}</summary>
-          ${explanation?.advice ? html`<p class="quiet small">${explanation.detail}</p>` : nothing}
+        ${parts.technical(html`${explanation?.advice ? html`<p class="quiet small">${explanation.detail}</p>` : nothing}
           <p class="quiet small">
             ${parts.agentLink(value.subsystem)}, ${values.plain(value.path)}, ${value.count === 1 ? t("once") : t("{count} times", value)}, ${values.ago(values.plain(value.last))}
-          </p>
-        </details>
+          </p>`)}
         ${known ? html`<p class="small">${known.author}: ${known.comment || t("acknowledged")}</p>` : nothing}
       </div>
       <div class="actions">${explanation ? mendingLink(explanation) : nothing}${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${value.message}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>

@@ -297,7 +297,7 @@ export default function value(kv) {
           <span class="dot ${state}"></span> ${t(QUALITIES[state])}${row?.time ? `, ${values.ago(row.time)}` : nothing}
           ${asked && what.source ? html`<span class="tag warn">${t("waiting for the device")}</span>` : nothing}
         </p>
-        ${what.source && reason ? html`<p class="quiet small reason">${reason}</p>` : nothing}
+        ${what.source && reason ? parts.technical(html`<p class="quiet small reason">${reason}</p>`) : nothing}
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
       ${large?.path === path || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device && large ? largeControl(device, large) : nothing}
