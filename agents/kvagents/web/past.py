@@ -85,8 +85,8 @@ async def totals(request: web.Request, visitor: Visitor) -> web.Response:
         raise Problem("bad_request", f"start must be within the last {MAX_DAYS} days")
     with suppress(NotFound):
         await visitor.kv.get(path)  # the node refuses this unless the user may read the path
-    found = await Past(visitor.kv).totals(path, start, now, "day", zone=_zone_of(request))
-    rows = [{"start": one.start, "value": one.value, "unit": one.unit, "covered": one.covered} for one in found]
+    days = await Past(visitor.kv).totals(path, start, now, "day", zone=_zone_of(request))
+    rows = [{"start": day.start, "value": day.value, "unit": day.unit, "covered": day.covered} for day in days]
     return answer({"rows": rows})
 
 

@@ -133,8 +133,8 @@ class Past:
         self, path: Path | str, start: datetime, end: datetime, by: By = "hour", *, zone: ZoneInfo | None = None
     ) -> list[Total]:
         """Return a counter's increase, or a power value's energy, per hour, day or month."""
-        (found,) = (await self.spans(path, start, end, by, zone=zone)).values()
-        return found.totals()
+        (spans,) = (await self.spans(path, start, end, by, zone=zone)).values()
+        return spans.totals()
 
     async def changes(self, patterns: Paths, start: datetime, end: datetime) -> AsyncGenerator[PastChange]:
         """Yield all writes to matching paths in time order.

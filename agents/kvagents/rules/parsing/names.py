@@ -145,7 +145,8 @@ class Names:
 
     def plain_values(self) -> tuple[Path, ...]:
         """Return the values that the rule reads and that no device provides, except for weeks."""
-        paths = dict.fromkeys(one for one in (*self.inputs.values(), *self.when.values()) if isinstance(one, Path))
+        sources = (*self.inputs.values(), *self.when.values())
+        paths = dict.fromkeys(source for source in sources if isinstance(source, Path))
         points = map(self.catalogue.point, paths)
         return tuple(point.path for point in points if point.source is None and point.kind_name != WEEK)
 
