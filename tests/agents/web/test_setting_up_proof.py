@@ -83,7 +83,7 @@ def test_a_house_is_set_up_without_a_terminal(real_house, chromium):
             tab.check("first-setup")
             enter_the_key(house, tab)
             connect_zigbee(house, tab)
-            port, login = re.fullmatch(r"https://[^/]+:(\d+)/(#login=eva:.+)", invite_a_phone(tab)).groups()
+            port, login = re.fullmatch(r"https://[^/]+:(\d+)/(#login=Eva:.+)", invite_a_phone(tab)).groups()
 
         with (
             house.up("--compact"),
