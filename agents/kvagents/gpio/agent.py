@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from typing import Any, ClassVar, Literal
+from typing import Any, ClassVar, Final, Literal
 
 import anyio
 
@@ -30,10 +30,12 @@ from kvagents.gpio.backends import open_chip
 from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
 from kvagents.gpio.config import OUTPUTS, Pin, read_pin
 from kvagents.gpio.sensing import count, press, read
-from kvagents.gpio.switching import Timed, write
+from kvagents.gpio.switching import Timed, define_level, write
 from kvnode.core.path import Path
 
 HINT = '{"chip": "pinctrl-rp1"}, and below it {"line": 17, "mode": "read", "dest": "home.door"}'
+LOOK_S: Final = 5.0
+"""The interval at which levels are read, besides their edges."""
 
 
 class Gpio(AgentKind[Pin]):
@@ -53,7 +55,8 @@ class Gpio(AgentKind[Pin]):
     schema: ClassVar[str | None] = "agent-gpio"
     devices: ClassVar[tuple[str, ...]] = ("gpio",)
 
-    def __init__(self) -> None:
+    def __init__(self, look_s: float = LOOK_S) -> None:
+        self._look_s = look_s
         self._totals = Totals()
 
     def plan(self, config: Config) -> Plan[Pin]:
@@ -95,18 +98,20 @@ class Gpio(AgentKind[Pin]):
             line = await find(chip, spec.line)
         with translating_errors(f"line {spec.line} of {spec.chip}", line.used_by):
             async with chip.request(line.number, spec.settings, "kvnode gpio") as requested:
+                if spec.mode == "write":
+                    await define_level(chip, line, requested, spec)
                 link.up()
                 await self._work(requested, spec, link)
 
     async def _work(self, line: GpioLine, spec: Pin, link: Link) -> None:
         if spec.mode == "read":
-            await read(line, spec, link)
+            await read(line, spec, link, self._look_s)
         elif spec.mode == "button":
             await press(line, spec, link)
         elif spec.mode == "count":
             await count(line, spec, link, self._totals)
         elif spec.mode == "write":
-            await write(line, spec, link)
+            await write(line, spec, link, self._look_s)
         else:
             await Timed(line, spec, link).run()
 
