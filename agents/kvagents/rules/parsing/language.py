@@ -105,6 +105,7 @@ class _Reader:
             weeks=self._names.weeks(),
             recent=self._names.recent,
             found=frozenset(self._names.found),
+            plain_values=self._names.plain_values(),
             left_out=tuple(self._names.left_out),
             problems=tuple(self._names.problems),
             warnings=tuple(self._names.warnings),

@@ -143,6 +143,13 @@ class Names:
             path for path in paths if catalogue.has_first_value(path) or (path in tested and catalogue.is_helper(path))
         )
 
+    def plain_values(self) -> tuple[Path, ...]:
+        """Return the values that the rule reads and that no device provides, except for weeks."""
+        sources = (*self.inputs.values(), *self.when.values())
+        paths = dict.fromkeys(source for source in sources if isinstance(source, Path))
+        points = map(self.catalogue.point, paths)
+        return tuple(point.path for point in points if point.source is None and point.kind_name != WEEK)
+
     def is_known(self, name: str) -> bool:
         """Return True if a name without dots is in ``use``, or is a declared point or a device of ``in``."""
         if name in self.use or self._in_room(name):

@@ -315,6 +315,8 @@ class Rule:
     found: frozenset[Found] = frozenset()
     helpers: tuple[Path, ...] = ()
     """Those of its inputs that no agent provides, and without which it cannot decide."""
+    plain_values: tuple[Path, ...] = ()
+    """Those of its inputs that no device provides, except for weeks."""
     left_out: tuple[str, ...] = ()
     """A sentence for each way into the house that its selections leave alone."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)

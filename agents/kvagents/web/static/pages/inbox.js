@@ -89,10 +89,11 @@ export default function inbox(kv) {
       <span class="dot ${value.severity}" role="img" aria-label=${t(value.severity)}></span>
       <div>
         <h3>${values.headline(error)}</h3>
-        ${explanation?.advice ? html`<p>${t(explanation.advice)}</p><p class="quiet small">${explanation.detail}</p>` : nothing}
-        <p class="quiet small">
-          ${parts.agentLink(value.subsystem)}, ${values.plain(value.path)}, ${value.count === 1 ? t("once") : t("{count} times", value)}, ${values.ago(values.plain(value.last))}
-        </p>
+        ${explanation?.advice ? html`<p>${t(explanation.advice)}</p>` : nothing}
+        ${parts.technical(html`${explanation?.advice ? html`<p class="quiet small">${explanation.detail}</p>` : nothing}
+          <p class="quiet small">
+            ${parts.agentLink(value.subsystem)}, ${values.plain(value.path)}, ${value.count === 1 ? t("once") : t("{count} times", value)}, ${values.ago(values.plain(value.last))}
+          </p>`)}
         ${known ? html`<p class="small">${known.author}: ${known.comment || t("acknowledged")}</p>` : nothing}
       </div>
       <div class="actions">${explanation ? mendingLink(explanation) : nothing}${known || !kv.may("write", error.path.replace("@.errors", "@.acknowledged")) ? nothing : html`<button aria-label="${t("Acknowledge")}: ${value.message}" @click=${() => acknowledge(error)}>${t("Acknowledge")}</button>`}</div>
