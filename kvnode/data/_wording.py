@@ -36,6 +36,8 @@ _OF_HOSTS: Final = ("node", "host", "house", "address")
 _SILENCE: Final = ("offline", "silent", "no_answer", "timeout", "unreachable", "gateway", "broker")
 _OF_GATEWAYS: Final = ("gateway", "broker")
 _LACKING: Final = ("unprovided", "input", "week", "no_time")
+_UNDONE: Final = ("missed", "not_moved")
+_STILL: Final = re.compile(r", and is still (\w+):")
 _PATH: Final = re.compile(r"(?<![\w./])\w+(?:\.[\w-]+)+")
 _GATEWAY: Final = re.compile(r"(Zigbee2MQTT|Z-Wave JS UI) is offline")
 _PYTHON: Final = (
@@ -61,11 +63,27 @@ class Headline(StrEnum):
     PERSON = "It is not known whether {name} is at home."
     RULE_LACKS = "The rule “{name}” cannot act without {other}."
     RULE = "The rule “{name}” does not work as it should."
+    STILL_OPEN = "{name} is still open."
+    STILL_CLOSED = "{name} is still closed."
+    STILL_ON = "{name} is still on."
+    STILL_OFF = "{name} is still off."
+    STILL_LOCKED = "{name} is still locked."
+    STILL_UNLOCKED = "{name} is still unlocked."
+    NOT_SET = "{name} has not been set."
     CHANNEL = "Messages to “{name}” may not arrive."
     HOST_DOWN = "There has been no contact with {name} since {time}."
     HOST = "The computer {name} needs attention."
 
 
+_LEFT_BEHIND: Final = {
+    "open": Headline.STILL_OPEN,
+    "closed": Headline.STILL_CLOSED,
+    "on": Headline.STILL_ON,
+    "off": Headline.STILL_OFF,
+    "locked": Headline.STILL_LOCKED,
+    "unlocked": Headline.STILL_UNLOCKED,
+}
+"""The headline for each state in which a device may have stayed, against a rule."""
 _CHECK_DEVICE: Final = "Check its power or battery, and its connection."
 _CHECK_GATEWAY: Final = "Check that the gateway has power and is running."
 ADVICE: Final = {
@@ -79,6 +97,7 @@ ADVICE: Final = {
     Headline.PERSON: "Check the phone and its app.",
     Headline.RULE_LACKS: "Bring that back, or edit the rule.",
     Headline.RULE: "Open the rule and check it.",
+    **dict.fromkeys((*_LEFT_BEHIND.values(), Headline.NOT_SET), "A rule could not act in time. Set it yourself."),
     Headline.CHANNEL: "Send a test message under Set up.",
     Headline.HOST_DOWN: "Check the computer's power and network cable.",
     Headline.HOST: "Run kv doctor there.",
@@ -203,6 +222,10 @@ class Wording:
         rule = record.path.parent if is_at_attribute and len(record.path) > 4 else record.path
         names = {"name": entry_name(rule)}
         subject = str(Path(rule[2:]))
+        if record.code in _UNDONE and " was not set to " in record.message and (output := _value_in(record.message)):
+            still = _STILL.search(record.message)
+            headline = _LEFT_BEHIND.get(still[1] if still else "", Headline.NOT_SET)
+            return Explanation(headline, {"name": self.name_of(output)}, "value", str(output))
         if record.code in _LACKING and (lacking := _value_in(record.message)):
             return Explanation(Headline.RULE_LACKS, names | {"other": self.name_of(lacking)}, "rules", subject)
         return Explanation(Headline.RULE, names, "rules", subject)

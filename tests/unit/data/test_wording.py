@@ -56,6 +56,16 @@ def explained(error: ErrorRecord, now: datetime = NOW) -> tuple[str, str]:
             "The rule “Alarm” cannot act without On.",
             "rules/house.alarm",
         ),
+        (
+            record("rules.house.off", "missed", "home.a was not set to false for off, and is still on: it is offline"),
+            "Freezer (Cellar) is still on. A rule could not",
+            "value/home.a",
+        ),
+        (
+            record("rules.house.cold", "missed", "home.a was not set to -18 for cold, and is still 4: it is offline"),
+            "Freezer (Cellar) has not been set.",
+            "value/home.a",
+        ),
         (record("node.attic", "host_down", "shed is down or cut off"), "There has been no contact with shed", "nodes/"),
         (record("notify.house.phone", "unreachable"), "Messages to “Phone”", "setup/"),
     ],

@@ -215,6 +215,6 @@ async def opened_database(database: FilePath, *, save: bool = False) -> AsyncIte
                     process.terminate()
                 await process.aclose()
         if save:
-            if process.returncode != 0:
+            if await process.wait() != 0:
                 raise ClientError(f"mosquitto could not save its messages; {database} is unchanged")
             rewrite(database, copy.read_bytes(), keep_mode=True)
