@@ -29,20 +29,26 @@ from kvagents.notify.access import Access
 from kvagents.notify.agent import Notify
 from kvagents.notify.config import Webhook
 from kvagents.notify.outbox import Outbox
-from kvagents.rules.engine.state import PendingSteps, State, Want
+from kvagents.rules.engine.state import Debt, PendingSteps, Stage, State, Want
 from kvagents.web.remembered import Remembered
+from kvnode.cli.agent_keys import waiting_keys
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
+from kvnode.data._effects import Effect, effects_in
 from kvnode.data._health import HostHealth
 from kvnode.data._lead import CHOSEN, PREFERRED
+from kvnode.data._locale import Locale
 from kvnode.data.applied import hashes_in
 from kvnode.data.device_model import find_devices
 from kvnode.data.holds import ENDED, Decision, Intent, Mark, SafetyHold
 from kvnode.data.hosts import Standing
+from kvnode.data.outcomes import Last
 from kvnode.data.points import Points
+from kvnode.data.quality import AgentStatus
 from kvnode.data.sources import PartOf, Quality, Source
 from kvnode.data.text.value_text import parse_json
+from kvnode.security.rights import rights_of
 from kvnode.testing.processes import NodeProcess
 from kvnode.testing.served import served_client
 from tests.agents.rules.house import House
@@ -364,3 +370,43 @@ async def test_an_unchanged_option_does_not_undo_an_edit() -> None:
             await kv.set(path, value)
         await apply_options(kv, root, {"server": "old"})
         assert (await kv.get(root)).value == {"server": "edited"}
+
+
+def test_what_a_rule_owes_and_what_an_agent_only_remembers() -> None:
+    values = values_in("owed.jsonl")
+    state = State.from_value(values[P("@.rules.house.night")])
+    assert state.owed == {
+        P("home.gate.position"): Debt(0, at("12:00"), at("12:02"), 600, Stage.OPEN, at("12:03"), "it is offline"),
+        P("home.pump"): Debt(False, at("11:00"), at("11:00"), 0, Stage.SETTLED),
+    }
+    assert state.interrupted == PendingSteps("do", (1200,), at("12:20"))
+    assert state.shut == {P("home.garage.position")}
+    assert (state.undecided, state.unseen) == ({"while": at("11:58")}, {"while": 90})
+    assert state.value() == values[P("@.rules.house.night")]
+
+    status = AgentStatus.from_value(values[P("@.status.agent.mqtt.house")])
+    since = {
+        entry: status.remembered_since(Source("mqtt/house", P(f"agent.mqtt.house.{entry}")))
+        for entry in ("gate.contact", "lux", "lux.other")
+    }
+    assert since == {"gate.contact": at("11:59"), "lux": at("11:50"), "lux.other": None}
+    assert Last.from_record(values[P("@.commands.mqtt.house.home.gate.position.set")]).result.is_unsent
+
+
+def test_the_locale_a_childs_limits_and_the_effects_of_a_scene() -> None:
+    values = values_in("household.jsonl")
+    assert Locale.from_value(values[P("@.locale")]) == Locale("de", "DE")
+    effects = effects_in(values[P("@.status.agent.rules.house")]["effects"])
+    assert effects == [Effect("rules/house.leave", "home.scenes.leave", (("home.gate.position", 100),), on=True)]
+    trust = SimpleNamespace(value=lambda kind, name: values.get(Path((kind, name))))
+    rights = rights_of(trust, "small")
+    assert (rights.is_child, rights.opens_entrances) == (True, False)
+
+
+@pytest.mark.anyio
+async def test_a_key_that_waits_for_an_admin() -> None:
+    ((path, key),) = values_in("newcomer.jsonl").items()
+    trust = SimpleNamespace(value=lambda *_: {})
+    async with served_client() as (_, kv):
+        await kv.set(path.parent / (kv.node,), key)
+        assert await waiting_keys(kv, trust, "gpio", "house") == {kv.node: bytes(range(32))}
