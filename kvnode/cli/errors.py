@@ -52,6 +52,7 @@ _CODES: Final = {
     "timeout": Exit.UNREACHABLE,
     "stopping": Exit.UNREACHABLE,
     "overloaded": Exit.UNREACHABLE,
+    "behind": Exit.UNREACHABLE,
     "closed": Exit.UNREACHABLE,
     "protocol_error": Exit.UNREACHABLE,
     "ack_timeout": Exit.ACK_TIMEOUT,

@@ -106,6 +106,7 @@ def _trusted(node: str, path: Path) -> Reading | None:
         reading = get(path)
         if source is None and path[:1] != ("@",):  # any row raises MsgspecError: the path may stand for a device
             _ask(connection, Tree(next(numbers), SOURCES / path, None, 2, 1, keys=True), Done)
+            _ask(connection, Tree(next(numbers), path, None, 1, 1, after=path.key, keys=True), Done)  # or a counter
     status = None if reported is None else AgentStatus.from_value(reported.value)
     if reading is None or reading.expired or (status is not None and status.down is None):
         return None  # the last is an agent of release 0.2, whose error records count too

@@ -10,6 +10,7 @@ from kvnode.core.path import Path
 from kvnode.data.system.prompts import confirm
 from kvnode.data.text.plural import counted
 
+from .counter_hints import is_share, warn_of_partial_reset
 from .errors import CliError, Exit, complain, usage
 from .progress import Progress
 from .render import Output
@@ -35,16 +36,19 @@ async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, 
     total = None
     if not sure:
         async with link.client.tree(path, keys=True) as rows:
-            total = sum([len(paths) async for paths in _batches(link.each(rows), path)])
+            total = sum([len(readings) async for readings in _batches(link.each(rows), path)])
         if not total:
             raise _nothing_at(path)
         _ask(path, total)
     deleted = batches = 0
     last: Path | None = None
+    has_counter = False
     try:
         async with link.client.tree(path, keys=True) as rows:
             with Progress(total) as progress:
-                async for paths in _batches(link.each(rows), path):
+                async for readings in _batches(link.each(rows), path):
+                    paths = [reading.path for reading in readings]
+                    has_counter = has_counter or any(map(is_share, readings))
                     with link.limit(extra_s=WRITE_GRACE_S):
                         await link.client.batch([Del(below) for below in paths], ack=ack, timeout=link.timeout_s)
                     deleted += len(paths)
@@ -57,24 +61,26 @@ async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, 
         raise
     if not deleted:
         raise _nothing_at(path)
+    if has_counter:
+        await warn_of_partial_reset(link)
     row = {"path": str(path), "deleted": deleted, "batches": batches}
     out.one(row, lambda: f"{counted(deleted, 'value')} at and below {path} deleted")
 
 
-async def _batches(rows: AsyncIterator[Reading], top: Path) -> AsyncIterator[list[Path]]:
-    """Group the paths into batches. If `top` is the root, the system tree is excluded."""
-    paths: list[Path] = []
+async def _batches(rows: AsyncIterator[Reading], top: Path) -> AsyncIterator[list[Reading]]:
+    """Group the readings into batches. If `top` is the root, the system tree is excluded."""
+    readings: list[Reading] = []
     size = 0
     async for reading in rows:
         if top or reading.path[0] != _SYSTEM:
-            paths.append(reading.path)
+            readings.append(reading)
             size += len(reading.path.key)
-        if len(paths) >= BATCH_PATHS or size >= BATCH_BYTES:
-            yield paths
-            paths = []
+        if len(readings) >= BATCH_PATHS or size >= BATCH_BYTES:
+            yield readings
+            readings = []
             size = 0
-    if paths:
-        yield paths
+    if readings:
+        yield readings
 
 
 def _nothing_at(path: Path) -> CliError:

@@ -16,10 +16,11 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest, wire_level
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
+from kvnode.data._counters import run_name
 from kvnode.data.outcomes import Result
 
+from . import counters, updates
 from . import holds as holding
-from . import updates
 from .arguments import (
     Expect,
     Patterns,
@@ -37,6 +38,7 @@ from .changes import ChangesStream
 from .children import Child, children
 from .errors import KvError, NotFound
 from .follow import FollowStream
+from .guarded_watch import GuardedWatch
 from .history import History
 from .holds import Hold
 from .inspection import Inspection
@@ -85,6 +87,12 @@ class Client:
     def node(self) -> str:
         """The name of the connected node; empty while disconnected."""
         return self._session.node.name if self._session.node else ""
+
+    @property
+    def _run(self) -> str:
+        """The name of the connected node's run; empty while disconnected."""
+        hello = self._session.node
+        return run_name(hello.name, hello.session) if hello else ""
 
     @property
     def user(self) -> str | None:
@@ -164,14 +172,19 @@ class Client:
         latest: bool = False,
         keys: bool = False,
         wait_s: float = RESUME_WAIT_S,
+        unknown_as_deleted: bool = True,
     ) -> WatchStream:
         """Stream a :class:`Change` for each entry of :meth:`tree`, then :class:`Uptodate`, then every change.
 
         A reader that falls too far behind gets a :class:`Gap`. With `latest`, it gets only the newest value of each
         path instead. After a reconnect, the node has `wait_s` seconds to catch up with what the watch has already seen;
-        otherwise there is a Gap.
+        otherwise there is a Gap. Paths that the node never got then read as deleted, or without `unknown_as_deleted`
+        are left out.
         """
-        return WatchStream(self._session, scope_of(path, pattern, depth), latest=latest, keys=keys, wait_s=wait_s)
+        scope = scope_of(path, pattern, depth)
+        if unknown_as_deleted:
+            return WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s)
+        return GuardedWatch(self._session, scope, strict=False, latest=latest, keys=keys, wait_s=wait_s)
 
     def follow(
         self,
@@ -301,13 +314,16 @@ class Client:
         request = p.Batch(self._session.next_id(), ops, "memory", timeout_ms, lazy=True, quiet=True)
         return PostedBatch(self._session, request, ended)
 
+    async def _put_in_run(self, run: str, put: Put, ack: str, timeout_s: float, author: str | None) -> Written:
+        return (await self._write([op_of(put)], ack, timeout_s, author, again=False, run=run))[0]
+
     async def _write(
-        self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool
+        self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool, run: str = ""
     ) -> list[Written]:
         timeout_ms = max(int(timeout_s * 1000), 0)
         level, lazy = wire_level(ack)
         request = p.Batch(self._session.next_id(), tuple(ops), level, timeout_ms, author, lazy)
-        answer = await self._session.call(request, timeout_s, again=again)
+        answer = await self._session.call(request, timeout_s, again=again, run=run)
         if not isinstance(answer, p.Wrote) or len(answer.writes) != len(ops):
             raise unexpected(answer)
         return written_of(answer)
@@ -343,15 +359,15 @@ class Client:
         timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the node needs to know it
         author: str | None = None,
     ) -> float:
-        """Add to a counter, and return its total. Each node has an entry of its own below `path`, so additions on both
-        sides of a cut all count. Raises the errors of :meth:`update`.
+        """Add to a counter, and return its total. Each run of a node has an entry of its own below `path`, so
+        additions all count, across cuts, crashes and restores. Raises the errors of :meth:`update`.
         """
-        total, _ = await updates.increment(self, path_of(path), amount, ack, timeout, author)
+        total, _ = await counters.increment(self, path_of(path), amount, ack, timeout, author)
         return total
 
     async def counter(self, path: Path | str) -> float:
         """Read the total of a counter, which is 0 until the first :meth:`increment`."""
-        return updates.total_of(await updates.counter_shares(self, path_of(path)))
+        return counters.total_of(await counters.counter_shares(self, path_of(path)))
 
     def lock(
         self, path: Path | str, *, ttl: float = TTL_S, wait: float | None = None
@@ -374,13 +390,20 @@ class Client:
         latest: bool = False,
         keys: bool = False,
         wait_s: float = RESUME_WAIT_S,
+        allow_older: bool = False,
     ) -> SavedWatch:
         """Like :meth:`watch`, but start with only the paths that have changed or gone since the last run with this
         state `file`, on any node. A change counts as handled when you ask for the next item, or leave the block without
         an exception; otherwise the next run reports its path again. Raises Refused (``bad_state``).
+
+        The watch never goes back. A node that lacks what it has seen gets `wait_s` seconds to catch up; then the watch
+        raises Unavailable (``behind``). With `allow_older`, it yields a :class:`Gap` and follows that node instead.
         """
-        stream = self.watch(path, pattern, depth, latest=latest, keys=keys, wait_s=wait_s)
-        return SavedWatch(stream, scope_of(path, pattern, depth), file)
+        scope = scope_of(path, pattern, depth)
+        if allow_older:
+            return SavedWatch(WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s), scope, file)
+        stream = GuardedWatch(self._session, scope, strict=True, latest=latest, keys=keys, wait_s=wait_s)
+        return SavedWatch(stream, scope, file)
 
     # -- points ----------------------------------------------------------------------------------------------
 

@@ -19,7 +19,8 @@ class Call(msgspec.Struct, eq=False):
 
     `limit` is its deadline on the event loop's clock, and `ended` completes when the call does. A `read` changes
     nothing. `again` means that the call is safe to resend, and `resent` that a connection broke while it was in flight.
-    `suspended_s` is how long the machine had been suspended when the call began.
+    `suspended_s` is how long the machine had been suspended when the call began. A call with a `run` is sent to
+    no other run of a node.
     """
 
     request: AnyRequest
@@ -34,6 +35,7 @@ class Call(msgspec.Struct, eq=False):
     refusal: p.Fail | None = None
     error: KvError | None = None
     suspended_s: float = 0.0
+    run: str = ""
 
     @property
     def id(self) -> int:

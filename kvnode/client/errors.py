@@ -10,6 +10,7 @@ StoreUnavailable    ``store_unavailable``  the node's disk is failing; `dots` ar
 Unavailable         ``unavailable``      no node could be reached, or it went away; see `outcome`
 Unavailable         ``timeout``          the node did not answer in time; see `outcome`
 Unavailable         ``stopping``, ``overloaded``  the node cannot accept the call now; nothing was done
+Unavailable         ``behind``           the node lacks changes that a resumed watch has already seen
 LockLost            ``lock_lost``        a lock was lost before its block had ended
 Closed              ``closed``           the client, or the stream, was closed here
 ProtocolError       ``protocol_error``   the other side is not a node, or speaks another version
@@ -109,6 +110,7 @@ _CLASSES: Final[Mapping[str, type[KvError]]] = {
     "timeout": Unavailable,
     "stopping": Unavailable,
     "overloaded": Unavailable,
+    "behind": Unavailable,
     "lock_lost": LockLost,
     "closed": Closed,
     "protocol_error": ProtocolError,

@@ -11,7 +11,7 @@ Every row is compared with the delivered state, so a resent row never produces a
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from kvnode.codec.client import known_of, ranges_of, reading_print
@@ -80,9 +80,15 @@ class WatchState:
             self._fold()
         return ranges_of(self._context)
 
-    def start_after(self, context: Ranges) -> None:
-        """Make the first snapshot wait until the node knows this context."""
+    def start_after(self, context: Ranges, dots: Iterable[tuple[str, int]] = ()) -> None:
+        """Make the first snapshot wait until the node knows this context, and these dots."""
         self._context = known_of(context)
+        self._delivered += dots
+
+    @property
+    def live_dots(self) -> Mapping[bytes, Dots]:
+        """The live dots that were last delivered, by key."""
+        return self._dots
 
     def fingerprint(self) -> int:
         """Return the XOR over all entries of :func:`kvnode.codec.client.reading_print`."""

@@ -1,25 +1,28 @@
 """A watch that resumes after its program has ended, on any node.
 
 The node first catches up with what the last run has seen, and then sends a snapshot. Entries whose version is in the
-state file are dropped from it, and paths that only the file has are reported as deleted.
+state file are dropped from it, and paths that only the file has are reported as deleted. A node that
+is behind fails the watch instead (see :mod:`.guarded_watch`).
 
-A change counts as handled when the reader asks for the next item. Until then the file lists its path without a version.
+A change counts as handled when the reader asks for the next item. Until then the file marks its path as unhandled.
 So after a crash the path is reported again, even if it was new and has been deleted since.
 """
 
 from __future__ import annotations
 
 import os
+from itertools import chain
 from typing import Final, Self
 
 from kvnode.codec.client_messages import Ranges
 from kvnode.core.path import Path
 
+from .guarded_watch import GuardedWatch
 from .items import Change, Uptodate, gone
-from .resume import Item
+from .resume import Dots, Item
 from .streams import Scope, WatchStream
 
-_UNHANDLED: Final = ""
+_UNHANDLED: Final = "unhandled"
 
 
 class SavedWatch:
@@ -43,7 +46,10 @@ class SavedWatch:
         try:
             self._unvisited = self._file.versions()
             self._context = self._file.context()
-            self._stream.state.start_after(self._context)
+            seen = {key: _dots_in(version) for key, version in self._unvisited.items()}
+            self._stream.state.start_after(self._context, chain.from_iterable(seen.values()))
+            if isinstance(self._stream, GuardedWatch):
+                self._stream.seen_earlier = seen
             await self._stream.__aenter__()
         except BaseException:
             self._file.close()
@@ -78,7 +84,7 @@ class SavedWatch:
             self._file.save_context(context)
             self._context = context
         if isinstance(item, Change):
-            self._file.save_version(item.path.key, _UNHANDLED)
+            self._file.save_version(item.path.key, " ".join([_UNHANDLED, *map(str, item.dots)]))
             self._delivered = item
         return item
 
@@ -114,6 +120,11 @@ def _version_of(change: Change) -> str | None:
     if change.own is not None:
         words.append("merged")
     return " ".join(words)
+
+
+def _dots_in(version: str) -> Dots:
+    dots = [word.rpartition(":") for word in version.split() if ":" in word]
+    return tuple((incarnation, int(tick)) for incarnation, _, tick in dots)
 
 
 def _text_of(scope: Scope) -> str:

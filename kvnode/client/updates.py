@@ -1,8 +1,4 @@
-"""Changes of a value by compare-and-set, and counters that merge.
-
-A counter has one entry for each node, ``PATH.NODE``. Only the clients of that node change it, and there compare-and-set
-is atomic. So additions on both sides of a cut never conflict, and the reader sums the entries.
-"""
+"""Changes of a value by compare-and-set."""
 
 from __future__ import annotations
 
@@ -10,16 +6,21 @@ import math
 import random
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
-from decimal import Decimal
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 
 from kvnode.core.path import Path
+from kvnode.data._counters import decimal_sum, is_number
 
 from .entries import NodeEntries, reading_or_none
-from .errors import CasFailed, refused, unavailable
+from .errors import CasFailed, refused
 from .items import ABSENT, Absent, Put, Reading, Written
+
+if not TYPE_CHECKING:
+    from kvnode.moved import names_of
+
+    __getattr__ = names_of("kvnode.client.counters")  # counters used to live here
 
 MAX_PAUSE_S: Final = 0.02
 """The longest pause between attempts. Pauses are random, so that competing writers fall out of step."""
@@ -71,51 +72,9 @@ def plus(path: Path, value: Any, amount: float) -> float:
     """Add to the number at `path`, in decimal, so that 0.1 + 0.2 is 0.3. Raises Refused."""
     if value is ABSENT:
         value = 0
-    if type(value) not in (int, float):
+    if not is_number(value):
         raise refused("unsuitable", f"the value at {path} is not a number")
-    if isinstance(value, int) and isinstance(amount, int):
-        return value + amount
-    total = float(Decimal(str(value)) + Decimal(str(amount)))
-    if not math.isfinite(total):
+    total = decimal_sum(value, amount)
+    if isinstance(total, float) and not math.isfinite(total):
         raise refused("unsuitable", f"the sum at {path} would be {total}")
     return total
-
-
-async def counter_shares(client: NodeEntries, path: Path) -> dict[Path, Any]:
-    """Read the entries of a counter. A number at `path` itself counts too, so a plain number can become a counter."""
-    shares = {}
-    async with client.tree(path, depth=1) as readings:
-        async for reading in readings:
-            check_settled(reading)
-            shares[reading.path] = reading.value
-    return shares
-
-
-def total_of(shares: Mapping[Path, Any]) -> float:
-    """Sum the entries of a counter. Raises Refused."""
-    total: float = 0
-    for path, share in shares.items():
-        total = plus(path, share, total)
-    return total
-
-
-async def increment(
-    client: NodeEntries, path: Path, amount: float, ack: str, timeout_s: float, author: str | None = None
-) -> tuple[float, Written]:
-    """Add to this node's entry of a counter, and return the new total.
-
-    The other entries are read first, so that nothing can fail once the addition is made.
-    """
-    shares = await counter_shares(client, path)
-    node = client.node
-    own = path / (node,)
-    shares.pop(own, None)
-    others = total_of(shares)
-
-    def add(share: Any) -> float:
-        if not node or client.node != node:
-            raise unavailable("the connection to the node broke; nothing was added")
-        return plus(own, share, amount)
-
-    share, written = await update(client, own, add, ack, timeout_s, author)
-    return plus(own, share, others), written

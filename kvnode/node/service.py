@@ -44,6 +44,7 @@ from kvnode.node.peers.discovery import is_wildcard, own_addresses
 from kvnode.node.peers.manager import Peers
 from kvnode.node.peers.mdns import announced, keep_announced, machine_hosts
 from kvnode.node.upkeep.clock_watch import CLOCK, ClockWatch
+from kvnode.node.upkeep.counters import fold_counters
 from kvnode.node.upkeep.error_records import Troubles
 from kvnode.node.upkeep.history_sweep import keep_swept
 from kvnode.node.upkeep.leases import keep_leases
@@ -177,6 +178,7 @@ class Node:
             if not self.config.view:
                 tasks.start_soon(keep_partitions, self.driver, self._clock)
                 tasks.start_soon(Candidate(self.driver, self._surroundings, self.peers, self.clients).run)
+            tasks.start_soon(fold_counters, self.driver)
             tasks.start_soon(self._remind)
             if restart is not None:
                 tasks.start_soon(Upgrader(self.driver, restart, durable=self.config.data_dir is not None).run)

@@ -8,6 +8,8 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.counter_hints import counter_advice
+from kvnode.cli.errors import complain
 from kvnode.cli.rows import NUMBER, ack_option, path_argument
 from kvnode.cli.session import CommandSession
 from kvnode.cli.writing import write_limit
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
 @command("add", examples=("kv add home.attic.target -0.5", "kv add home.door.openings 1 --counter"))
 @path_argument
 @click.argument("amount", metavar="N", type=NUMBER)
-@click.option("--counter", is_flag=True, help="Add to this node's own entry below PATH, and print the total of all.")
+@click.option("--counter", is_flag=True, help="Add to the counter at PATH, and print its total.")
 @ack_option
 async def add(console: Console, path: Path, amount: float, counter: bool, ack: str) -> None:
     """Add N to the number at PATH, and print the sum. A missing value counts as 0.
@@ -28,11 +30,13 @@ async def add(console: Console, path: Path, amount: float, counter: bool, ack: s
     Additions on one node are atomic: none is lost. Concurrent additions on different nodes become a conflict. With
     --counter they all count, even across a cut; kv get --counter reads the total. A lease keeps its remaining time.
     """
+    from kvnode.client.counters import increment
     from kvnode.client.rows import written_row
-    from kvnode.client.updates import increment
 
     out = console.output()
     async with console.session() as link:
+        if not counter and (advice := await counter_advice(link, path)):
+            complain(advice)
         with write_limit(link, out, path):
             if counter:
                 total, written = await increment(link.client, path, amount, ack, link.timeout_s)

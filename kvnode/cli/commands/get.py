@@ -9,6 +9,7 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.counter_hints import counter_advice
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.hints import existing
 from kvnode.cli.render import Output, full_value, short_value
@@ -17,6 +18,7 @@ from kvnode.cli.session import CommandSession
 from kvnode.cli.template import FIELDS, template_option, values_output
 from kvnode.cli.value_files import write_value
 from kvnode.core.path import Path
+from kvnode.data._counters import is_number
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 
@@ -93,6 +95,8 @@ async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | No
                 raise
             why = points.judge(path, None, datetime.now(UTC)).reason
             raise CliError(f"no value at {path}: {why}", Exit.NOT_FOUND) from None
+    if is_number(reading.value) and path not in points.sources and (advice := await counter_advice(link, path)):
+        complain(advice)
     verdict = points.judge(path, reading, datetime.now(UTC))
     if reading.expired:
         complain(f"{path} is stale: {lease_text(reading, datetime.now(UTC))}")
@@ -102,7 +106,7 @@ async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | No
 
 
 async def _counter(link: CommandSession, out: Output, path: Path) -> None:
-    from kvnode.client.updates import counter_shares, total_of
+    from kvnode.client.counters import counter_shares, total_of
 
     with link.limit():
         shares = await counter_shares(link.client, path)

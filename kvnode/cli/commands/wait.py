@@ -47,41 +47,60 @@ async def wait(
     Without --timeout the command waits forever, even for a node that has not started yet. When the time is up, the exit
     code is 1, or 3 if the node is unreachable. A stale value does not count.
 
-    With --current and no PATH, wait until the node has caught up with the peers that it can reach.
+    With --current and no PATH, wait until the node has tried every member, and caught up with those that it can reach.
+    If it has reached none, there is a warning, and --format json prints "alone": true. --absent also waits for this.
     """
     from kvnode.client import ABSENT
 
     if current:
         if path is not None or absent or equals is not None:
             raise usage("--current takes no PATH, --equals or --absent")
-        await _keep_trying(console, _until_current, "the node to catch up")
+        _report_reach(console, await _keep_trying(console, _until_current, "the node to catch up"))
         return
     if path is None:
         raise usage("give a PATH, or --current")
     if absent and equals is not None:
         raise usage("--equals and --absent cannot be combined")
+    if absent:
+        await _keep_trying(console, partial(_until_absent, path=path), f"{path} to be deleted")
+        return
     if equals is None:
-        goal = "be deleted" if absent else "have a value"
-        value = await _wait(console, path, lambda found: (found is ABSENT) == absent, goal)
+        value = await _wait(console, path, lambda found: found is not ABSENT, "have a value")
     else:
         wanted = await value_of(equals, as_text)
         value = await _wait(console, path, lambda found: _equal(found, wanted), f"be {short_value(wanted)}")
     out = console.output()
-    if not absent:
-        out.one(to_data(value), lambda: full_value(value, terminal=out.terminal))
+    out.one(to_data(value), lambda: full_value(value, terminal=out.terminal))
 
 
 async def _wait(console: Console, path: Path, accepts: Callable[[Any], bool], goal: str) -> Any:
     return await _keep_trying(console, partial(first_accepted, path=path, accepts=accepts), f"{path} to {goal}")
 
 
-async def _until_current(client: Client) -> None:
+async def _until_absent(client: Client, path: Path) -> None:
+    from kvnode.client import ABSENT
+
+    if client.behind != 0:  # a value that has yet to arrive is not absent
+        await _until_current(client)
+    await first_accepted(client, path, lambda found: found is ABSENT)
+
+
+def _report_reach(console: Console, status: dict[str, Any]) -> None:
+    reach = {name: status.get(name) for name in ("alone", "members_away")}
+    if reach["alone"] and (reach["members_away"] or status.get("peers")):
+        complain("the node has reached no peer, so its values may be old")
+    out = console.output()
+    if not out.human:
+        out.one(reach, str)
+
+
+async def _until_current(client: Client) -> dict[str, Any]:
     with Progress() as progress:
         while True:
             status = await client.status()
             behind = status.get("behind", 0)
             if behind == 0 and status.get("current", True):
-                return
+                return status
             progress.show(catching_up(behind or None))
             await anyio.sleep(RETRY_S)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -54,6 +56,9 @@ _COLUMNS: Final = ("path", "value", "node", "tick", "time", "author", "deleted",
 @click.option("--count", type=click.IntRange(min=1), metavar="N", help="Exit after N changes following the snapshot.")
 @click.option("--initial", is_flag=True, help="Also run COMMAND for the values that exist at the start.")
 @click.option("--state", metavar="FILE", help="Start with only what has changed since the last run with this file.")
+@click.option(
+    "--allow-older", is_flag=True, help="Follow a node that lacks what was seen; missing paths read as deleted."
+)
 @template_option
 async def watch(
     console: Console,
@@ -68,6 +73,7 @@ async def watch(
     initial: bool,
     state: str | None,
     template: str | None,
+    allow_older: bool = False,
 ) -> None:
     """Print the values at and below PATH (default: all), a marker, then every change.
 
@@ -81,9 +87,11 @@ async def watch(
     and continues.
 
     With --state, the watch resumes on any node: it reports the net change of each path, including deletes, at least
-    once. A change for which COMMAND has failed is reported again by the next run.
+    once. A change for which COMMAND has failed is reported again by the next run. It never goes back: a node that
+    lacks what it has seen gets --timeout (default here: 10 s) to catch up, and then the exit code is 3.
     """
     from kvnode.client import Gap, SavedWatch
+    from kvnode.client.streams import RESUME_WAIT_S
 
     if program and program != click.get_current_context().meta[AFTER_DASHES]:
         raise usage(f"unexpected argument {program[0]!r}; to run a command, write kv watch PATH -- COMMAND")
@@ -95,8 +103,12 @@ async def watch(
     end = _End(snapshot, count)
 
     def open_watch(client: Client) -> WatchStream | SavedWatch:
-        start = client.watch if state is None else partial(client.resume_watch, state)
-        return start(path, pattern=pattern, depth=depth, latest=latest, keys=keys)
+        wait_s = console.timeout_s if console.timeout_given else RESUME_WAIT_S
+        if state is None:
+            start = partial(client.watch, unknown_as_deleted=allow_older)
+            return start(path, pattern, depth, latest=latest, keys=keys, wait_s=wait_s)
+        resume = partial(client.resume_watch, state, allow_older=allow_older)
+        return resume(path, pattern, depth, latest=latest, keys=keys, wait_s=wait_s)
 
     async def follow() -> None:
         async with while_read(), console.session() as link, open_watch(link.client) as changes:
@@ -117,9 +129,23 @@ async def watch(
                     return
         raise CliError("the node closed the watch", Exit.UNREACHABLE)
 
-    await (follow() if handler is None else in_order(follow))
+    with _advice_if_behind():
+        await (follow() if handler is None else in_order(follow))
     if handler is not None and handler.failures:
         raise CliError(f"{program[0]} failed {counted(handler.failures, 'time')}")
+
+
+@contextmanager
+def _advice_if_behind() -> Iterator[None]:
+    from kvnode.client import Unavailable
+
+    try:
+        yield
+    except Unavailable as error:
+        if error.code != "behind":
+            raise
+        advice = "try again later, or add --allow-older if those changes are gone for good"
+        raise CliError(f"{error}; {advice}", Exit.UNREACHABLE) from None
 
 
 def _print(out: Output, item: Change | Uptodate | Gap, keys: bool) -> None:

@@ -279,8 +279,8 @@ class OpenStreams:
         replica = self._driver.replica
         if request.batch_ms > 0:
             stream.hold = partial(self._hold, stream, min(request.batch_ms, MAX_BATCH_MS) / 1000)
-        if self._gate.view is not None:
-            context = None  # a filtered stream always starts with a full snapshot
+        if self._gate.view is not None and isinstance(request, Follow):
+            context = None  # it always starts with a full snapshot
         if context is None and replica.is_current:
             stream.begin(p.FULL)
             return
@@ -290,8 +290,12 @@ class OpenStreams:
             if context is not None and is_lost(obtainable(context, replica), replica):
                 wait_s = 0
             deadline = anyio.current_time() + wait_s
+            is_returning = self._driver.is_starting or not replica.settle.has_caught_up
             knows = context is None or await self._driver.wait_known(obtainable(context, replica), wait_s)
             current = await self._driver.wait_current(max(deadline - anyio.current_time(), 0))
+            if knows and isinstance(request, p.Watch) and is_returning:
+                with anyio.CancelScope(deadline=deadline):  # a restored store holds deleted values until then
+                    await self._driver.wait_until(replica.has_compared_all)
             if self._streams.get(request.id) is not stream:
                 return
             if not (knows and current):

@@ -118,7 +118,7 @@ class ClientSession:
                 principal=self._caller.user,
                 features=FEATURES,
                 requests=LAST_REQUEST,
-                behind=self._shown(replica.behind_by()),
+                behind=self._shown(self._driver.behind_by()),
             )
         )
         self._streams.start()
@@ -266,7 +266,7 @@ class ClientSession:
     def _status(self, request: p.Status) -> None:
         status = self._shared.status()
         if self._gate.view is not None:  # the other fields reveal the members and their activity
-            shown = ("node", "cluster", "version", "ready", "current")
+            shown = ("node", "cluster", "version", "ready", "current", "starting", "alone", "members_away")
             behind = self._shown(status["behind"])
             status = {key: status[key] for key in shown if key in status} | {"behind": behind}
         self._send(p.Done(request.id, status))

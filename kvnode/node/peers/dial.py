@@ -41,6 +41,8 @@ class DialLimits:
     """The delay after a rejection that redialling will not change, such as reaching another cluster or this node."""
     yield_s: float = 0.1
     """Both ends redial a lost link. To avoid duplicates, the node with the greater name waits up to this long."""
+    seeds_first_s: float = 0.25
+    """At a start, the lead that configured peers have over the other members. It spares most duplicate links."""
     learn_first_s: float = 15.0
     """The delay before dialling a newly discovered address. Configured peers get to dial first, so that the topology
     follows the configuration where possible.
@@ -115,6 +117,8 @@ class Target:
     learned: bool = False
     state: str = "waiting"
     error: str = ""
+    is_tried: bool = False
+    """True once an attempt has ended."""
     told: set[str] = field(default_factory=set)
     """The failure reasons that have been logged since the last link."""
     nudge: anyio.Event = field(default_factory=anyio.Event)

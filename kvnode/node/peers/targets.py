@@ -1,5 +1,7 @@
 """Decides which peers to dial and when. One task per target keeps it linked.
 
+At a start, every known member is dialled. Later, a newly learned one gets time to dial first.
+
 A target is idle while its node is linked by another route. A dropped link is redialled immediately, repeated failures
 back off, and any success elsewhere (the network is back) ends the back-off.
 """
@@ -61,6 +63,11 @@ class Targets:
         self._loopback: Final = loopback
         self._limits: Final = limits or DialLimits()
         self._targets: list[Target] = [self._target((seed,)) for seed in seeds]
+        self._has_seeds: Final = bool(self._targets)
+        if discover:
+            members = learned(driver.replica.tree, self._name, loopback=loopback)
+            self._targets += [self._target(addresses, name) for name, addresses in members.items()]
+        self._known_at_start: Final = tuple(self._targets)
         self._engaged: dict[str, Target] = {}
         self._changed = anyio.Event()
         self._records_changed = anyio.Event()
@@ -85,6 +92,11 @@ class Targets:
                     await self._learn(tasks)
                 finally:
                     forget()
+
+    def has_tried_all(self) -> bool:
+        """Return whether each peer that was known at the start is in reach, or has been dialled in vain."""
+        untried = [target for target in self._known_at_start if not target.is_tried and target in self._targets]
+        return not untried or {target.name for target in untried} <= self._driver.replica.reachable()
 
     def look(self) -> None:
         """Recheck the targets after a link was added or removed."""
@@ -144,10 +156,17 @@ class Targets:
     async def _keep(self, target: Target) -> None:
         """Keep one target linked."""
         with target.scope:
-            patience_s = self._limits.learn_again_s if target.is_local else self._limits.learn_first_s
+            patience_s = 0.0
+            if target not in self._known_at_start:
+                patience_s = self._limits.learn_again_s if target.is_local else self._limits.learn_first_s
+            elif target.learned and self._has_seeds:
+                await anyio.sleep(self._limits.seeds_first_s)
             while True:
-                await self._until_wanted(target, patience_s if target.learned else 0.0)
+                await self._until_wanted(target, patience_s)
                 delay = await self._attempt(target)
+                if not target.is_tried:
+                    target.is_tried = True
+                    self._driver.post(lambda now: None)  # a turn, in which those who wait look again
                 patience_s = 0.0
                 target.state = "waiting"
                 with anyio.move_on_after(delay):
@@ -158,7 +177,8 @@ class Targets:
         while True:
             while self._is_engaged(target):
                 target.state = "elsewhere"
-                patience_s = self._limits.learn_again_s if target.learned else 0.0
+                is_owed = not target.is_tried and self._driver.is_starting
+                patience_s = self._limits.learn_again_s if target.learned and not is_owed else 0.0
                 await (self._changed.wait() if target.name in self._linked() else self._look_again())
             target.state = "waiting"
             if patience_s and self._name > target.name:

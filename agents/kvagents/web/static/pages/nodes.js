@@ -34,7 +34,7 @@ export default function nodes(kv) {
 
   /** @param {any} peer */
   function drawPeer(peer) {
-    const isUp = peer.state === "linked" || peer.state === "elsewhere";
+    const isUp = ["linked", "elsewhere", "relayed"].includes(peer.state);
     return html`<tr>
       <td><span class="dot ${isUp ? "" : "error"}"></span> <b>${peer.name || peer.address}</b></td>
       <td>${isUp ? t("linked") : t(peer.state)}${peer.error ? html`<br /><span class="quiet small">${peer.error}</span>` : nothing}</td>
