@@ -35,11 +35,13 @@ def environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
     return env | (dict(more) if more else {})
 
 
-def run_kv(*args: str, check: bool = True, input: str | None = None) -> subprocess.CompletedProcess[str]:
+def run_kv(
+    *args: str, check: bool = True, input: str | None = None, env: Mapping[str, str] | None = None
+) -> subprocess.CompletedProcess[str]:
     """Run ``kv`` and wait for it to exit. With `check`, raise ProcessError for a non-zero exit code."""
     done = subprocess.run(
         [sys.executable, "-m", "kvnode", *args],
-        env=environment(),
+        env=environment(env),
         input=input,
         capture_output=True,
         text=True,

@@ -1,4 +1,4 @@
-"""Partition, pause and kill real nodes under load, then check the clients' history.
+"""Partition, pause, kill and restore real nodes under load, then check the clients' history.
 
 The seed determines the load and the faults, but timing differs between runs. If a law is violated, the folder with the
 history and the nodes' logs, stores and dumps is kept.
@@ -12,6 +12,7 @@ import tempfile
 from argparse import ArgumentParser
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from kvnode.testing.console import command_parser, run_in, say
 from kvnode.testing.processes import ProcessError
@@ -20,6 +21,8 @@ from .namespaces import why_not
 from .network import NetworkError
 from .networks import KINDS
 from .run import Config, torture
+
+RETURNS_PER_MINUTE: Final = 6
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -32,6 +35,8 @@ def main(argv: list[str] | None = None) -> int:
         seconds=args.minutes * 60,
         clients_per_node=args.clients,
         network=args.network,
+        returns=round(args.minutes * RETURNS_PER_MINUTE) if args.returns is None else args.returns,
+        secured=not args.insecure,
     )
     if args.network == "auto" and why_not() is not None:
         say(f"no namespaces: {why_not()}")
@@ -57,6 +62,9 @@ def _parser() -> ArgumentParser:
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1_000_000), help="default: random")
     parser.add_argument("--nodes", type=int, default=5, help="number of nodes (default: %(default)s)")
     parser.add_argument("--kills", type=int, default=50, help="total number of kills (default: %(default)s)")
+    returns = f"aimed kills, restored backups, new disks and new addresses (default: {RETURNS_PER_MINUTE} a minute)"
+    parser.add_argument("--returns", type=int, help=returns)
+    parser.add_argument("--insecure", action="store_true", help="do not secure the cluster")
     parser.add_argument("--minutes", type=float, default=5.0, help="duration of the load (default: %(default)s)")
     parser.add_argument("--clients", type=int, default=2, help="clients per node (default: %(default)s)")
     parser.add_argument("--network", choices=KINDS, default="auto", help="network implementation (default: auto)")

@@ -8,7 +8,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from kvnode.testing.processes import NodeProcess
+from kvnode.testing.processes import NodeProcess, run_kv
 
 from .history import LAZY_MS
 from .network import Network
@@ -19,7 +19,32 @@ class Cluster:
 
     def __init__(self, network: Network, folder: Path, sockets: Path) -> None:
         self.network: Final = network
+        self.folder: Final = folder
         self.nodes: Final = {host: _node(network, host, folder, sockets) for host in network.hosts}
+
+    def secure(self) -> None:
+        """Secure and lock the running cluster, and restart it, so that no unencrypted link is left."""
+        admin = {"XDG_CONFIG_HOME": str(self.folder / "admin")}
+        run_kv(
+            "cluster", "provision", *(str(node.socket) for node in self.nodes.values()), "--timeout", "60", env=admin
+        )
+        run_kv("cluster", "lock", "--node", next(iter(self.nodes.values())).address, "--timeout", "60", env=admin)
+        self.restart_all()
+
+    def start(self, name: str, *, moved: bool = False) -> None:
+        """Start a node. If `moved`, no peer can dial it, and it knows them only from its store.
+
+        Behind proxies, nodes must not use the addresses that they learn, so there it starts as usual.
+        """
+        node = self.nodes[name]
+        peers, args = node.peers, node.args
+        if moved and self.network.kind == "namespaces":
+            node.peers = ()
+            node.args = (*args, "--listen", f"{node.listen.rpartition(':')[0]}:{node.port + 1}")
+        try:
+            node.start()
+        finally:
+            node.peers, node.args = peers, args
 
     def dumps(self) -> dict[str, str]:
         """Return the canonical dump of each node."""

@@ -51,17 +51,25 @@ class Faults:
                 await anyio.sleep_until(begin + step.at_s)
                 tasks.start_soon(self._do, step)
         await anyio.sleep_until(begin + round.length_s)
+        return await self.heal()
+
+    async def heal(self) -> float:
+        """Heal the network, and return the seconds until the nodes have caught up. Raises ProcessError."""
         for name, node in self._cluster.nodes.items():
             if not node.is_running:
                 raise ProcessError(f"{name} ended by itself; its log is {node.log}")
         probes = await self._write_probes()
         healed = time.monotonic()
-        await self._block(frozenset())
+        await self.block(frozenset())
         with anyio.move_on_after(HEAL_LIMIT_S) as limit:
             await self._until_seen(probes)
         took_s = float("inf") if limit.cancelled_caught else time.monotonic() - healed
         self.healing_s.append(took_s)
         return took_s
+
+    def count(self, what: str) -> None:
+        """Count a fault in `done`."""
+        self.done[what] = self.done.get(what, 0) + 1
 
     async def lose_reading(self, name: str) -> None:
         """Kill a node whose reading has reached the others, and write the path again there while it is cut off.
@@ -71,7 +79,7 @@ class Faults:
         hand, path = self._hands[name], f"reading.{self._hands[name].name}.lost"
         node, others = self._cluster.nodes[name], set(self._hands) - {name}
         await self._report(hand, path, self._hands.values())
-        await self._block(partition({name}, others))
+        await self.block(partition({name}, others))
         self._history.add(Fault(self._history.now, "kill", name))
         await run_sync(node.kill)
         self._history.add(Fault(self._history.now, "start", name))
@@ -80,7 +88,7 @@ class Faults:
             await anyio.sleep(POLL_S)
         self.done["lost reading"] = self.done.get("lost reading", 0) + (not found)
         await self._report(hand, path, (hand,))
-        await self._block(frozenset())
+        await self.block(frozenset())
         await self._until_seen(await self._write_probes())
         for other in self._hands.values():
             await _until_one_value(other, path)
@@ -95,9 +103,9 @@ class Faults:
     # -- doing -----------------------------------------------------------------------------------------------
 
     async def _do(self, step: FaultStep) -> None:
-        self.done[step.what] = self.done.get(step.what, 0) + 1
+        self.count(step.what)
         if step.what == "block":
-            await self._block(step.cuts)
+            await self.block(step.cuts)
             return
         node = self._cluster.nodes[step.node]
         action = {"kill": node.kill, "start": node.start, "stop": node.pause, "cont": node.resume}[step.what]
@@ -105,7 +113,7 @@ class Faults:
             self._history.add(Fault(self._history.now, step.what, step.node))
             await run_sync(action)
 
-    async def _block(self, cuts: frozenset[Cut]) -> None:
+    async def block(self, cuts: frozenset[Cut]) -> None:
         """Change the cuts. During the change, the history lists only those that are in both the old and the new set."""
         history = self._history
         history.add(Fault(history.now, "cuts", cuts=tuple(sorted(self._cuts & cuts))))

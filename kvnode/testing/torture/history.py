@@ -18,6 +18,11 @@ import msgspec
 
 LAZY_MS: Final = 2_000
 """The time within which the nodes of a run store lazy writes."""
+TOOLS: Final = "tools"
+"""The subtree of the tools, which has records and laws of its own."""
+COUNTERS: Final = f"{TOOLS}.count"
+MAPS: Final = f"{TOOLS}.map"
+MIRRORED: Final = f"{TOOLS}.mirror"
 
 
 class WriteOf(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -105,14 +110,80 @@ class Mark(_Record, frozen=True):
 
 
 class Fault(_Record, frozen=True):
-    """A node fault (``kill``, ``start``, ``stop``, ``cont``), or ``cuts`` with the directions now blocked."""
+    """A node's ``kill``, ``start``, ``stop``, ``cont``, ``restore`` or ``new disk``, or the ``cuts`` now in force."""
 
     what: str
     node: str = ""
     cuts: tuple[tuple[str, str], ...] = ()
 
 
-Record = Invoke | Ok | Stands | Fail | Info | Watching | Seen | Mark | Fault
+class Added(_Record, frozen=True):
+    """An addition of 16 to the power of `digit`. Its `outcome` is ``ok``, ``fail`` or ``info``."""
+
+    node: str
+    path: str
+    digit: int
+    outcome: str
+    code: str = ""
+
+
+class Counted(_Record, frozen=True):
+    """A counter's total in hexadecimal, or an error `code`. A `final` one was read after the nodes agreed."""
+
+    node: str
+    path: str
+    total: str
+    code: str = ""
+    final: bool = False
+
+
+class Updated(_Record, frozen=True):
+    """An update that sets a new key in a map. See :class:`Added` for the `outcome`."""
+
+    node: str
+    path: str
+    key: str
+    outcome: str
+
+
+class Held(_Record, frozen=True):
+    """A lock was held from `start` until now. If it `is_shared`, clients of other nodes compete for it too."""
+
+    start: int
+    node: str
+    path: str
+    token: int
+    is_shared: bool = False
+
+
+class Retired(_Record, frozen=True):
+    """A mirrored path is about to be deleted."""
+
+    path: str
+
+
+class Resumed(_Record, frozen=True):
+    """A run of the watch with a state file: the values that it reported (None for a delete), and any error `code`."""
+
+    node: str
+    changes: tuple[tuple[str, int | None], ...] = ()
+    code: str = ""
+    is_file_changed: bool = False
+    allows_older: bool = False
+    final: bool = False
+
+
+class BecameCurrent(_Record, frozen=True):
+    """A node called itself current after a start. `has_probe` means that it had a write from while it was down."""
+
+    node: str
+    is_cut: bool
+    is_alone: bool
+    has_probe: bool
+
+
+ToolRecord = Added | Counted | Updated | Held | Retired | Resumed | BecameCurrent
+Record = Invoke | Ok | Stands | Fail | Info | Watching | Seen | Mark | Fault | ToolRecord
 
 _encoder: Final = msgspec.json.Encoder()
 _decoder: Final[msgspec.json.Decoder[Record]] = msgspec.json.Decoder(Record)

@@ -29,6 +29,7 @@ from kvnode.client.errors import NOT_DONE
 from kvnode.core.ticks import Dot
 
 from .history import Fail, History, Info, Invoke, Mark, Ok, Seen, Stands, Watching, WriteOf
+from .turnstile import Turnstile
 
 SHARED_PATHS: Final = 12
 """Paths that all clients write to."""
@@ -43,7 +44,8 @@ _ACKS: Final = {"disk": 75, "memory": 12, "peer:1": 8, "all": 5}
 class Recorder:
     """A client that records its operations in the history. Errors from the node are recorded, not raised."""
 
-    def __init__(self, name: str, node: str, client: Client, history: History) -> None:
+    def __init__(self, name: str, node: str, client: Client, history: History, turnstile: Turnstile) -> None:
+        self.turnstile: Final = turnstile
         self.name: Final = name
         self.node: Final = node
         self.client: Final = client
@@ -119,10 +121,12 @@ def live_of(reading: Reading) -> dict[str, str]:
 
 
 @asynccontextmanager
-async def recorder(name: str, node: str, address: str, history: History) -> AsyncIterator[Recorder]:
+async def recorder(
+    name: str, node: str, address: str, history: History, turnstile: Turnstile
+) -> AsyncIterator[Recorder]:
     """Yield a recording client for the node at `address`, which may be down."""
     async with connect(address, author=name, patient=True, options=_OPTIONS) as client:
-        yield Recorder(name, node, client, history)
+        yield Recorder(name, node, client, history, turnstile)
 
 
 # -- load ----------------------------------------------------------------------------------------------------
@@ -152,7 +156,8 @@ class Load:
         kinds, weights = list(self._kinds), list(self._kinds.values())
         while not stop.is_set():
             (kind,) = self._rng.choices(kinds, weights)
-            await kind()
+            async with self._client.turnstile.passing():
+                await kind()
             await anyio.sleep(self._rng.expovariate(1 / self._pause_s))
 
     def _ack(self) -> str:

@@ -26,6 +26,7 @@ from .laws import (
     values_were_written,
     watches_are_true,
 )
+from .tools import tools_keep_their_promises
 
 __all__ = ["Violation", "check", "different_words"]
 
@@ -46,4 +47,5 @@ def check(
         *reads_go_forward(evidence, causality),
         *conditions_were_kept(evidence, causality),
         *watches_are_true(evidence),
+        *tools_keep_their_promises(evidence.tool_records, dumps),
     ]

@@ -94,7 +94,7 @@ class Causality:
         if later.node != earlier.node or earlier.end >= later.start:
             return False
         if earlier.acked and earlier.ack in DURABLE_HERE:
-            return True
+            return not self._evidence.lost_store(later.node, earlier.start, later.end)
         return not self._evidence.killed(later.node, earlier.start, later.end)
 
     def _showed_before(self, later: Write, earlier: Write) -> bool:

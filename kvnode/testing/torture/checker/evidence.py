@@ -10,7 +10,20 @@ from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Final
 
-from kvnode.testing.torture.history import Fail, Fault, Info, Invoke, Mark, Ok, Record, Seen, Stands, Watching
+from kvnode.testing.torture.history import (
+    TOOLS,
+    Fail,
+    Fault,
+    Info,
+    Invoke,
+    Mark,
+    Ok,
+    Record,
+    Seen,
+    Stands,
+    ToolRecord,
+    Watching,
+)
 
 DURABLE_HERE: Final = frozenset({"disk", "all"})
 """Ack levels after which the node that took the write has it on its disk."""
@@ -88,12 +101,18 @@ class Evidence:
         """Reads by path, ordered by end time."""
         self.watches: dict[int, Watch] = {}
         self.kills: dict[str, list[int]] = defaultdict(list)
+        self.lost_stores: dict[str, list[int]] = defaultdict(list)
+        """The times at which each node got a backup or an empty store."""
+        self.tool_records: list[Record] = []
         self.cuts: list[tuple[int, frozenset[tuple[str, str]]]] = []
         self.named: set[tuple[str, str, str]] = set()
         """Every (dot, path, value) in a reply, watch or dump."""
         self._open: dict[int, Invoke] = {}
         for record in records:
-            self._take(record)
+            if isinstance(record, ToolRecord):
+                self.tool_records.append(record)
+            else:
+                self._take(record)
         for invoke in self._open.values():
             self._end(invoke, inf)
         self.finals: Final = {node: dict(parse_dump(text)) for node, text in dumps.items()}
@@ -122,6 +141,8 @@ class Evidence:
                 self._name(record.path, record.live)
             case Fault(what="kill"):
                 self.kills[record.node].append(record.at)
+            case Fault(what="restore" | "new disk"):
+                self.lost_stores[record.node].append(record.at)
             case Fault(what="cuts"):
                 self.cuts.append((record.at, frozenset(record.cuts)))
 
@@ -178,6 +199,10 @@ class Evidence:
         at = bisect_left(kills, since)
         return at < len(kills) and kills[at] <= until
 
+    def lost_store(self, node: str, since: float, until: float) -> bool:
+        """Return whether the node's store was replaced in this closed interval."""
+        return any(since <= at <= until for at in self.lost_stores[node])
+
     def different_finals(self) -> Iterator[tuple[str, Mapping[str, Mapping[str, str]]]]:
         """Yield each distinct dump, with one node that has it."""
         seen: set[str] = set()
@@ -196,8 +221,8 @@ class Evidence:
 
 
 def parse_dump(text: str) -> Iterator[tuple[str, dict[str, str]]]:
-    """Yield each path of a dump outside the system tree, with its values by dot."""
+    """Yield each path of a dump outside the system tree and that of the tools, with its values by dot."""
     for line in text.splitlines():
         row = json.loads(line)
-        if row["path"] != "@" and not row["path"].startswith("@."):
+        if row["path"].partition(".")[0] not in ("@", TOOLS):
             yield row["path"], {version["dot"]: version["value"] for version in row["versions"]}

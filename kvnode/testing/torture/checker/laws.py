@@ -257,7 +257,9 @@ def _leaves_nothing_out(evidence: Evidence, watch: Watch) -> Iterator[Violation]
         for write in writes:
             run, tick = write.order
             first, last, ticks = told.get(run, (0, 0, set()))
-            if write.value is not None and first < tick < last and tick not in ticks:
+            if write.value is None or not first < tick < last or tick in ticks:
+                continue
+            if not evidence.killed(watch.node, write.start, watch.items[0].at):  # else it came back from a peer
                 yield Violation("watch", path, f"watch {watch.number} missed {write}")
 
 
