@@ -12,7 +12,7 @@ import pytest
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.running.run import serve
 from kvhouse.testing import House, run_house
-from kvnode.client import LockLost, Outcome
+from kvnode.client import Del, LockLost, Outcome
 from kvnode.node.lead.entries import is_house_in
 from tests.houses.test_house import Diarist
 
@@ -141,6 +141,61 @@ def test_additions_on_both_sides_of_a_cut_all_count() -> None:
             await anyio.sleep(30)
             assert await attic.counter("visits") == await cellar.counter("visits") == 109.5
             assert await attic.conflicts() == []
+
+    run_bare(story)
+
+
+async def restart(house: House, host: str) -> None:
+    house.power_off(host)
+    await house.power_on(host)
+
+
+async def add_one(house: House, host: str, ack: str = "disk") -> None:
+    async with house.client(host) as kv:
+        await kv.increment("visits", ack=ack)
+
+
+async def totals_and_entries(house: House) -> tuple[float, float, int]:
+    await anyio.sleep(60)
+    async with house.client("attic") as attic, house.client("cellar") as cellar:
+        assert await attic.conflicts() == []
+        return await attic.counter("visits"), await cellar.counter("visits"), len(await attic.children("visits"))
+
+
+@pytest.mark.parametrize("loses", ["the last write", "its card"])
+def test_a_node_that_counts_before_it_has_met_its_peer_loses_no_addition(loses: str) -> None:
+    async def story(house: House) -> None:
+        await add_one(house, "attic")
+        house.fill_disk("attic")
+        await add_one(house, "attic", "peer:1")
+        house.cut("cellar")
+        house.power_off("attic")
+        house.fill_disk("attic", is_full=False)
+        await (house.replace_card("attic") if loses == "its card" else house.power_on("attic"))
+        for _ in range(4):
+            await anyio.sleep(20)
+            await add_one(house, "attic")
+            await restart(house, "attic")
+        house.network.heal()
+        total, at_peer, entries = await totals_and_entries(house)
+        assert total == at_peer == 6
+        assert entries == 2
+
+    run_bare(story)
+
+
+def test_a_counter_does_not_grow_with_restarts_and_a_reset_holds_for_a_node_that_was_off() -> None:
+    async def story(house: House) -> None:
+        for _ in range(8):
+            await restart(house, "attic")
+            await add_one(house, "attic")
+        assert await totals_and_entries(house) == (8, 8, 3)
+        house.power_off("attic")
+        async with house.client("cellar") as kv:
+            await kv.batch([Del(share.path) for share in await kv.children("visits")])
+        await house.power_on("attic")
+        await add_one(house, "attic")
+        assert await totals_and_entries(house) == (1, 1, 1)
 
     run_bare(story)
 

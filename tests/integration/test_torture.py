@@ -36,7 +36,9 @@ def tell(capsys: pytest.CaptureFixture[str], *lines: str) -> None:
 
 @pytest.mark.needs("unshare", "nsenter", "ip", "nft")
 def test_no_law_breaks_under_kills_and_cuts(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    config = Config(SEED, nodes=3, kills=3, seconds=7.0, round_s=1.5, pause_s=0.02, power_cut=False)
+    config = Config(
+        SEED, nodes=3, kills=3, seconds=7.0, round_s=1.5, pause_s=0.02, power_cut=False, returns=3, secured=True
+    )
     report = anyio.run(torture, config, tmp_path, lambda text: None)
     tell(capsys, *report.lines())
     assert not report.violations, f"the history and the logs are in {tmp_path}"
@@ -44,6 +46,8 @@ def test_no_law_breaks_under_kills_and_cuts(tmp_path: Path, capsys: pytest.Captu
     assert report.done.get("stop", 0) + report.done.get("block", 0) > 0
     assert report.counts["ok"] > 10
     assert "lost reading" in report.done
+    assert report.done["aimed kill"] == report.done["restore"] == report.done["new disk"] == 1
+    assert report.counts["added"] > 0
 
 
 # -- a long partition ----------------------------------------------------------------------------------------

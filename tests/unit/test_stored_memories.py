@@ -42,3 +42,11 @@ async def test_a_lock_and_a_counter_go_on() -> None:
         await kv.delete("locks.backup")
         async with kv.lock("locks.backup") as lock:
             assert lock.token == 9798577331000001
+
+
+@pytest.mark.anyio
+async def test_a_counter_with_shares_of_runs_goes_on() -> None:
+    async with served_client() as (_, kv):
+        for path, value in values_in("counter-runs.jsonl").items():
+            await kv.set(path, value)
+        assert await kv.increment("visits") == 3.3

@@ -293,9 +293,8 @@ class OpenStreams:
             is_returning = self._driver.is_starting or not replica.settle.has_caught_up
             knows = context is None or await self._driver.wait_known(obtainable(context, replica), wait_s)
             current = await self._driver.wait_current(max(deadline - anyio.current_time(), 0))
-            if knows and isinstance(request, p.Watch) and is_returning:
-                with anyio.CancelScope(deadline=deadline):  # a restored store holds deleted values until then
-                    await self._driver.wait_until(replica.has_compared_all)
+            if knows and current and is_returning and isinstance(request, p.Watch):
+                current = await self._driver.wait_compared(max(deadline - anyio.current_time(), 0))
             if self._streams.get(request.id) is not stream:
                 return
             if not (knows and current):

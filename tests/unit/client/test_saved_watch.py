@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.client import ABSENT, Change, Client, Gap, Put, Refused, Uptodate, connect, sync
+from kvnode.client import ABSENT, Change, Client, Gap, Put, Refused, Unavailable, Uptodate, connect, sync
 from kvnode.testing.inprocess import eventually, running_node
 from kvnode.testing.served import ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
@@ -24,6 +24,11 @@ async def news(kv: Client, file: Path, path: str = "home", **options: Any) -> di
         while not isinstance(item := await anext(watch), Uptodate):
             changes |= {"gap": True} if isinstance(item, Gap) else {str(item.path): item.value}
     return changes
+
+
+async def copy(source: Client, target: Client) -> None:
+    async with source.dump("home") as rows:
+        await target.load([row.record async for row in rows])
 
 
 @pytest.mark.anyio
@@ -42,11 +47,51 @@ async def test_another_node_gives_the_net_changes_after_the_deletes_are_forgotte
 
 
 @pytest.mark.anyio
-async def test_a_node_that_lacks_what_was_seen_reports_a_gap(tmp_path: Path) -> None:
+async def test_a_node_that_lacks_what_was_seen_fails_the_watch_unless_older_values_are_allowed(tmp_path: Path) -> None:
+    file = tmp_path / "state"
     async with served_client("a") as (_, kv), served_client("b") as (_, stranger):
         await kv.set("home.x", 1)
+        await news(kv, file)
+        before = file.read_bytes()
+        with pytest.raises(Unavailable, match=r"lacks changes that this watch has seen, as at home\.x"):
+            await news(stranger, file, wait_s=0.01)
+        assert file.read_bytes() == before
+        assert await news(stranger, file, wait_s=0.01, allow_older=True) == {"gap": True, "home.x": ABSENT}
+        assert await news(stranger, file) == {}
+
+
+@pytest.mark.anyio
+async def test_a_node_that_is_behind_only_at_other_paths_is_good_enough(tmp_path: Path) -> None:
+    async with served_client("a") as (_, kv), served_client("b") as (_, other):
+        await kv.set("home.x", 1)
+        await copy(kv, other)
+        await kv.set("garden.y", 1)
         await news(kv, tmp_path / "state")
-        assert await news(stranger, tmp_path / "state", wait_s=0.01) == {"gap": True, "home.x": ABSENT}
+        await other.set("home.z", 2)
+        assert await news(other, tmp_path / "state", wait_s=0.01) == {"home.z": 2}
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_a_value_that_was_replaced_does_not_come_back(tmp_path: Path, is_deleted: bool) -> None:
+    async with served_client("a") as (_, kv), served_client("b") as (_, restored):
+        await kv.set("home.x", 1)
+        await copy(kv, restored)
+        await (kv.delete("home.x") if is_deleted else kv.set("home.x", 2))
+        await news(kv, tmp_path / "state")
+        with pytest.raises(Unavailable, match="lacks changes"):
+            await news(restored, tmp_path / "state", wait_s=0.01)
+
+
+@pytest.mark.anyio
+async def test_a_change_that_was_not_handled_is_not_taken_for_deleted(tmp_path: Path) -> None:
+    async with served_client("a") as (_, kv), served_client("b") as (_, stranger):
+        await kv.set("home.x", 1)
+        async with kv.resume_watch(tmp_path / "state", "home") as watch:
+            await anext(watch)
+            watch.redeliver()
+        with pytest.raises(Unavailable, match="lacks changes"):
+            await news(stranger, tmp_path / "state", wait_s=0.01)
 
 
 def test_an_unfinished_change_is_reported_again_even_if_its_path_has_gone(tmp_path: Path) -> None:
@@ -82,4 +127,5 @@ async def test_the_first_format_is_read(tmp_path: Path) -> None:
         database.executescript(FIXTURE.read_text())
     async with served_client() as (_, kv):
         await kv.set("home.same", 1)
-        assert await news(kv, tmp_path / "state", wait_s=0.01) == {"gap": True, "home.gone": ABSENT}
+        changes = await news(kv, tmp_path / "state", wait_s=0.01, allow_older=True)
+        assert changes == {"gap": True, "home.gone": ABSENT}

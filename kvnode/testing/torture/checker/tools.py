@@ -12,6 +12,7 @@ from kvnode.testing.torture.history import (
     COUNTERS,
     MAPS,
     MIRRORED,
+    TOOLS,
     Added,
     BecameCurrent,
     Counted,
@@ -45,9 +46,10 @@ def tools_keep_their_promises(records: Sequence[Record], dumps: Mapping[str, str
 
 
 def values_in(dump: str) -> dict[str, list[Any]]:
-    """Return the concurrent values at each path of a dump."""
+    """Return the concurrent values at each of the tools' paths in a dump."""
     rows = map(json.loads, dump.splitlines())
-    return {row["path"]: [version["value"] for version in row["versions"] if "value" in version] for row in rows}
+    versions = {row["path"]: row["versions"] for row in rows if row["path"].startswith(f"{TOOLS}.")}
+    return {path: [version["value"] for version in concurrent] for path, concurrent in versions.items()}
 
 
 def _counters_are_readable(records: Sequence[Record]) -> Iterator[Violation]:

@@ -1,0 +1,121 @@
+"""Real nodes that come back with less than their peers have, as scripts meet them."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from kvnode.client import sync
+from kvnode.testing.processes import NodeProcess, environment, run_kv
+from tests.support.commands import Result, kv_here
+from tests.support.nodes import status, wait_for
+from tests.support.releases import environment_of, unpacked
+
+__all__ = ["kv_here"]
+
+pytestmark = pytest.mark.integration
+
+Kv = Callable[..., Result]
+
+
+def test_a_node_that_starts_dials_the_members_and_says_if_it_is_alone(tmp_path: Path, kv_here: Kv) -> None:
+    def wait_current(node: NodeProcess) -> Result:
+        return kv_here("wait", "--current", "--format", "json", "--node", node.address)
+
+    with NodeProcess("attic", tmp_path) as attic, NodeProcess("cellar", tmp_path, peers=[attic.listen]) as cellar:
+        wait_for(lambda: len(status(attic)["members"]) == 2, "both are members")
+        kv_here("add", "visits", "1", "--counter", "--ack", "all", "--node", cellar.address)
+        attic.kill()
+        kv_here("set", "door", "open", "--node", cellar.address)
+        with NodeProcess("attic", tmp_path) as moved:  # at a new port, so that the cellar cannot dial it
+            assert wait_current(moved).json == {"alone": False, "members_away": 0}
+            assert kv_here("get", "door", "--node", moved.address).out == "open\n"
+        cellar.kill()
+        attic.start()
+        alone = wait_current(attic)
+        assert alone.json == {"alone": True, "members_away": 1}
+        assert "has reached no peer" in alone.err
+        reset = kv_here("delete", "--recursive", "--yes", "visits", "--node", attic.address)
+        assert "reset has not reached cellar" in reset.err
+
+
+def test_the_far_node_of_a_chain_is_relayed(tmp_path: Path) -> None:
+    def state_of_c() -> list[str]:
+        return [peer["state"] for peer in status(a)["peers"] if peer["name"] == "c"]
+
+    with (
+        NodeProcess("a", tmp_path, args=["--no-discover"]) as a,
+        NodeProcess("b", tmp_path, peers=[a.listen], args=["--no-discover"]) as b,
+    ):
+        with NodeProcess("c", tmp_path, peers=[b.listen], args=["--no-discover"]):
+            wait_for(lambda: state_of_c() == ["relayed"], "c is relayed")
+        wait_for(lambda: state_of_c() == ["unlinked"], "c is unlinked")
+
+
+def test_a_user_with_few_rights_gets_no_false_delete_from_a_restored_node(tmp_path: Path, kv_here: Kv) -> None:
+    socket, state = tmp_path / "eva.sock", tmp_path / "state"
+    admin = {"XDG_CONFIG_HOME": str(tmp_path / "admin")}
+    watch = ("watch", "home", "--state", str(state), "--snapshot", "--timeout", "1", "--node", f"unix:{socket}")
+    with NodeProcess("n", tmp_path, socket=tmp_path / "n.sock", args=[f"--user-socket=eva:600={socket}"]) as node:
+        user = ("--user", "eva", "job/eva", str(tmp_path / "eva"), "--grant", "eva", "read", "home.#")
+        run_kv("cluster", "provision", str(node.socket), *user, env=admin)
+        kv_here("store", "backup", str(tmp_path / "backup"), "--node", node.address)
+        kv_here("set", "home.door", "open", "--node", node.address)
+        assert "home.door" in kv_here(*watch).out
+        node.kill()
+        kv_here("store", "restore", str(tmp_path / "backup"), "--data", str(node.data), "--force")
+        node.start()
+        before = state.read_bytes()
+        failed = kv_here(*watch)
+        assert (failed.code, failed.out) == (3, "")
+        assert "--allow-older" in failed.err
+        assert state.read_bytes() == before
+        assert "home.door gone" in kv_here(*watch, "--allow-older").out
+
+
+def test_a_running_watch_reports_a_gap_and_no_delete_when_its_node_has_a_new_disk(tmp_path: Path) -> None:
+    with NodeProcess("n", tmp_path) as node:
+        with sync.connect(node.address) as kv:
+            kv.set("home.door", "open")
+        words = ["watch", "home", "--format", "jsonl", "--timeout", "1", "--node", node.address]
+        command = [sys.executable, "-m", "kvnode", *words]
+        with subprocess.Popen(command, env=environment(), stdout=subprocess.PIPE, text=True) as watch:
+            try:
+                assert [next(iter(json.loads(watch.stdout.readline()))) for _ in range(2)] == ["path", "uptodate"]
+                node.kill()
+                shutil.rmtree(node.data)
+                node.start()
+                assert [next(iter(json.loads(watch.stdout.readline()))) for _ in range(2)] == ["gap", "uptodate"]
+            finally:
+                watch.kill()
+
+
+@pytest.mark.proof
+def test_both_releases_count_and_read_the_same_sum_in_a_mixed_cluster(tmp_path: Path) -> None:
+    old = environment_of(unpacked("0.6.0", tmp_path / "release"))
+
+    def totals() -> set[str]:
+        reads = [("get", "visits", "--counter", "--node", node.address) for node in (attic, cellar)]
+        return {run_kv(*words, env=release).stdout for words in reads for release in (old, None)}
+
+    with (
+        NodeProcess("attic", tmp_path, env=old) as attic,
+        NodeProcess("cellar", tmp_path, peers=[attic.listen]) as cellar,
+    ):
+        assert status(attic)["software"] == "0.6.0"
+        assert "alone" not in status(attic)
+        for _ in range(4):
+            cellar.kill()
+            cellar.start()
+            cellar.kv("wait", "--current")
+            for node in (attic, cellar):
+                for release in (old, None):
+                    run_kv("add", "visits", "1", "--counter", "--ack", "all", "--node", node.address, env=release)
+        assert totals() == {"16\n"}
+        assert len(attic.kv("list", "visits", "--format", "jsonl").stdout.splitlines()) == 5

@@ -1,0 +1,59 @@
+"""The checker's laws for the tools, on short histories."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+
+from kvnode.testing.torture.checker import check
+from kvnode.testing.torture.history import Added, BecameCurrent, Counted, Held, Record, Resumed, Retired, Updated
+
+COUNTER, MAP, PATH = "tools.count.n0", "tools.map.n0", "tools.mirror.a.n1"
+ADDITIONS = [Added(1, "a", COUNTER, digit, outcome) for digit, outcome in enumerate(("ok", "info", "fail"))]
+
+
+def counted(total: str) -> list[Record]:
+    return [*ADDITIONS, Counted(2, "a", COUNTER, total, final=True)]
+
+
+def resumed(*values: int | None, **how: Any) -> list[Record]:
+    return [Resumed(1, "a", ((PATH, value),), **how) for value in values]
+
+
+def held(start: int, token: int) -> list[Record]:
+    return [Held(10, 0, "a", "lock", 5), Held(20, start, "a", "lock", token)]
+
+
+CASES: dict[str, tuple[list[Record], dict[str, Any], str | None]] = {
+    "an unanswered addition counts": (counted("11"), {}, None),
+    "an unanswered addition does not count": (counted("1"), {}, None),
+    "an addition is lost": (counted("10"), {}, "counter"),
+    "an addition counts twice": (counted("2"), {}, "counter"),
+    "a refused addition counts": (counted("101"), {}, "counter"),
+    "a counter is refused": ([Counted(1, "a", COUNTER, "", "ambiguous")], {}, "counter"),
+    "a counter grows": ([], {f"{COUNTER}.a~{run}": 1 for run in range(4)}, "counter"),
+    "an update is kept": ([Updated(1, "a", MAP, "k", "ok")], {MAP: {"k": 1}}, None),
+    "an update is lost": ([Updated(1, "a", MAP, "k", "ok")], {MAP: {}}, "update"),
+    "holders take turns": (held(11, 6), {}, None),
+    "holders overlap": (held(9, 6), {}, "lock"),
+    "a token shrinks": (held(11, 4), {}, "lock"),
+    "a delete is reported": ([Retired(0, PATH), *resumed(1, 1, 2, None)], {}, None),
+    "a delete is invented": (resumed(1, None), {}, "state file"),
+    "a deleted value returns": ([Retired(0, PATH), *resumed(1, None, 1)], {}, "state file"),
+    "a value goes back": (resumed(2, 1), {}, "state file"),
+    "a value goes back on request": ([*resumed(2), *resumed(1, allows_older=True), *resumed(1)], {}, None),
+    "a failure changes the file": ([Resumed(1, "a", code="behind", is_file_changed=True)], {}, "state file"),
+    "the copy ends wrong": (resumed(1, final=True), {PATH: 2}, "state file"),
+    "alone, and says so": ([BecameCurrent(1, "a", is_cut=True, is_alone=True, has_probe=False)], {}, None),
+    "alone in silence": ([BecameCurrent(1, "a", is_cut=True, is_alone=False, has_probe=False)], {}, "current"),
+    "current on old data": ([BecameCurrent(1, "a", is_cut=False, is_alone=True, has_probe=False)], {}, "current"),
+}
+
+
+@pytest.mark.parametrize(("records", "final", "law"), CASES.values(), ids=CASES)
+def test_history(records: list[Record], final: dict[str, Any], law: str | None) -> None:
+    rows = [{"path": path, "versions": [{"dot": "a~1:1", "value": value}]} for path, value in final.items()]
+    violations = check(records, {"a": "\n".join(map(json.dumps, rows))}, {})
+    assert {violation.law for violation in violations} == ({law} if law else set())
