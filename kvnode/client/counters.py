@@ -12,8 +12,9 @@ from kvnode.core.path import Path
 from kvnode.data._counters import is_number, share_among
 
 from .entries import Entries
-from .errors import NOT_DONE, CasFailed, Unavailable, refused, unavailable
+from .errors import NOT_DONE, CasFailed, Unavailable, refused
 from .items import ABSENT, Put, Reading, Written
+from .time_limits import time_left, time_limit
 from .updates import MAX_PAUSE_S, plus
 
 READ_S: Final = 10.0
@@ -33,7 +34,8 @@ class RunEntries(Entries, Protocol):
 
 async def counter_shares(client: RunEntries, path: Path) -> dict[Path, Any]:
     """Read the entries of a counter. A number at `path` itself counts too, so a plain number can become a counter."""
-    _, readings = await _read(client, path, anyio.current_time() + READ_S)
+    with time_limit(READ_S):
+        _, readings = await _read(client, path)
     return _shares_in(path, readings)
 
 
@@ -52,38 +54,33 @@ async def increment(
 
     The total is computed first, so that nothing can fail once the addition is made.
     """
-    deadline = anyio.current_time() + timeout_s
-    while True:
-        run, readings = await _read(client, path, deadline)
-        own = path / (run,)
-        shares = _shares_in(path, readings)
-        shares[own] = plus(own, shares.get(own, ABSENT), amount)
-        total = total_of(shares)
-        put = Put(own, shares[own], readings.get(own, ABSENT))
-        try:
-            return total, await client._put_in_run(run, put, ack, deadline - anyio.current_time(), author)
-        except CasFailed:
-            failure: Exception = refused("contended", f"{path} kept changing for {timeout_s:g} s; nothing was added")
-        except Unavailable as error:
-            if error.outcome != NOT_DONE:
-                raise
-            failure = error
-        pause_s = random.uniform(0, MAX_PAUSE_S)
-        if anyio.current_time() + pause_s >= deadline:
-            raise failure
-        await anyio.sleep(pause_s)
-
-
-async def _read(client: RunEntries, path: Path, deadline: float) -> tuple[str, dict[Path, Reading]]:
-    """Read all entries from one run of a node, and return its name with them. Raises Unavailable at the deadline."""
-    with anyio.CancelScope(deadline=deadline):
+    with time_limit(timeout_s):
         while True:
-            run = client._run
-            async with client.tree(path, depth=1) as rows:
-                readings = {reading.path: reading async for reading in rows}
-            if run and client._run == run:
-                return run, readings
-    raise unavailable(f"no node answered in time for the counter {path}", code="timeout")
+            run, readings = await _read(client, path)
+            own = path / (run,)
+            shares = _shares_in(path, readings)
+            shares[own] = plus(own, shares.get(own, ABSENT), amount)
+            total = total_of(shares)
+            put = Put(own, shares[own], readings.get(own, ABSENT))
+            try:
+                return total, await client._put_in_run(run, put, ack, time_left(timeout_s), author)
+            except CasFailed:
+                if not time_left():
+                    raise refused("contended", f"{path} kept changing for {timeout_s:g} s; nothing was added") from None
+            except Unavailable as error:
+                if error.outcome != NOT_DONE or not time_left():
+                    raise
+            await anyio.sleep(random.uniform(0, MAX_PAUSE_S))
+
+
+async def _read(client: RunEntries, path: Path) -> tuple[str, dict[Path, Reading]]:
+    """Read all entries from one run of a node, and return its name with them."""
+    while True:
+        run = client._run
+        async with client.tree(path, depth=1) as rows:
+            readings = {reading.path: reading async for reading in rows}
+        if run and client._run == run:
+            return run, readings
 
 
 def _shares_in(counter: Path, readings: Mapping[Path, Reading]) -> dict[Path, Any]:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
+
+import anyio
 
 from kvnode.core.path import Path
 
@@ -12,6 +14,10 @@ from .errors import NotFound
 from .follow import FollowStream
 from .items import Del, Put, Reading, Written
 from .streams import TreeStream
+from .time_limits import time_left
+
+START_WAIT_S: Final = 15.0
+START_POLL_S: Final = 0.1
 
 
 class Entries(Protocol):
@@ -40,6 +46,13 @@ class NodeEntries(Entries, Protocol):
     def node(self) -> str:
         """The name of the connected node."""
 
+    @property
+    def behind(self) -> int | None:
+        """How far the node was behind when the connection began."""
+
+    async def status(self) -> dict[str, Any]:
+        """Read the node's status."""
+
     async def batch(
         self,
         writes: Iterable[Put | Del],
@@ -57,3 +70,12 @@ async def reading_or_none(client: Entries, path: Path) -> Reading | None:
         return await client.get(path)
     except NotFound:
         return None
+
+
+async def wait_for_start(client: NodeEntries, timeout_s: float = START_WAIT_S) -> None:
+    """Give a node that is starting half of the time left to meet its peers. Until then it may lack the newest value."""
+    with anyio.move_on_after(time_left(timeout_s) / 2):
+        while client.behind != 0 or not client.node:
+            if not (await client.status()).get("starting"):
+                return
+            await anyio.sleep(START_POLL_S)

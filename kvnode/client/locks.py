@@ -28,7 +28,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.transport.tasks import background_tasks
 
-from .entries import NodeEntries, reading_or_none
+from .entries import NodeEntries, reading_or_none, wait_for_start
 from .errors import AckTimeout, CasFailed, KvError, LockLost, Unavailable, refused
 from .follow import FollowStream
 from .items import ABSENT, Del, Put, Reading
@@ -143,6 +143,7 @@ class LockHolder:
 
     async def _try_to_acquire(self) -> _Claim | None:
         """Take the lock if it is free. Otherwise return the claim that is in the way."""
+        await wait_for_start(self._client)
         lock = await self._read(self._path)
         claims = _claims_in(lock)
         rivals = [claim for claim in claims if claim.session != self.claim.session]

@@ -13,7 +13,7 @@ import anyio
 from kvnode.core.path import Path
 from kvnode.data._counters import decimal_sum, is_number
 
-from .entries import NodeEntries, reading_or_none
+from .entries import NodeEntries, reading_or_none, wait_for_start
 from .errors import CasFailed, refused
 from .items import ABSENT, Absent, Put, Reading, Written
 
@@ -46,6 +46,7 @@ async def update(
 ) -> tuple[Any, Written]:
     """Replace a value with ``change(value)``, retrying while other writers get in between."""
     deadline = anyio.current_time() + timeout_s
+    await wait_for_start(client, timeout_s)
     while True:
         old = await reading_or_none(client, path)
         put = Put(path, change(ABSENT), ABSENT) if old is None else successor(old, path, change(old.value), old)

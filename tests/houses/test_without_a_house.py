@@ -12,7 +12,7 @@ import pytest
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.running.run import serve
 from kvhouse.testing import House, run_house
-from kvnode.client import Del, LockLost, Outcome
+from kvnode.client import Del, LockLost, Outcome, Refused
 from kvnode.node.lead.entries import is_house_in
 from tests.houses.test_house import Diarist
 
@@ -196,6 +196,23 @@ def test_a_counter_does_not_grow_with_restarts_and_a_reset_holds_for_a_node_that
         await house.power_on("attic")
         await add_one(house, "attic")
         assert await totals_and_entries(house) == (1, 1, 1)
+
+    run_bare(story)
+
+
+def test_an_update_and_a_lock_on_a_node_with_a_new_card_build_on_what_its_peer_has() -> None:
+    async def story(house: House) -> None:
+        async with house.client("cellar") as cellar, cellar.lock("job"):
+            await cellar.set("scene", {"level": 40}, ack="all")
+            house.cut("cellar")
+            await house.replace_card("attic")
+            house.network.heal()
+            async with house.client("attic") as attic:
+                assert attic.behind is None
+                assert (await attic.update("scene", {"warm": True}, timeout=10))[0] == {"level": 40, "warm": True}
+                with pytest.raises(Refused, match="is locked"):
+                    async with attic.lock("job", wait=0):
+                        pass
 
     run_bare(story)
 
