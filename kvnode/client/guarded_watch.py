@@ -16,6 +16,7 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import known_of
 from kvnode.core.path import Path
 from kvnode.core.ticks import Known
+from kvnode.transport.wakeups import clock as loop_clock
 
 from .errors import unavailable
 from .going_back import SnapshotCheck
@@ -46,6 +47,7 @@ class GuardedWatch(WatchStream):
         wait_s: float = RESUME_WAIT_S,
     ) -> None:
         super().__init__(session, scope, latest=latest, keys=keys, wait_s=wait_s)
+        self._time: Final = loop_clock()  # messages arrive outside any task
         self._strict: Final = strict
         self._wait_s: Final = wait_s
         self.seen_earlier: Mapping[bytes, Dots] = {}
@@ -79,8 +81,8 @@ class GuardedWatch(WatchStream):
         self._reset = self._check = None
         self._awaits_pass = True
         if self._deadline is None:
-            self._deadline = anyio.current_time() + self._wait_s
-        left_s = max(self._deadline - anyio.current_time(), 0)
+            self._deadline = self._time() + self._wait_s
+        left_s = max(self._deadline - self._time(), 0)
         return msgspec.structs.replace(super().request(), wait_ms=int(left_s * 1000) + 1)
 
     def broken(self) -> None:
@@ -126,7 +128,7 @@ class GuardedWatch(WatchStream):
 
     def _wait_or_fail(self, path: Path) -> None:
         assert self._deadline is not None
-        if anyio.current_time() >= self._deadline:
+        if self._time() >= self._deadline:
             text = f"the node lacks changes that this watch has seen, as at {path} (waited {self._wait_s:g} s)"
             self._end(unavailable(text, code="behind"), cancel=True)
             return

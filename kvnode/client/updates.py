@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import random
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
@@ -11,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 
 from kvnode.core.path import Path
-from kvnode.data._counters import decimal_sum, is_number
+from kvnode.data._counters import decimal_sum, is_finite, is_number
 
 from .entries import NodeEntries, reading_or_none, wait_for_start
 from .errors import CasFailed, refused
@@ -76,6 +75,6 @@ def plus(path: Path, value: Any, amount: float) -> float:
     if not is_number(value):
         raise refused("unsuitable", f"the value at {path} is not a number")
     total = decimal_sum(value, amount)
-    if isinstance(total, float) and not math.isfinite(total):
+    if not is_finite(total):
         raise refused("unsuitable", f"the sum at {path} would be {total}")
     return total

@@ -11,6 +11,7 @@ is one, so its share never conflicts. :mod:`kvnode.node.upkeep.counters` keeps t
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterable
 from decimal import Decimal
@@ -33,6 +34,11 @@ def node_of_run(element: str | int) -> str | None:
 def is_number(value: Any) -> bool:
     """Return True for a value that can be a share."""
     return type(value) in (int, float)
+
+
+def is_finite(number: float) -> bool:
+    """Return False for infinity and NaN. An integer may be too large for :func:`math.isfinite`."""
+    return isinstance(number, int) or math.isfinite(number)
 
 
 def share_among(concurrent: Iterable[float]) -> float:

@@ -73,7 +73,7 @@ def test_a_user_with_few_rights_gets_no_false_delete_from_a_restored_node(tmp_pa
         node.start()
         before = state.read_bytes()
         failed = kv_here(*watch)
-        assert (failed.code, failed.out) == (3, "")
+        assert (failed.code, failed.out) == (3, ""), failed.err
         assert "--allow-older" in failed.err
         assert state.read_bytes() == before
         assert "home.door gone" in kv_here(*watch, "--allow-older").out

@@ -13,7 +13,7 @@ import asyncclick as click
 from kvnode.cli.command import AFTER_DASHES, command
 from kvnode.cli.console import Console
 from kvnode.cli.ending import in_order
-from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.errors import CliError, Exit, complain, unwrap, usage
 from kvnode.cli.handler import Handler
 from kvnode.cli.hints import nothing_below
 from kvnode.cli.render import Output, short_value
@@ -141,8 +141,9 @@ def _advice_if_behind() -> Iterator[None]:
 
     try:
         yield
-    except Unavailable as error:
-        if error.code != "behind":
+    except Exception as raised:
+        error = unwrap(raised)
+        if not isinstance(error, Unavailable) or error.code != "behind":
             raise
         advice = "try again later, or add --allow-older if those changes are gone for good"
         raise CliError(f"{error}; {advice}", Exit.UNREACHABLE) from None

@@ -9,7 +9,6 @@ that of the latest run, so this share is always left for the next fold.
 
 from __future__ import annotations
 
-import math
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
@@ -26,7 +25,7 @@ from kvnode.core.path import Path
 from kvnode.core.policy import live
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import MAX_TICK, is_volatile, name_of
-from kvnode.data._counters import decimal_sum, is_number, node_of_run, run_name, share_among
+from kvnode.data._counters import decimal_sum, is_finite, is_number, node_of_run, run_name, share_among
 from kvnode.node.driver import Driver
 from kvnode.node.errors import Stopping
 
@@ -138,7 +137,7 @@ def folding(replica: Replica, paths: set[Path], now_ms: int) -> list[Change]:
     elif live(replica.tree.at(target), now_ms):
         return []  # the value there is not a share
     total = reduce(decimal_sum, amounts)
-    if isinstance(total, float) and not math.isfinite(total):
+    if not is_finite(total):
         return []
     return [Change(target, pack(total), "node"), *(Change(share.path, None, "node") for share in folded)]
 

@@ -37,14 +37,16 @@ class Cluster:
         Behind proxies, nodes must not use the addresses that they learn, so there it starts as usual.
         """
         node = self.nodes[name]
-        peers, args = node.peers, node.args
+        peers = node.peers
+        args = node.args
         if moved and self.network.kind == "namespaces":
             node.peers = ()
             node.args = (*args, "--listen", f"{node.listen.rpartition(':')[0]}:{node.port + 1}")
         try:
             node.start()
         finally:
-            node.peers, node.args = peers, args
+            node.peers = peers
+            node.args = args
 
     def dumps(self) -> dict[str, str]:
         """Return the canonical dump of each node."""

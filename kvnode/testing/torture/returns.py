@@ -71,7 +71,8 @@ class Returns:
         kind = KINDS[self._count % len(KINDS)]
         self._count += 1
         name, witness = self._rng.sample(list(self._hands), 2)
-        hand, node = self._hands[name], self._cluster.nodes[name]
+        hand = self._hands[name]
+        node = self._cluster.nodes[name]
         is_cut = kind == "aimed kill" or (kind != "new address" and self._rng.random() < CUT_SHARE)
         async with hand.turnstile.closed():
             await _write_until_acked(hand, "all")

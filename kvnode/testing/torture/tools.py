@@ -71,11 +71,13 @@ class Tools:
         path = f"{COUNTERS}.n{generation * PARALLEL_COUNTERS + lane}"
         if path not in self.counters:
             self.counters.append(path)
-        outcome, code = "ok", ""
+        outcome = "ok"
+        code = ""
         try:
             await client.client.increment(path, 16**digit, ack=ack, timeout=TIMEOUT_S)
         except KvError as error:
-            outcome, code = outcome_of(error), error.code
+            outcome = outcome_of(error)
+            code = error.code
         self._history.add(Added(self._history.now, client.node, path, digit, outcome, code))
         return outcome == "ok"
 
@@ -86,7 +88,8 @@ class Tools:
 
     async def read(self, client: Recorder, path: str, *, final: bool = False) -> None:
         """Read a counter."""
-        total, code = "", ""
+        total = ""
+        code = ""
         try:
             total = f"{await client.client.counter(path):x}"
         except KvError as error:
@@ -96,12 +99,15 @@ class Tools:
     async def update(self, client: Recorder, ack: str = "disk") -> None:
         """Set a new key in the map that all nodes share. Merge concurrent maps, as their owner would."""
         number = next(self._keys)
-        path, key = f"{MAPS}.n{number // KEYS_PER_MAP}", f"k{number}"
-        outcome, code = "ok", ""
+        path = f"{MAPS}.n{number // KEYS_PER_MAP}"
+        key = f"k{number}"
+        outcome = "ok"
+        code = ""
         try:
             await client.client.update(path, {key: 1}, ack=ack, timeout=TIMEOUT_S)
         except KvError as error:
-            outcome, code = outcome_of(error), error.code
+            outcome = outcome_of(error)
+            code = error.code
         self._history.add(Updated(self._history.now, client.node, path, key, outcome))
         if code == "ambiguous":
             with anyio.move_on_after(2 * TIMEOUT_S), suppress(KvError):
@@ -111,7 +117,8 @@ class Tools:
 
     async def _hold_lock(self, client: Recorder) -> None:
         """Hold the lock of this node's clients, or the one that all nodes share."""
-        history, is_shared = self._history, self._rng.random() < 0.3
+        history = self._history
+        is_shared = self._rng.random() < 0.3
         path = f"{TOOLS}.lock.{'all' if is_shared else client.node}"
         hold_s = LOCK_TTL_S / 2 if self._rng.random() < LONG_HOLD_SHARE else self._rng.uniform(0, 0.1)
         with anyio.move_on_after(2 * LOCK_TTL_S), suppress(KvError):
@@ -172,7 +179,8 @@ class MirrorScript:
                         break
                     if isinstance(item, Change):
                         changes.append((str(item.path), None if item.deleted else item.value))
-            code, self._failures = "", 0
+            code = ""
+            self._failures = 0
         except KvError as error:
             code = error.code
             self._failures += 1
