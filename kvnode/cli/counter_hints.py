@@ -29,10 +29,8 @@ async def counter_advice(link: CommandSession, path: Path) -> str:
 
     has_shares = False
     with link.limit(), suppress(Refused):  # the user may have no right to read there
-        async with link.client.tree(path, depth=1) as readings:
+        async with link.client.tree(path, depth=1, after=path) as readings:
             async for reading in readings:
-                if reading.path == path:
-                    continue
                 if not is_number(reading.value) or not is_share(reading):
                     return ""
                 has_shares = True

@@ -121,14 +121,22 @@ class FakeClient:
 
     @asynccontextmanager
     async def tree(
-        self, path: Path, pattern: Pattern | None = None, depth: int | None = None, *, keys: bool = False
+        self,
+        path: Path,
+        pattern: Pattern | None = None,
+        depth: int | None = None,
+        *,
+        keys: bool = False,
+        after: Path | None = None,
     ) -> AsyncIterator[Any]:
-        if not (path.is_below(SOURCES) or path.is_below(ABOUT)):  # kv set looks for a device first
+        is_device = path.is_below(SOURCES) or path.is_below(ABOUT)
+        if not is_device and after is None:  # kv set looks for a device and for a counter first
             self._called("tree", path, pattern, depth)
 
         async def rows() -> AsyncIterator[Reading]:
             for reading in self._below(path, pattern, depth):
-                yield msgspec.structs.replace(reading, value=OMITTED) if keys else reading
+                if reading.path != after:
+                    yield msgspec.structs.replace(reading, value=OMITTED) if keys else reading
 
         yield rows()
 

@@ -106,9 +106,9 @@ async def watch(
         wait_s = console.timeout_s if console.timeout_given else RESUME_WAIT_S
         if state is None:
             start = partial(client.watch, unknown_as_deleted=allow_older)
-            return start(path, pattern, depth, latest=latest, keys=keys, wait_s=wait_s)
+            return start(path, pattern=pattern, depth=depth, latest=latest, keys=keys, wait_s=wait_s)
         resume = partial(client.resume_watch, state, allow_older=allow_older)
-        return resume(path, pattern, depth, latest=latest, keys=keys, wait_s=wait_s)
+        return resume(path, pattern=pattern, depth=depth, latest=latest, keys=keys, wait_s=wait_s)
 
     async def follow() -> None:
         async with while_read(), console.session() as link, open_watch(link.client) as changes:
