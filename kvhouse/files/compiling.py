@@ -10,7 +10,6 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from functools import cache
-from importlib.util import find_spec
 from ipaddress import IPv4Address
 from numbers import Real
 from typing import Any, Final
@@ -19,7 +18,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from kvagents.framework import AgentKind, AttributeProblem, checker_for
 from kvagents.framework.running import registry
 from kvhouse.files.errors import Invalid, Where
-from kvhouse.files.folder import ADDRESS, BACKUP, ON_TRIAL, ZONE, Item, Sections
+from kvhouse.files.folder import ADDRESS, BACKUP, IN_LOCALE, ON_TRIAL, ZONE, Item, Sections
 from kvhouse.files.model import Host as Host
 from kvhouse.files.model import House as House
 from kvhouse.files.model import Origin
@@ -27,6 +26,7 @@ from kvhouse.files.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
 from kvnode.data._lead import PREFERRED
+from kvnode.data._locale import EXPECTED, LOCALE, Locale
 from kvnode.data._trial import TRIAL
 from kvnode.data.about import ABOUT, About
 from kvnode.data.applied import RECORD
@@ -131,6 +131,7 @@ class _Compiler:
         self._each("hosts", self._host)
         if not self._problems:
             self._add_zone()
+            self._add_locale()
             self._add_address()
             self._add_backup()
             self._add_trial()
@@ -271,6 +272,16 @@ class _Compiler:
             return
         self._problems.extend(place_agents(self._house))
 
+    def _add_locale(self) -> None:
+        item = self._sections.settings.get(IN_LOCALE)
+        if item is None:
+            return
+        if (locale := Locale.from_value(item.value)) is None:
+            self._problems.append(item.where.says(EXPECTED))
+        else:
+            self._house.entries[LOCALE] = locale.tag
+            self._house.origins[LOCALE] = Origin(item)
+
     def _add_address(self) -> None:
         item = self._sections.settings.get(ADDRESS)
         if item is None:
@@ -335,7 +346,7 @@ def _has_zone(kind: AgentKind[Any] | None) -> bool:
 
 
 def _check_icon(name: str | None) -> None:
-    if name is None or find_spec("lucide") is None:  # without the extra web, no page shows it
+    if name is None:
         return
     from kvagents.web.icons import icon_names
 

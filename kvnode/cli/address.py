@@ -55,6 +55,13 @@ def local_sockets(dirs: Sequence[Path]) -> list[Path]:
     return [path for directory in dirs for path in _sockets_in(directory) if is_served(path)]
 
 
+def sockets_here(given: Sequence[str], environ: Mapping[str, str] = os.environ) -> list[str]:
+    """Return this machine's sockets that are served: those `given`, ``KV_NODE``, and the usual ones."""
+    named = [text for text in (*given, environ.get("KV_NODE", "")) if text.startswith("unix:")]
+    served = [text for text in named if is_served(Path(text.removeprefix("unix:")))]
+    return list(dict.fromkeys([*served, *(f"unix:{path}" for path in local_sockets(socket_dirs(environ)))]))
+
+
 def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> str:
     """Return the given address, else ``KV_NODE``, else the default.
 
@@ -65,11 +72,11 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
         return chosen
     served = local_sockets(socket_dirs(environ))
     found = [path for path in served if os.access(path, os.W_OK)]
-    if served and not found and not _answers(DEFAULT_ADDRESS):
+    if served and not found and not answers(DEFAULT_ADDRESS):
         raise CliError(_other_user_hint(served[0]), Exit.UNREACHABLE)
     if not served:
         houses = local_sockets(house_socket_dirs(environ))
-        if houses and not _answers(DEFAULT_ADDRESS):
+        if houses and not answers(DEFAULT_ADDRESS):
             found = houses
     if len(found) > 1:
         names = ", ".join(f"unix:{path}" for path in found)
@@ -77,7 +84,8 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
     return f"unix:{found[0]}" if found else DEFAULT_ADDRESS
 
 
-def _answers(address: str) -> bool:
+def answers(address: str) -> bool:
+    """Return True if a program accepts connections at a TCP address."""
     try:
         with socket.create_connection(split_host(address), _PROBE_TIMEOUT_S):
             return True

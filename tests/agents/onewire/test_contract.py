@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips_io import Switch2
@@ -31,6 +32,7 @@ class OneWireBench(AgentBench):
         self._bus = stack.enter_context(simulated())
         self.good = {"server": self._bus.address, "dest": str(self.dest), "interval": 0.1, "precision": 9}
         self.bad = {**self.good, "interval": "often"}
+        self.prompt = {"rescan": 1}
         self._spy = stack.enter_context(spy_on(SimulatedBus, "write"))
         self.output = {"device": str(PINS), "attr": "PIO.B", "src": f"set.{self.name}"}
         self._switch = Switch2(PINS)
@@ -38,10 +40,26 @@ class OneWireBench(AgentBench):
         assert self._bus.unplug is not None
         self._bus.plug(self._switch)
         self._bus.unplug(COLD)  # its conversion takes 0.75 s, for which the others would wait
+        self._thermometer = self._bus.unplug(WARM)
+        self._bus.plug(self._thermometer)
 
     def change(self) -> float:
         self._bus.celsius[WARM] = self._bus.celsius[WARM] // 1 + 1.5
         return self._bus.celsius[WARM]
+
+    def truth(self) -> float:
+        return self._bus.celsius[WARM]
+
+    def power_on(self) -> None:
+        self.change()
+        self._bus.plug(self._thermometer)
+        self._bus.plug(self._switch)
+
+    def fall_silent(self) -> None:
+        self._bus.unplug(WARM)
+
+    def override(self, command: bool) -> None:
+        self._switch.set_outputs(0b01 if command else 0b11)
 
     def writes(self) -> int:
         """The start of a conversion asks for a state."""
@@ -57,7 +75,22 @@ class OneWireBench(AgentBench):
         self._bus.start()
 
 
+class ReadBackBench(OneWireBench):
+    """Its switch has a ``state``, and no ``dest``."""
+
+    def open(self, stack: ExitStack) -> None:
+        super().open(stack)
+        self.good = {key: value for key, value in self.good.items() if key != "dest"}
+        self.output = {**self.output, "state": str(self.dest)}
+
+
+class TestReadBack(AgentContract):
+    bench_type = ReadBackBench
+    checks = DEVICE_OUTPUT_CONTRACT
+    backend = ("asyncio", {"use_uvloop": True})
+
+
 class TestContract(AgentContract):
     bench_type = OneWireBench
-    checks = (*CONTRACT, *OUTPUT_CONTRACT)
+    checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)
     backend = ("asyncio", {"use_uvloop": True})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -15,10 +15,11 @@ from kvagents.framework.toolbox.inbox import asks, read_buttons
 from kvagents.rules.parsing.catalogue import is_selection
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import ANSWER, ANSWERED, TIME_NAMES, Case, Dimming, Earlier, Send, Step, Write
-from kvagents.rules.parsing.values import expressions_in, read_value
+from kvagents.rules.parsing.values import expressions_in, read_value, with_degrees
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
+from kvnode.data._channels import DEFAULT_EVENTS
 from kvnode.data.device_model.doors import names_an_end
 from kvnode.data.literals import UNMATCHED, Domain, Misfit, word_of
 from kvnode.data.points import Point
@@ -29,6 +30,8 @@ ENDLESS_S: Final = 3650 * 86_400.0
 """The time limit of a wait that has none."""
 _COMPUTED: Final = re.compile(r"\{\{(?P<amount>.{1,1024}?)\}\} *(?P<unit>[a-z]+)", re.DOTALL)
 _WAIT: Final = re.compile(rf"(?:(?P<limit>{_COMPUTED.pattern}|[^']{{1,50}}?) or )?until (?P<test>.+)", re.DOTALL)
+_SHUT: Final = {"lock": True, "move": True, "cover": 0}
+"""The value that locks or closes, by kind."""
 _SWITCHES: Final = ("light", "fan")
 """The kinds that turn a device on and off."""
 
@@ -179,7 +182,10 @@ class Actions:
         if not isinstance(given, dict):
             raise AttributeProblem(self._key, "event takes a map of paths, such as {home.notify: The fridge is open}")
         for name, payload in given.items():
-            send = Send(self._names.target(self._key, name), self._value(payload))
+            path = self._names.target(self._key, name)
+            is_in_fahrenheit = path.is_below(DEFAULT_EVENTS) and self._names.catalogue.locale.uses_fahrenheit
+            unit_of = partial(self._names.unit_of, self._key)
+            send = Send(path, with_degrees(self._value(payload), unit_of, "°F" if is_in_fahrenheit else None))
             if asks(send.path, send.value):
                 self._note_buttons(send.value)
             yield send
@@ -203,6 +209,9 @@ class Actions:
             if (outputs := names.outputs(self._key, name, value)) is not None:
                 return [names.catalogue.point(path) for path in outputs]
             path = names.target(self._key, name)
+            if group := names.catalogue.group(path):
+                also_stored = [names.catalogue.point(path)] if path in names.catalogue and not whole else []
+                return [*group.points, *also_stored]
             main = names.catalogue.commanded(path, value)
             is_device = whole and bool(names.catalogue.parts(path))
             if not is_device and (mistake := names.missing_part(str(name)) or names.catalogue.misdirected(main)):
@@ -214,12 +223,25 @@ class Actions:
         selection = names.select(self._key, name)
         points = list(filter(names.catalogue.takes_states, selection.points))
         kinds = sorted({point.kind_name or "no kind" for point in points})
-        if not points:
-            names.report(self._key, f"{name} matches no value that can be set", UNMATCHED)
-        elif len(kinds) > 1 and name.endswith(("+", "#")):  # off would also open a lock
+        if len(kinds) > 1 and name.endswith(("+", "#")):  # off would also open a lock
             example = f"{kinds[0]} in {selection.pattern.prefix}"
             names.report(self._key, f"{name} matches several kinds ({', '.join(kinds)}): name one, as in {example}")
             return []
+        allowed = self._without_ways_in(name, points, value)
+        if not allowed:
+            hint = ", except a way into the house: name it, or its type" if points else ""
+            names.report(self._key, f"{name} matches no value that can be set{hint}", UNMATCHED)
+        return allowed
+
+    def _without_ways_in(self, text: str, selected: Iterable[Point], value: Any) -> list[Point]:
+        """Leave out the ways into the house that `value` may open, unless the selection asks for them."""
+        points = []
+        for point in selected:
+            way_in = self._names.catalogue.way_in_beside(text, point)
+            if way_in is None or _shuts(point, value):
+                points.append(point)
+            else:
+                self._names.left_out[f"{text} leaves out {point.path}: {way_in.name} is a way into the house"] = None
         return points
 
     def _set(self, point: Point, value: Any) -> Iterator[Write]:
@@ -268,3 +290,13 @@ class Actions:
         is_action = point.source is not None and point.source.accepts == ACTION
         device, habits = self._names.catalogue.place(point)
         return Write(point.path, command, value, device, habits, is_action, Domain.for_writing(point))
+
+
+def _shuts(point: Point, value: Any) -> bool:
+    """Return True for a literal that locks or closes."""
+    if point.kind_name not in _SHUT:
+        return False
+    try:
+        return bool(Domain.of(point).fit(value) == _SHUT[point.kind_name])
+    except Misfit:
+        return False
