@@ -156,7 +156,7 @@ class Three:
     def __init__(
         self, stack: ExitStack, folder: Path, backend: str = "asyncio", env: Mapping[str, str] | None = None
     ) -> None:
-        args = ("--backend", backend)
+        args = ("--backend", backend, "--no-discover")  # a node that restarts would dial around the proxies
         self.a = NodeProcess("a", folder, args=args, env=env)
         self.b = NodeProcess("b", folder, args=args, env=env)
         self.c = NodeProcess("c", folder, args=args, env=env)

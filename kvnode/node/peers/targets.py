@@ -177,10 +177,11 @@ class Targets:
         while True:
             while self._is_engaged(target):
                 target.state = "elsewhere"
-                is_owed = not target.is_tried and self._driver.is_starting
-                patience_s = self._limits.learn_again_s if target.learned and not is_owed else 0.0
+                patience_s = self._limits.learn_again_s if target.learned else 0.0
                 await (self._changed.wait() if target.name in self._linked() else self._look_again())
             target.state = "waiting"
+            if self._driver.is_starting and target in self._known_at_start and not target.is_tried:
+                return
             if patience_s and self._name > target.name:
                 patience_s += self._limits.yield_s * 10
             with anyio.move_on_after(patience_s) as waiting:
