@@ -107,6 +107,7 @@ def _trusted(node: str, path: Path) -> Reading | None:
         reading = get(path)
         if source is None and path[:1] != ("@",):  # any row raises MsgspecError: the path may stand for a device
             _ask(connection, Tree(next(numbers), SOURCES / path, None, 2, 1, keys=True), Done)
+            _ask(connection, Tree(next(numbers), path, None, 1, 1, after=path.key, keys=True), Done)  # or a counter
             about = get(ABOUT / path)
             if about is not None and About.from_value(about.value).members:
                 return None  # a group has the value of its members

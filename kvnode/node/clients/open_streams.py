@@ -279,8 +279,8 @@ class OpenStreams:
         replica = self._driver.replica
         if request.batch_ms > 0:
             stream.hold = partial(self._hold, stream, min(request.batch_ms, MAX_BATCH_MS) / 1000)
-        if self._gate.view is not None:
-            context = None  # a filtered stream always starts with a full snapshot
+        if self._gate.view is not None and isinstance(request, Follow):
+            context = None  # it always starts with a full snapshot
         if context is None and replica.is_current:
             stream.begin(p.FULL)
             return
@@ -290,8 +290,11 @@ class OpenStreams:
             if context is not None and is_lost(obtainable(context, replica), replica):
                 wait_s = 0
             deadline = anyio.current_time() + wait_s
+            is_returning = self._driver.is_starting or not replica.settle.has_caught_up
             knows = context is None or await self._driver.wait_known(obtainable(context, replica), wait_s)
             current = await self._driver.wait_current(max(deadline - anyio.current_time(), 0))
+            if knows and current and is_returning and isinstance(request, p.Watch):
+                current = await self._driver.wait_compared(max(deadline - anyio.current_time(), 0))
             if self._streams.get(request.id) is not stream:
                 return
             if not (knows and current):
