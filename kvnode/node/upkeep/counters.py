@@ -34,6 +34,8 @@ SCAN_KEYS: Final = 5_000
 FIRST_PAUSE_S: Final = 0.05
 MAX_PAUSE_S: Final = 2.0
 """The pause between looks at the members doubles up to this."""
+LAST_WORDS_S: Final = 1.0
+"""The time for the members to read, store and report what the previous run sent as it ended."""
 RELAY_S: Final = 5.0
 """The time for a neighbour to pass on what it has found by comparing with a distant member."""
 
@@ -89,7 +91,7 @@ async def _fold_when_complete(driver: Driver, paths: set[Path]) -> None:
     def fold(replica: Replica, now: Now) -> bool:
         if not has_all_that_members_have(replica):
             return False
-        if _has_distant_members(replica) and now.mono < replica.acks.processes.born + RELAY_S * 1000:
+        if now.mono < replica.acks.processes.born + _least_uptime_s(replica) * 1000:
             return False
         if changes := folding(replica, paths, now.wall):
             replica.propose(changes, now)
@@ -120,8 +122,11 @@ def has_all_that_members_have(replica: Replica) -> bool:
     return True
 
 
-def _has_distant_members(replica: Replica) -> bool:
-    return bool(replica.members() - {replica.name} - {link.name for link in replica.links.values()})
+def _least_uptime_s(replica: Replica) -> float:
+    others = replica.members() - {replica.name}
+    if others - {link.name for link in replica.links.values()}:
+        return RELAY_S
+    return LAST_WORDS_S if others else 0.0
 
 
 def folding(replica: Replica, paths: set[Path], now_ms: int) -> list[Change]:
