@@ -48,7 +48,7 @@ class Cluster:
     """The nodes attic and cellar, secured by the commands of the manual."""
 
     def __init__(self, folder, example, kv_here, stack):
-        self._folder, self._example, self._kv_here, self._stack = folder, example, kv_here, stack
+        self.folder, self._example, self._kv_here, self._stack = folder, example, kv_here, stack
         self.attic = stack.enter_context(NodeProcess("attic", folder, socket=folder / "a.sock"))
         self.kv("cluster", "secure", "--yes")
         self.kv("cluster", "lock")
@@ -70,7 +70,7 @@ class Cluster:
         with subprocess.Popen(invite, stdout=subprocess.PIPE, text=True) as waiting:
             try:
                 code = re.search(r"join (\S+)", waiting.stdout.readline())[1]
-                self.kv("user", "join", code, "--name", user, "--folder", self._folder / user, node=self.attic.listen)
+                self.kv("user", "join", code, "--name", user, "--folder", self.folder / user, node=self.attic.listen)
                 waiting.wait(60)
             finally:
                 waiting.kill()
@@ -78,7 +78,7 @@ class Cluster:
 
     def script(self, user, *nodes):
         """Start the client, and return a function that calls its methods."""
-        words = ["node", self._example / "tests/driver.js", self._folder / user, *(str(node.port) for node in nodes)]
+        words = ["node", self._example / "tests/driver.js", self.folder / user, *(str(node.port) for node in nodes)]
         process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
@@ -152,7 +152,7 @@ def check_counters(js, cluster, python):
     assert cluster.kv("get", "home.openings", "--counter") == "0.9"
 
 
-def test_it_shares_the_tree_with_python_and_shuns_a_removed_node(cluster, example):
+def test_it_shares_the_tree_with_python_and_shuns_a_removed_node(cluster):
     cluster.admit("eva")
     js = cluster.script("eva", cluster.attic)
     with sync.connect(cluster.attic.address) as python:
@@ -183,7 +183,8 @@ def until_synced(js):
 def test_a_watch_goes_on_at_another_node_and_never_goes_back(cluster):
     attic, cellar = cluster.attic, cluster.cellar
     cluster.admit("eva")
-    cluster.admit("tom", "--operator")  # only operators get deltas
+    cluster.admit("tom", "--operator")  # only operators get deltas, and the hashes of tokens
+    cluster.kv("user", "token", "eva", "phone")
     more_than_the_credits = range(1200)
     with sync.connect(attic.address) as python:
         python.batch([Put(f"home.:{number}", 0) for number in more_than_the_credits], ack="all", timeout=60)
@@ -191,6 +192,7 @@ def test_a_watch_goes_on_at_another_node_and_never_goes_back(cluster):
     for js in watchers:
         js("watch", ["home"])
         assert until_synced(js) == ([(number, 0) for number in more_than_the_credits], "attic")
+    assert b"eva.phone" not in (cluster.folder / "tom/trust").read_bytes()
 
     attic.kill()
     with sync.connect(cellar.address) as python:

@@ -18,8 +18,8 @@ export { Disconnected, KvError };
  * @property {string} [ack] "memory", "disk" (the default), "peer:N" or "all"
  */
 /**
- * @typedef {{type: "change", entry: Entry} | {type: "synced", node: string} | {type: "interrupted", error: unknown}} WatchItem
- * A change whose entry has no `dots` is a delete.
+ * @typedef {{type: "change", entry: Entry}} Change A delete has an entry with empty `dots`.
+ * @typedef {Change | {type: "synced", node: string} | {type: "interrupted", error: unknown}} WatchItem
  */
 
 const WRITE_MS = 10_000;
@@ -47,7 +47,12 @@ export class Client {
     return read(await this.#connection(), path);
   }
 
-  /** Write a value, and return the entry's new dots. @param {Path} path @param {unknown} value @param {WriteOptions} [options] */
+  /**
+   * Write a value, and return the entry's new dots.
+   * @param {Path} path
+   * @param {unknown} value
+   * @param {WriteOptions} [options]
+   */
   async set(path, value, options = {}) {
     return write(await this.#connection(), path, encode(value), options);
   }
@@ -57,7 +62,11 @@ export class Client {
     await write(await this.#connection(), path, null, options);
   }
 
-  /** Add to a counter. After `Disconnected`, the amount may have counted. @param {Path} path @param {number | bigint} amount */
+  /**
+   * Add to a counter. After `Disconnected`, the amount may have counted.
+   * @param {Path} path
+   * @param {number | bigint} amount
+   */
   async add(path, amount) {
     if (!isNumber(amount)) throw new TypeError("the amount is not a finite number");
     const connection = await this.#connection();
@@ -149,7 +158,13 @@ async function read(connection, path) {
   return row?.[1] ? entryOf(row) : undefined;
 }
 
-/** @param {Connection} connection @param {Path} path @param {Buffer | null} bytes @param {WriteOptions} options @returns {Promise<Dot[]>} */
+/**
+ * @param {Connection} connection
+ * @param {Path} path
+ * @param {Buffer | null} bytes
+ * @param {WriteOptions} options
+ * @returns {Promise<Dot[]>}
+ */
 async function write(connection, path, bytes, { expect, ttlMs, ack = "disk" }) {
   if (ttlMs !== undefined && !connection.node.features.includes("leases")) throw new Error("this node has no leases");
   const op = [path, bytes, expect ?? null, null, ttlMs ?? null];
@@ -157,10 +172,15 @@ async function write(connection, path, bytes, { expect, ttlMs, ack = "disk" }) {
   return [[incarnation, tick]];
 }
 
-/** Run a watch at one node. @param {Connection} connection @param {Path} path @param {Mirror} mirror @returns {AsyncGenerator<WatchItem>} */
+/**
+ * Run a watch at one node.
+ * @param {Connection} connection
+ * @param {Path} path
+ * @param {Mirror} mirror
+ * @returns {AsyncGenerator<WatchItem>}
+ */
 async function* follow(connection, path, mirror) {
   const request = [path, null, null, false, CREDITS, mirror.context.ranges, mirror.mirrored, CATCH_UP_MS];
-  const changes = (/** @type {Entry[]} */ entries) => entries.map((entry) => /** @type {const} */ ({ type: "change", entry }));
   for await (const [tag, id, ...fields] of connection.stream(Tag.watch, ...request)) {
     if (tag === Tag.begin) {
       if (fields[0] === Pass.reset) throw new Disconnected(`${connection.node.name} lacks changes that were seen`);
@@ -176,14 +196,22 @@ async function* follow(connection, path, mirror) {
   }
 }
 
+/** @param {Entry[]} entries @returns {Change[]} */
+const changes = (entries) => entries.map((entry) => ({ type: "change", entry }));
+
 /** @param {unknown} error */
 const isWorthAnotherNode = (error) =>
-  error instanceof Disconnected || (error instanceof KvError && ["stopping", "overloaded", "limit"].includes(error.code));
+  error instanceof Disconnected ||
+  (error instanceof KvError && ["stopping", "overloaded", "limit"].includes(error.code));
 
 /** @param {unknown} value */
 const isNumber = (value) => typeof value === "bigint" || Number.isFinite(value);
 
-/** Return the number in a share: of concurrent ones, the farthest from zero. @param {Entry} entry @returns {number | bigint} */
+/**
+ * Return the number in a share: of concurrent ones, the farthest from zero.
+ * @param {Entry} entry
+ * @returns {number | bigint}
+ */
 function shareOf({ path, values }) {
   if (!values.every(isNumber)) throw new TypeError(`${path.join(".")} does not hold a number`);
   const highest = values.reduce((one, other) => (other > one ? other : one));

@@ -59,7 +59,11 @@ export const decode = (bytes) => fromWire(packr.unpack(bytes));
 /** Return an integer as a number, if that keeps all its digits. @param {bigint} value */
 export const narrow = (value) => (Number.isSafeInteger(Number(value)) ? Number(value) : value);
 
-/** Prepare a value for the library, which would send numbers beyond 32 bits as floats. @param {any} value @returns {unknown} */
+/**
+ * Prepare a value for the library, which would send numbers beyond 32 bits as floats.
+ * @param {any} value
+ * @returns {unknown}
+ */
 function toWire(value) {
   if (Number.isSafeInteger(value) && Math.abs(value) >= 2 ** 31) return BigInt(value);
   if (typeof value === "bigint" && (value < -(2n ** 63n) || value >= 2n ** 64n)) return new WideInteger(value);
@@ -69,7 +73,11 @@ function toWire(value) {
   return value;
 }
 
-/** Turn maps whose keys are all text into objects, and small bigints into numbers. @param {unknown} value @returns {unknown} */
+/**
+ * Turn maps whose keys are all text into objects, and small bigints into numbers.
+ * @param {unknown} value
+ * @returns {unknown}
+ */
 function fromWire(value) {
   if (typeof value === "bigint") return narrow(value);
   if (Array.isArray(value)) return value.map(fromWire);

@@ -43,7 +43,10 @@ export class Identity {
     this.cert = certificateFor(this.key);
   }
 
-  /** Add the statements about admins and nodes to the trust set and its file. @param {import("./trust.js").Signed[]} statements */
+  /**
+   * Add the statements about admins and nodes to the trust set and its file.
+   * @param {import("./trust.js").Signed[]} statements
+   */
   learn(statements) {
     if (!this.trust.add(statements.filter(concernsNodes))) return;
     this.trust.add(decode(readFileSync(this.#trustFile))); // another program may have learned more
@@ -108,8 +111,7 @@ export class Connection {
   }
 
   #checkNode() {
-    const certificate = this.#socket.getPeerCertificate();
-    const { publicKey } = new X509Certificate(certificate.raw);
+    const { publicKey } = new X509Certificate(this.#socket.getPeerCertificate().raw);
     if (this.#identity.trust.nodeWith(pointOf(publicKey)) === null) throw new Error("not a node of this cluster");
   }
 

@@ -19,7 +19,9 @@ class Context {
   /** @param {Ranges} ranges */
   add(ranges) {
     for (const [incarnation, bounds] of Object.entries(ranges)) {
-      for (let at = 0; at < bounds.length; at += 2) this.#addRange(incarnation, BigInt(bounds[at]), BigInt(bounds[at + 1]));
+      for (let at = 0; at < bounds.length; at += 2) {
+        this.#addRange(incarnation, BigInt(bounds[at]), BigInt(bounds[at + 1]));
+      }
     }
   }
 
@@ -38,7 +40,11 @@ class Context {
   }
 }
 
-/** Count the leading items that pass a test, by bisection. @param {bigint[]} sorted @param {(item: bigint) => boolean} test */
+/**
+ * Count the leading items that pass a test, by bisection.
+ * @param {bigint[]} sorted
+ * @param {(item: bigint) => boolean} test
+ */
 function countWhile(sorted, test) {
   let [low, high] = [0, sorted.length];
   while (low < high) {

@@ -40,7 +40,8 @@ export const concernsNodes = (signed) => ["admin", "node"].includes(parse(signed
 const comesAfter = (value, removal) => (value.after.get(removal.signer) ?? -1n) >= removal.seq;
 
 /** @param {Statement} one @param {Statement} other */
-const beats = (one, other) => (one.seq === other.seq ? one.id > other.id : one.seq > other.seq);
+const replaces = (one, other) =>
+  one.name === other.name && (one.seq === other.seq ? one.id > other.id : one.seq > other.seq);
 
 /** The statements of one cluster whose signatures are right. */
 export class TrustSet {
@@ -94,8 +95,8 @@ export class TrustSet {
     const values = nodes
       .filter(({ isRemoval, signer }) => !isRemoval && !removedAdmins.has(signer))
       .filter((value) => removals.every((removal) => removal.name !== value.name || comesAfter(value, removal)));
-    const inEffect = values.filter((value) => !values.some((other) => other.name === value.name && beats(other, value)));
-    return inEffect.find(({ key }) => key.equals(point))?.name ?? null;
+    const found = values.find((value) => value.key.equals(point) && !values.some((other) => replaces(other, value)));
+    return found?.name ?? null;
   }
 
   /** Return the content of the file `trust`. */
