@@ -712,6 +712,7 @@ components:
         quality: {enum: [fresh, stale, fault, lost, missing, unknown]}
         reason: {type: string}
         since: {type: string}
+        remembered: {type: string, description: The end of the outage since which the device has not reported.}
         kind: {type: string}
         unit: {type: string}
         min: {type: number}

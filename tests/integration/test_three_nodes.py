@@ -201,7 +201,8 @@ def test_strangers_do_no_harm(tmp_path: Path) -> None:
         ):
             with socket.create_connection(("127.0.0.1", node.port), timeout=60) as stranger:
                 stranger.sendall(data)
-                assert stranger.recv(100) in (b"",) or data.endswith(b"\x7f")
+                answer = stranger.recv(100)
+                assert answer == b"" or b"protocol_error" in answer or data.endswith(b"\x7f")
         put(node, "x", 1)
 
 

@@ -23,13 +23,13 @@ from kvagents.framework import (
     Output,
     Plan,
     attribute_errors,
+    from_celsius,
     not_configured,
     read_bindings,
     read_input,
     read_output,
     read_path,
 )
-from kvagents.framework.planning.convert import from_celsius
 from kvagents.knx.datapoints import Datapoint, address_number, address_pattern, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.kinds import device_types, kind

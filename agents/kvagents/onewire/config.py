@@ -30,6 +30,7 @@ from kvagents.framework import (
     Problem,
     as_path,
     attribute_path,
+    from_celsius,
     not_configured,
     read_converter,
     read_details,
@@ -39,7 +40,6 @@ from kvagents.framework import (
     read_turn,
     src_below,
 )
-from kvagents.framework.planning.convert import from_celsius
 from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, family_of, is_readable
 from kvnode.core.path import Path, PathError
 from kvnode.data.kinds import kind as find_kind

@@ -149,6 +149,7 @@ class DemoNode:
         """Run the node until `stack` closes."""
         command = [sys.executable, "-m", "kvnode", "node", "run", "--name", self.name]
         command += ["--data", str(self.folder / self.name), "--listen", self.address, "--socket", "none"]
+        command += ["--no-discover"]  # a direct link would bypass the proxy that the demo cuts
         for peer in self.peers:
             command += ["--peer", peer]
         self.child = await stack.enter_async_context(running(Child(self.name, command, self.folder)))

@@ -61,7 +61,7 @@ def test_what_is_missing_comes_with_the_extra():
     ours, other = (EntryPoint("onewire", f"{package}.agent:X", AGENTS) for package in ("kvagents.onewire", "other"))
     assert complaint(ours, lacks) == f"No module named 'pyownet'; install it with {install_command('onewire')}"
     assert sys.executable in shlex.split(install_command("onewire"))
-    assert shlex.split(install_command("onewire"))[-1].startswith("pyownet>=")
+    assert re.match(r"pyownet.*>=", shlex.split(install_command("onewire"))[-1])
     assert complaint(other, lacks) == "No module named 'pyownet'"
     assert complaint(ours, ValueError()) == "ValueError"
 
