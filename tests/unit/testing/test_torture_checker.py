@@ -317,7 +317,16 @@ def three_writes(tale: Tale) -> Tale:
 
 FOUR = {"x": ["b~1:4"]}
 LEFT_OUT = ("uptodate", ("x", "b~1:1"), ("x", "b~1:2"), ("x", "b~1:4"))
+APART = {"x.p": ["b~1:1"], "x.q": ["b~1:2"], "x.r": ["b~1:3"]}
+SHOWN_AGAIN = (("x.p", "b~1:1"), ("x.q", "b~1:2"), "uptodate", ("x.p", "b~1:1"), ("x.r", "b~1:3"))
+
+
+def three_paths(tale: Tale) -> Tale:
+    return tale.write("b~1:1", "x.p", 0, 1).write("b~1:2", "x.q", 2, 3).write("b~1:3", "x.r", 4, 5)
+
+
 WATCHES += [
+    good("shown again after the snapshot", lambda t: three_paths(t).watch("b", "x", *SHOWN_AGAIN).broken(APART)),
     bad("left out", "watch", lambda t: three_writes(t).watch("b", "x", *LEFT_OUT).broken(FOUR)),
     good("left out of the latest", lambda t: three_writes(t).watch("b", "x", *LEFT_OUT, latest=True).broken(FOUR)),
     good("left out elsewhere", lambda t: three_writes(t).watch("a", "x", *LEFT_OUT).broken(FOUR)),

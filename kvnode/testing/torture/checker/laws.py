@@ -266,16 +266,19 @@ def _leaves_nothing_out(evidence: Evidence, watch: Watch) -> Iterator[Violation]
 def _received(evidence: Evidence, watch: Watch) -> dict[str, set[int]]:
     """Return the local ticks received between the snapshot and the first interruption, by incarnation."""
     told: dict[str, set[int]] = defaultdict(set)
+    in_snapshot: set[str] = set()  # these come again when they get a sibling
     since: int | None = None
     for item in watch.items:
         if isinstance(item, Mark):
             if since is not None:
                 break
             since = item.at if item.what == "uptodate" else None
-        elif since is not None:
+        elif since is None:
+            in_snapshot.update(item.live)
+        else:
             if evidence.killed(watch.node, since, item.at):
                 break
-            for dot in item.live:
+            for dot in set(item.live) - in_snapshot:
                 run, _, number = dot.rpartition(":")
                 if run.partition("~")[0] == watch.node:
                     told[run].add(int(number))
