@@ -17,18 +17,19 @@ pip_install = { $(PIP) --editable '.[$(1)]' || echo failed; } | while read -r wo
 COMPILE = $(BIN)/uv pip compile pyproject.toml - --python-version 3.11 --quiet --no-annotate --custom-compile-command 'make lock' $(ARGS)
 COMMA := ,
 # Large parts of the libraries that the tests do not import, or that are native code already.
-NOT_IMPORTED := /site-packages/(.*/(tests|_tests|SelfTest)|mypyc?|pygments/lexers|playwright/async_api)/
+NOT_IMPORTED := /site-packages/(.*/(tests|_tests|SelfTest)|mypyc?|libcst|textual|pygments/lexers|playwright/async_api)/
 EMPTY := $(VENV)/.empty
 RUN := $(VENV)/.run
 DEV := $(VENV)/.dev
 BENCH := $(VENV)/.bench
+SEED ?= 1
 SEEDS ?= 1..100
 MINUTES ?= 5
 ROUNDS ?= 200
 CHECK ?= bash .ci/run
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all proofs sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor lock docs build dist release clean install dev
+.PHONY: help demo test test-all proofs proof-mutants sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor lock docs build dist release clean install dev
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { sub("%", "PART", $$1); printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -84,6 +85,9 @@ proof-%: $(DEV) ## run the long tests of one kind of agent or part, such as proo
 	@found=$$(find tests -name '$*' -type d -o -name 'test_$*.py' -o -name 'test_$*_*.py'); \
 	[ -n "$$found" ] || { echo "make: no test folder or file is named $*" >&2; exit 1; }; \
 	$(BIN)/pytest -m proof $(PROOF_OPTIONS) $$found || { [ $$? = 5 ] && echo "make: $* has no long tests"; }
+
+proof-mutants: $(DEV) ## do the tests notice 100 wrong lines, drawn with SEED=1? ARGS=--survivors runs those again
+	@PYTHONHASHSEED=1 $(BIN)/python -m tests.mutants --seed $(SEED) $(ARGS)
 
 sim: $(DEV) ## simulate random clusters, SEEDS=1..100, and check all laws
 	@$(BIN)/python -m kvnode.testing.sim --seeds $(SEEDS)

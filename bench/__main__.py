@@ -14,7 +14,7 @@ import uvloop
 from bench import report
 from bench.bytecode import compile_kvnode
 from bench.cluster import Cluster
-from bench.compare import Results, compare, load_results
+from bench.compare import BASELINE, Baseline, Results, compare, load_results
 from bench.server import Missing
 from bench.stages import STAGES
 from bench.systems import SYSTEMS, Access, Kv, system
@@ -34,11 +34,15 @@ def main() -> int:
         return 1
     compile_kvnode()
     Kv.access = Access(tuple(options.node_arg), {})
-    sizes = Sizes().divided(options.divide or (QUICK if options.quick else 1))
+    divisor = options.divide or (QUICK if options.quick else 1)
+    sizes = Sizes().divided(divisor)
     sizes = replace(sizes, load=options.keys or sizes.load)
     stages = [stage for stage in STAGES if stage.name in options.stages]
     rounds = options.rounds or (1 if options.quick else 5)
-    results = uvloop.run(compare(systems, stages, sizes, rounds, options.seed, _say))
+    baseline = None
+    if options.baseline:
+        baseline = Baseline(options.baseline.resolve(), ("--divide", str(divisor), "--keys", str(sizes.load)))
+    results = uvloop.run(compare(systems, stages, sizes, rounds, options.seed, _say, baseline=baseline))
     if options.json:
         results.save(options.json)
     _print([results])
@@ -61,6 +65,7 @@ def _options() -> argparse.Namespace:
         "--seed", type=int, default=int.from_bytes(os.urandom(2)), help="seed for the order within each round"
     )
     parser.add_argument("--node-arg", action="append", default=[], help="an extra argument for kv node run")
+    parser.add_argument("--baseline", type=Path, metavar="TREE", help="also measure the kvnode in this source tree")
     parser.add_argument("--json", type=Path, help="write all samples to this file")
     parser.add_argument("--show", type=Path, nargs="+", metavar="FILE", help="print the tables of earlier --json files")
     return parser.parse_args()
@@ -85,7 +90,7 @@ def _say(text: str) -> None:
 
 def _print(runs: Sequence[Results]) -> None:
     """The tables of one run, or of several as if they were one."""
-    names = [name for name in SYSTEMS if any(name in one for run in runs for one in run.rounds)]
+    names = [name for name in (*SYSTEMS, BASELINE) if any(name in samples for run in runs for samples in run.rounds)]
     both = Results({}, [one for run in runs for one in run.rounds], [text for run in runs for text in run.failures])
     parts = [*map(report.conditions, runs), report.values(both, names), report.cpu(both, names)]
     print("\n\n".join([*parts, *(f"failed: {text}" for text in both.failures)]))

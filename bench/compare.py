@@ -8,12 +8,17 @@ from __future__ import annotations
 import os
 import platform
 import random
+import sys
+import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
+from typing import Final
 
+import anyio
 import msgspec
 
 from bench.cluster import Cluster, running
@@ -23,6 +28,8 @@ from kvnode.cli.benchmark.timing import Sample
 from kvnode.data.system.versions import software
 
 Say = Callable[[str], None]
+_Runner = Callable[[Stage, dict[str, Sample]], Awaitable[str]]
+BASELINE: Final = "baseline"
 
 
 @dataclass(slots=True)
@@ -47,27 +54,57 @@ def load_results(file: Path) -> Results:
     return msgspec.json.decode(file.read_bytes(), type=Results)
 
 
+@dataclass(frozen=True, slots=True)
+class Baseline:
+    """Another source `tree` of kvnode. Its own benchmark measures it with its own client, at the `sizes` given."""
+
+    tree: Path
+    sizes: Sequence[str]
+
+    async def run(self, stage: Stage, into: dict[str, Sample]) -> str:
+        """Run one stage. Return its error, or an empty string."""
+        with tempfile.NamedTemporaryFile() as file:
+            command = [sys.executable, "-m", "bench", "--systems", "kvnode", "--stages", stage.name, "--rounds", "1"]
+            command += [*self.sizes, "--json", file.name]
+            environment = os.environ | {"PYTHONPATH": f"{self.tree}{os.pathsep}{self.tree / 'agents'}"}
+            done = await anyio.run_process(command, cwd=self.tree, env=environment, check=False)
+            if done.returncode:
+                return done.stderr.decode().strip().rpartition("\n")[2] or "it failed"
+            into.update(load_results(Path(file.name)).rounds[0]["kvnode"])
+        return ""
+
+
 async def compare(
-    systems: Sequence[type[Cluster]], stages: Sequence[Stage], sizes: Sizes, rounds: int, seed: int, say: Say
+    systems: Sequence[type[Cluster]],
+    stages: Sequence[Stage],
+    sizes: Sizes,
+    rounds: int,
+    seed: int,
+    say: Say,
+    *,
+    baseline: Baseline | None = None,
 ) -> Results:
     """Run them all. A system that fails in a stage is noted, and the rest goes on."""
     results = Results(_conditions(sizes, rounds, seed))
     rng = random.Random(seed)
+    runners: dict[str, _Runner] = {system.name: partial(_stage, system, sizes) for system in systems}
+    if baseline is not None:
+        runners[BASELINE] = baseline.run
     for number in range(rounds):
-        results.rounds.append({system.name: {} for system in systems})
+        results.rounds.append({name: {} for name in runners})
         for stage in stages:
-            for system in rng.sample(systems, len(systems)):
+            for name in rng.sample(list(runners), len(runners)):
                 began = time.monotonic()
-                failure = await _stage(system, stage, sizes, results.rounds[-1][system.name])
+                failure = await runners[name](stage, results.rounds[-1][name])
                 took = f"{time.monotonic() - began:.1f} s, load {os.getloadavg()[0]:.1f}"
-                say(f"round {number + 1}/{rounds} {stage.name:8s} {system.name:15s} {failure or took}")
+                say(f"round {number + 1}/{rounds} {stage.name:8s} {name:15s} {failure or took}")
                 if failure:
-                    results.failures.append(f"{system.name}, {stage.name}: {failure}")
+                    results.failures.append(f"{name}, {stage.name}: {failure}")
     results.conditions["load at the end"] = load_average()
     return results
 
 
-async def _stage(system: type[Cluster], stage: Stage, sizes: Sizes, into: dict[str, Sample]) -> str:
+async def _stage(system: type[Cluster], sizes: Sizes, stage: Stage, into: dict[str, Sample]) -> str:
     """Run one stage. Return its error, or an empty string."""
     try:
         async with running(system, wired=stage.wired) as cluster:

@@ -65,7 +65,7 @@ def release(repository: Path, version: str, check: str) -> None:
             raise BuildError(f"{check} failed; nothing was released")
         run("git", "fetch", clone, "HEAD", cwd=repository)
     run("git", "merge", "--ff-only", "FETCH_HEAD", cwd=repository)
-    # The tag is on the commit that the recorded wheel was built from.
+    # The tag is on the commit that the fixtures were recorded with.
     run("git", "tag", "--annotate", "--message", f"kvnode {version}", f"v{version}", "HEAD^", cwd=repository)
 
 
@@ -82,11 +82,8 @@ def _record_fixtures(clone: Path, version: str, work: Path) -> None:
     fixtures = clone / FIXTURES
     for program in ("make.py", "make_house.py"):
         run(sys.executable, fixtures / program, fixtures / version, PYTHONSAFEPATH="1", PYTHONPATH=str(work / "wheel"))
-    for superseded in fixtures.glob(f"{version.rpartition('.')[0]}.*/*.whl"):
-        superseded.unlink()
-    shutil.copy(wheel, fixtures / version)
     run(sys.executable, clone / "tests/support/offered.py", "add", version, "HEAD", PYTHONSAFEPATH="1")
-    commit = run("git", "rev-parse", "--short", "HEAD", cwd=clone)
+    commit = run("git", "rev-parse", "HEAD", cwd=clone)
     row = f"| {version} | {commit} | `{sha256(wheel.read_bytes()).hexdigest()}` |\n"
     _replace(fixtures / "README.md", r"^(\| \d.*\n)+", rf"\g<0>{row}")
     run("git", "add", FIXTURES, cwd=clone)

@@ -110,7 +110,7 @@ class Guests:
 @asynccontextmanager
 async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
     """Keep the node running during the block. Raises StartError, in a group, if its first start fails."""
-    from kvnode.node.service import run_node
+    from kvnode.building.service import run_node
 
     has_served, is_wanted, stop = False, True, anyio.Event()
 

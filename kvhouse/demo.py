@@ -16,7 +16,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.demo import Stage, simulator_command, until_value
 from kvagents.framework.cli.demo_house import DemoHost, open_house
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 from kvnode.transport.tasks import background_tasks
 
 if TYPE_CHECKING:

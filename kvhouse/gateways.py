@@ -21,12 +21,12 @@ from kvhouse.planning.tree import SETTINGS
 from kvnode.client import Client, connect
 from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
-from kvnode.data._dialling import BROKERS, NODES, LocalClient, hosts_by_address, local_clients
-from kvnode.data._health import Gateway
-from kvnode.data.applied import RECORD
-from kvnode.data.device_model import find_devices
-from kvnode.data.points import Points
-from kvnode.data.sources import SOURCES, Source
+from kvnode.model.applied import RECORD
+from kvnode.model.device_model import find_devices
+from kvnode.model.dialling import BROKERS, NODES, LocalClient, hosts_by_address, local_clients
+from kvnode.model.health import Gateway
+from kvnode.model.points import Points
+from kvnode.model.sources import SOURCES, Source
 
 _RULES: Final = Path(("agent", "rules"))
 _SERVERS: Final = {"knx": "knxd", "onewire": "owserver"}

@@ -23,7 +23,7 @@ from .shapes import SHAPES
 Row = dict[str, Any]
 NODES: Final = (3, 5, 10, 20, 30)
 HEALED: Final = (3, 5, 10, 20)
-FILTERED: Final = (10, 30, 100, 200)
+FILTERED: Final = (10, 30, 100, 200, 1_000)
 
 
 def _nodes(sizes: Sequence[int]) -> Iterator[Row]:

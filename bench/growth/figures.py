@@ -1,4 +1,4 @@
-"""The charts of docs/explanation/growth.md, drawn from the results beside this folder's `results`."""
+"""The charts of docs/reference/performance.md, drawn from the results beside this folder's `results`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Final
 from .plot import Chart, Series
 
 RESULTS: Final = Path(__file__).parent / "results"
-PICTURES: Final = Path(__file__).parents[2] / "docs" / "explanation" / "growth"
+PICTURES: Final = Path(__file__).parents[2] / "docs" / "reference" / "growth"
 
 Rows = list[dict[str, Any]]
 

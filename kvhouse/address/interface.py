@@ -16,8 +16,8 @@ from typing import Final
 import anyio
 
 from kvhouse.address.connections import Connection, accepted, established, tickle
-from kvnode.data._lan import arp_request, arp_sender, arp_socket, interface_for, read_routes
-from kvnode.node.lead.probes import FOR_DEVICES, ask, target_at
+from kvnode.building.election.probes import FOR_DEVICES, ask, target_at
+from kvnode.model.lan import arp_request, arp_sender, arp_socket, interface_for, read_routes
 
 LIFETIME_S: Final = 3
 """Unless it is renewed, the kernel removes the address after this time. So a program that hangs loses it."""

@@ -23,8 +23,8 @@ from kvnode.client import ABSENT, Client, KvError, connect
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
-from kvnode.data.hosts import CLAIMS, HOSTS
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.hosts import CLAIMS, HOSTS
 
 NAME: Final = f"{ADDRESS}/house"
 RENEW_S: Final = 1.0

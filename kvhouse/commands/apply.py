@@ -63,6 +63,7 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invi
     from kvhouse.host import agreeing
     from kvhouse.planning import applying
     from kvhouse.runtime import readiness
+    from kvhouse.trial.ending import turn_off_automations
     from kvnode.cli.admin import administering
     from kvnode.cli.admission import invite_host
 
@@ -79,6 +80,7 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invi
         with link.limit():
             before = await readiness.acknowledgement(link.client, link.client.node)
         found.fingerprints = agreeing.fingerprints(folder, found.checked.house, found.recorded)
+        await turn_off_automations(link, found, folder, yes=yes)
         await applying.apply(link, found, again=before is not None)
         if before is not None:
             await readiness.wait_for_host(link.client, before)

@@ -13,11 +13,12 @@ from kvnode.cli.command import KvGroup
 from kvnode.cli.console import Console
 
 if TYPE_CHECKING:
-    from kvnode.data._trial import HandOver
+    from kvnode.model.trial import HandOver
 
 trial: Final = KvGroup(
     "trial",
-    help="Compare the rules with the old controller, and hand over. trial: true in house.yaml starts a trial.",
+    help="Compare the rules with the old controller, and hand over. "
+    "trial: true in house.yaml starts a trial, and so does kv set @.trial true.",
     examples=("kv trial report", "kv trial hand-over hall", "kv trial take-back hall"),
 )
 _subject_argument: Final = click.argument("subject", metavar="RULE|PATH")
@@ -29,7 +30,7 @@ async def _report(console: Console) -> None:
     """Show how often each rule has agreed with the house, and the occasions on which it has not."""
     from kvagents.rules.trial.report import read_report
     from kvhouse.planning.tree import require_configuration
-    from kvnode.client._house import house_zone
+    from kvnode.client.house import house_zone
 
     async with console.session() as link:
         await require_configuration(link)
@@ -46,16 +47,20 @@ async def _report(console: Console) -> None:
 @folder_option
 @_leave_option
 @yes_option
-async def _hand_over(console: Console, subject: str, folder: FilePath, leave_automations: bool, yes: bool) -> None:
+@click.option("--force", is_flag=True, help="Turn off an automation even if its rule has an error.")
+async def _hand_over(
+    console: Console, subject: str, folder: FilePath, leave_automations: bool, yes: bool, force: bool = False
+) -> None:
     """Let a rule, a device or an agent's entry work as it would without a trial. A rule takes its devices along.
 
-    For an imported rule, it offers to turn off the automation in Home Assistant, with the token of the house in DIR.
+    It first shows the rule's verdict. For an imported rule, it offers to turn off the automation in Home Assistant,
+    with the token of the hass agent or of the house in DIR.
     """
     from kvhouse.trial.handing import RunningTrial
 
     async with console.session() as link:
         running = await RunningTrial.read(link, None if leave_automations else folder)
-        _show(console, "handed over", await running.hand_over(subject, yes=yes))
+        _show(console, "handed over", await running.hand_over(subject, yes=yes, force=force))
 
 
 @trial.subcommand(

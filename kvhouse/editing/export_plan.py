@@ -21,12 +21,12 @@ from kvhouse.planning.checks import Checked
 from kvhouse.planning.tree import Tree
 from kvnode.client import ABSENT, Del, Put
 from kvnode.core.path import Path
-from kvnode.data._channels import channels_in
-from kvnode.data._weeks import WEEK
-from kvnode.data.about import ABOUT, HELPERS, About
-from kvnode.data.applied import PROVIDED, RECORD, digest, record_with, without_state
-from kvnode.data.literals import Domain, Misfit
-from kvnode.data.points import describe
+from kvnode.model.about import ABOUT, HELPERS, About
+from kvnode.model.applied import PROVIDED, RECORD, digest, record_with, without_state
+from kvnode.model.channels import channels_in
+from kvnode.model.literals import Domain, Misfit
+from kvnode.model.points import describe
+from kvnode.model.weeks import WEEK
 
 OF_THE_PAGE: Final = (Path(("web", "energy")), Path(("web", "rooms")))
 """The entries that are exported beside the settings."""

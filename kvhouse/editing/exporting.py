@@ -17,11 +17,11 @@ from kvhouse.host.agreeing import options_in
 from kvhouse.host.hosts import Options
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data._locale import LOCALE
-from kvnode.data.about import ABOUT
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yaml_text import located_nodes
 from kvnode.data.text.yamlout import to_flow
+from kvnode.model.about import ABOUT
+from kvnode.model.locale import LOCALE
 
 _OF_THE_VALUE: Final = ("kind", "unit")
 

@@ -25,20 +25,20 @@ from kvhouse.files.model import Origin
 from kvhouse.files.placing import HOUSE_RULES, place_agents
 from kvnode.codec.values import ValueCodecError, from_json
 from kvnode.core.path import Path, PathError
-from kvnode.data._lead import PREFERRED
-from kvnode.data._locale import EXPECTED, LOCALE, Locale
-from kvnode.data._trial import TRIAL
-from kvnode.data.about import ABOUT, About
-from kvnode.data.applied import RECORD
-from kvnode.data.device_model import PartRole
-from kvnode.data.device_model.doors import DOOR, MAX_CONTACTS
-from kvnode.data.kinds import KindError, device_types, kinds
-from kvnode.data.kinds import kind as find_kind
-from kvnode.data.literals import Domain, Misfit, word_of
-from kvnode.data.points import describe
 from kvnode.data.schemas import read_schema
 from kvnode.data.text.spelling import did_you_mean
-from kvnode.data.units import conversion
+from kvnode.model.about import ABOUT, About
+from kvnode.model.applied import RECORD
+from kvnode.model.device_model import PartRole
+from kvnode.model.device_model.doors import DOOR, MAX_CONTACTS
+from kvnode.model.kinds import KindError, device_types, kinds
+from kvnode.model.kinds import kind as find_kind
+from kvnode.model.lead import PREFERRED
+from kvnode.model.literals import Domain, Misfit, word_of
+from kvnode.model.locale import EXPECTED, LOCALE, Locale
+from kvnode.model.points import describe
+from kvnode.model.trial import TRIAL
+from kvnode.model.units import conversion
 
 DEFAULT_NAME: Final = "house"
 SERVERS: Final = ("node", "broker", "web")

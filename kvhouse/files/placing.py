@@ -14,7 +14,7 @@ from kvagents.framework.planning.use import WRITES, Role, Tie
 from kvagents.framework.running.survey import Survey, survey
 from kvhouse.files.model import House
 from kvnode.core.path import Path
-from kvnode.data._health import Gateway
+from kvnode.model.health import Gateway
 
 HOUSE_RULES: Final = Path(("agent", "rules", "house"))
 

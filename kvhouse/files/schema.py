@@ -9,8 +9,8 @@ from typing import Any
 
 from kvagents.framework.planning.schema_check import checker_for, resolved
 from kvagents.framework.running import registry
-from kvnode.data.kinds import kinds
 from kvnode.data.schemas import read_schema
+from kvnode.model.kinds import kinds
 
 
 def house_schema() -> dict[str, Any]:

@@ -18,7 +18,7 @@ from kvhouse.files.compiling import House
 from kvhouse.host import founding
 from kvhouse.host.hosts import Layout, Options, name_of, root_of
 from kvnode.core.path import ROOT, Path
-from kvnode.data.applied import digest, record_of
+from kvnode.model.applied import digest, record_of
 
 SHARED_FILES: Final = ("cafile", "users", "acl", "programs")
 """The options whose files are to be the same everywhere. A certificate and its key may be a host's own."""

@@ -125,8 +125,19 @@ def _parse_quietly(file: FilePath) -> list[Any]:
     return documents
 
 
-def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
-    """Return each agent's part of the house's secrets, or None if it has no such file. Raises Invalid."""
+def _bare_secrets(file: FilePath, agent: str, part: Map) -> list[str]:
+    """Describe each entry of an agent's secrets that is not a map. Its key may hold the secret, and is not quoted."""
+    why = "expected a map below each host or device, as in box.lan: {password: ...}"
+    lines = {part.lines[name] for name, secrets_of_one in part.items() if not isinstance(secrets_of_one, dict)}
+    return [Where(str(file), line, agent).says(why) for line in sorted(lines)]
+
+
+def read_secrets(folder: FilePath, house: House, *, strict: bool = False) -> dict[Path, Any] | None:
+    """Return each agent's part of the house's secrets, or None if it has no such file. Raises Invalid.
+
+    With `strict`, a secret that is not in a map is a mistake too. A host starts despite one, since it fails only the
+    bindings that use it.
+    """
     file = _secrets_file(folder)
     if file is None:
         return None
@@ -141,9 +152,11 @@ def read_secrets(folder: FilePath, house: House) -> dict[Path, Any] | None:
                 root = agent_path(key, registry.known())
                 if root not in house.agents:
                     raise Mistake("the house has no such agent")
-                if not isinstance(part, dict):
+                if not isinstance(part, Map):
                     raise Mistake("expected a map of hosts and devices")
                 parts[root] = part
+                if strict:
+                    problems += _bare_secrets(file, key, part)
             except Mistake as mistake:
                 problems.append(Where(str(file), document.lines[key], key).says(str(mistake)))
     if problems:

@@ -17,9 +17,9 @@ from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
 from kvnode.client import Address, parse_address
 from kvnode.core.path import ROOT, Path
-from kvnode.data.applied import digest
 from kvnode.data.text.host_port import join_host
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.applied import digest
 from kvnode.node.config.model import EACH_AGENT
 from kvnode.service.install import Places
 

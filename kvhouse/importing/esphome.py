@@ -9,7 +9,7 @@ from kvagents.framework.toolbox.adoption import element_of, without_device
 from kvagents.framework.toolbox.moved_in import HOME, MAIN_BELOW, attributes_for_unit, entity_at
 from kvhouse.importing.draft import Draft
 from kvnode.core.path import Path
-from kvnode.data.device_classes import meaning_of
+from kvnode.model.device_classes import meaning_of
 
 _PORT: Final = 6053
 _PARTS: Final = {

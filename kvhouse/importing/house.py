@@ -35,7 +35,7 @@ from kvhouse.importing.writing import File
 from kvhouse.planning.applying import MAX_CHANGES
 from kvhouse.planning.checks import Checked, check
 from kvnode.core.path import Path
-from kvnode.data.device_model.functions import FUNCTIONS
+from kvnode.model.device_model.functions import FUNCTIONS
 
 _SECTIONS: Final = {"knx": "KNX", "modbus": "Modbus", "mqtt": "MQTT"}
 _TAKEN: Final = {*_SECTIONS, *HELPERS, "homeassistant", "automation", "scene", "script", "group", "esphome", "person"}

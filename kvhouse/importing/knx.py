@@ -13,9 +13,9 @@ from kvagents.modbus.importing.draft import flag, number, require_known
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, mapping, require_readable, seconds
 from kvagents.rules.home_assistant.triggers import TELEGRAM
 from kvhouse.importing.draft import STATE, Draft, DraftPart
-from kvnode.data.device_classes import BINARY_KINDS, meaning_of
-from kvnode.data.kinds import kinds
 from kvnode.data.text.host_port import join_host
+from kvnode.model.device_classes import BINARY_KINDS, meaning_of
+from kvnode.model.kinds import kinds
 
 NO_GATEWAY: Final = "knx.invalid"
 _COSMETIC: Final = {

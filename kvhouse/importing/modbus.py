@@ -19,8 +19,8 @@ from kvagents.rules.home_assistant.modbus_writes import DEFAULT_HUB, ModbusWrite
 from kvagents.rules.home_assistant.ownership import nodes_in
 from kvagents.rules.home_assistant.syntax import Unreadable, listed
 from kvhouse.importing.draft import STATE, Draft, DraftPart, Entity
-from kvnode.data.device_classes import BINARY_KINDS
 from kvnode.data.text.host_port import join_host
+from kvnode.model.device_classes import BINARY_KINDS
 
 _TIMEOUT_S: Final = 3
 """Home Assistant's default."""

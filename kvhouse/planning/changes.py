@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
-from kvnode.data.applied import digest
+from kvnode.model.applied import digest
 
 ADD: Final = "+"
 CHANGE: Final = "~"

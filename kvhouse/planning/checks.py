@@ -24,15 +24,15 @@ from kvhouse.files.placing import hosts_of
 from kvhouse.planning.device_checks import device_warnings, index_of, unit_problems
 from kvhouse.planning.options import check_options
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import ABOUT
-from kvnode.data.applied import PROVIDED, RECORD
-from kvnode.data.device_model import Device, find_devices
-from kvnode.data.holds import far_rules
-from kvnode.data.kinds import kinds
-from kvnode.data.literals import FORMULA, UNMATCHED, word_of
-from kvnode.data.sources import SOURCES
 from kvnode.data.text.plural import counted
-from kvnode.data.units import conversion
+from kvnode.model.about import ABOUT
+from kvnode.model.applied import PROVIDED, RECORD
+from kvnode.model.device_model import Device, find_devices
+from kvnode.model.holds import far_rules
+from kvnode.model.kinds import kinds
+from kvnode.model.literals import FORMULA, UNMATCHED, word_of
+from kvnode.model.sources import SOURCES
+from kvnode.model.units import conversion
 
 RULES: Final = Path(("agent", "rules"))
 

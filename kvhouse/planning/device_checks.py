@@ -10,12 +10,12 @@ from kvagents.framework.planning.hints import path_hint
 from kvagents.framework.planning.use import ADOPTS
 from kvagents.framework.running.survey import Survey
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT, About
-from kvnode.data.device_model import Device, Devices, find_devices
-from kvnode.data.device_model.doors import DOOR
-from kvnode.data.points import Points, describe
-from kvnode.data.sources import ACTION, SOURCES, Source
-from kvnode.data.units import conversion
+from kvnode.model.about import ABOUT, About
+from kvnode.model.device_model import Device, Devices, find_devices
+from kvnode.model.device_model.doors import DOOR
+from kvnode.model.points import Points, describe
+from kvnode.model.sources import ACTION, SOURCES, Source
+from kvnode.model.units import conversion
 
 
 def index_of(entries: Mapping[Path, Any], survey: Survey) -> Points:

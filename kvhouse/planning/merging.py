@@ -17,7 +17,7 @@ from itertools import combinations
 from typing import Any, Final
 
 from kvnode.core.path import Path
-from kvnode.data.applied import digest
+from kvnode.model.applied import digest
 
 MAX_DIFFERENCES: Final = 10
 """Entries that differ in more attributes are not merged. Each one doubles the work."""

@@ -22,7 +22,7 @@ from kvhouse.host.lineup import NODE, Description, Lineup
 from kvhouse.runtime.launching import FILES, MANAGED, BadOption, launch_of, node_settings, normalised
 from kvnode.cli.errors import complain
 from kvnode.client import AddressError
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 from kvnode.service.install import Places
 
 MAX_SOCKET_BYTES: Final = 103

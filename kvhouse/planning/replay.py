@@ -16,7 +16,7 @@ from kvhouse.planning.applying import ApplyPlan
 from kvhouse.planning.checks import RULES
 from kvnode.cli.progress import Progress
 from kvnode.cli.session import CommandSession
-from kvnode.client._house import house_zone
+from kvnode.client.house import house_zone
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data

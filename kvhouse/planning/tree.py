@@ -13,9 +13,9 @@ from kvnode.cli.session import CommandSession
 from kvnode.cli.sight import require
 from kvnode.client import ABSENT, NotFound, Reading
 from kvnode.core.path import Path
-from kvnode.data._locale import LOCALE
-from kvnode.data.applied import RECORD, hashes_in
-from kvnode.data.sources import STATUS
+from kvnode.model.applied import RECORD, hashes_in
+from kvnode.model.locale import LOCALE
+from kvnode.model.sources import STATUS
 
 SETTINGS: Final = (
     *map(Path.parse, ("agent", "web.board", "@.about", "@.allowed", "@.history", "@.policy", "@.trial", "@.types")),

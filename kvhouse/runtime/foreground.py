@@ -45,6 +45,7 @@ _SHARED: Final = (
     "kvagents.framework.driving.drive",
     "kvagents.framework.running.run",
     "kvhouse.runtime.launching",
+    "kvnode.client.follow",
     "kvnode.client.trust",
     "sqlite3",
     "uvloop",

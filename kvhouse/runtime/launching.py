@@ -81,7 +81,7 @@ def run(program: Description) -> int:
     try:
         if program.kind != NODE:
             return launch_of(program).run()
-        from kvnode.node.service import main
+        from kvnode.building.service import main
 
         return main(node_settings(program))
     except BadOption as error:

@@ -23,11 +23,11 @@ from kvnode.cli.errors import complain
 from kvnode.client import Change, Client, Del, KvError, Put, Reading, connect
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data._health import STALE_FILES
-from kvnode.data.applied import RECORD
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorBook, ErrorRecord
-from kvnode.data.sources import SOURCES, STATUS, Source
+from kvnode.model.applied import RECORD
+from kvnode.model.health import STALE_FILES
+from kvnode.model.sources import SOURCES, STATUS, Source
 
 PATIENCE_S: Final = 10.0
 FOLLOW_S: Final = 45.0

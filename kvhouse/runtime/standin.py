@@ -24,10 +24,10 @@ from kvagents.framework.readings.feed import Feed
 from kvagents.framework.running.survey import Survey
 from kvhouse.files.compiling import House
 from kvnode.core.path import Path
-from kvnode.data.kinds import kinds
-from kvnode.data.literals import Domain
-from kvnode.data.sources import ACTION, Source
-from kvnode.data.units import conversion
+from kvnode.model.kinds import kinds
+from kvnode.model.literals import Domain
+from kvnode.model.sources import ACTION, Source
+from kvnode.model.units import conversion
 
 TYPICAL: Final = {"°C": 20, "V": 230, "Hz": 50, "hPa": 1013, "ppm": 450, "lx": 100, "EUR/kWh": 0.3}
 """First readings, by unit. Other numbers start at 0."""

@@ -21,8 +21,8 @@ from kvhouse.host.lineup import WATCHER, Watched
 from kvhouse.upkeep.health import HealthReporter
 from kvnode.client import Change, Client, Reading, Uptodate, connect
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
-from kvnode.data.applied import RECORD
+from kvnode.model.about import ABOUT
+from kvnode.model.applied import RECORD
 
 QUIET_S: Final = 0.2
 """Changes that come within this time wake the supervisor once."""

@@ -1,7 +1,8 @@
 """Whole houses under test: real nodes and agents with simulated devices, in virtual time, with faults.
 
 :func:`play` runs a scenario written as text, and :func:`run_house` gives a :class:`House` to a coroutine.
-``python -m kvhouse.testing`` checks the laws on random houses. docs/how-to/test-a-house.md has the details.
+``python -m kvhouse.testing`` checks the laws on random houses. See docs/how-to/test-a-house.md and
+docs/internals/laws.md.
 """
 
 from .devices import Device, SimulatedDevice

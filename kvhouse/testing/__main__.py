@@ -31,6 +31,7 @@ from . import (
     generate_meetings,
     generate_rivals,
     generate_standbys,
+    generate_trials,
     twin,
 )
 from .generate import generate
@@ -50,11 +51,20 @@ _FAMILIES: Final = {
     "ailments": generate_ailments.generate,
     "rivals": generate_rivals.generate,
 }
-_ON_REQUEST: Final = _FAMILIES | {"derived": generate_derived.generate}
+_ALL_FAMILIES: Final = _FAMILIES | {"derived": generate_derived.generate, "trials": generate_trials.generate}
 
 
 def generate_any(seed: int) -> str:
-    """Return a house. The families take turns."""
+    """Return a house. Every eighth has derived values, every sixteenth a trial, and the other families take turns."""
+    if seed % 8 == 0:
+        return generate_derived.generate(seed)
+    if seed % 16 == 4:
+        return generate_trials.generate(seed)
+    return generate_in_turn(seed)
+
+
+def generate_in_turn(seed: int) -> str:
+    """Return a house of the families that take turns."""
     families = list(_FAMILIES.values())
     return families[seed % len(families)](seed)
 
@@ -66,7 +76,7 @@ def main(argv: list[str] | None = None) -> int:
     add_seed_options(parser, "1..20")
     parser.add_argument("--seed", type=int, help="run this house alone, or play the files with this seed")
     parser.add_argument(
-        "--only", choices=_ON_REQUEST, help="use houses of this family; by default, each seed chooses its family"
+        "--only", choices=_ALL_FAMILIES, help="use houses of this family; by default, each seed chooses its family"
     )
     parser.add_argument("--shrink", type=int, default=60, metavar="RUNS", help="default: %(default)s")
     parser.add_argument("--log", action="store_true", help="show the log of all programs")
@@ -83,7 +93,7 @@ def main(argv: list[str] | None = None) -> int:
         return max([_compare_twins(file) for file in args.files])
     if args.files:
         return max([_play(file, args.seed or 0) for file in args.files])
-    make = _ON_REQUEST.get(args.only, generate_any)
+    make = _ALL_FAMILIES.get(args.only, generate_any)
     if args.seed is not None:
         return _one(make(args.seed), args.seed, args.shrink)
     return _many(make, seeds, args.jobs)

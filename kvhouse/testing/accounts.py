@@ -49,6 +49,8 @@ def _is_steady(output: Demands, looks: Sequence[Look]) -> bool:
     faults = [*output.route.faults, *(fault for wired in output.rules for fault in wired.route.faults)]
     if any(fault.begin <= end and begin <= fault.end and not _is_covered(output, fault, begin) for fault in faults):
         return False
+    if output.may_be_on_trial(0, end):  # what the old controller has left is nobody's choice, and stays
+        return False
     if any(_may_concern(output, error) for error in looks[-1].errors.values()):
         return False
     if len({look.deciders.get(path) for look in looks}) > 1 or any(path not in look.fresh for look in looks):

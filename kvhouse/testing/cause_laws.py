@@ -133,7 +133,8 @@ def _ignored_requests(output: Demands) -> Iterator[str]:
     for time, value in _requests(output):
         end = time + REACTION_S
         is_locked = output.may_be_locked(time) or output.may_be_locked(end) or output.may_be_locked(time + 1)
-        if is_locked or not _is_allowed(channel, value):
+        is_held_back = any(trial.begin <= end and time < trial.end for trial in output.trials)
+        if is_locked or is_held_back or not _is_allowed(channel, value):
             continue
         is_written = any(time <= write.time <= end and write.value == value for write in channel.writes)
         has_it = channel.role not in ("action", "pulse") and value in channel.between(time, end)
@@ -160,6 +161,12 @@ def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
         if command.form != "release" and output.route_of(command).is_clear(command.time):
             yield command.time, command.value
     for wired in output.rules:
+        for trial in output.trials if output.states == [wired] else ():
+            end = trial.end + REACTION_S
+            is_active = wired.levels(trial.end) | set(wired.sensor.between(trial.end, end)) == {True}
+            is_free = not output.possible_holds(trial.end) and output.touched_until(end) <= end
+            if is_active and is_free and wired.route.is_clear(trial.end):
+                yield trial.end, wired.value
         for edge in _clear_edges(wired.sensor):
             end = edge.time + REACTION_S
             is_free = output.touched_until(end) < edge.time and not output.possible_holds(edge.time)
@@ -208,6 +215,7 @@ def _after_a_lease(output: Demands, time: float) -> list[Any]:
         return []
     last = commands[-1]
     is_over = last.form == "lease" and last.time + last.seconds < time
+    is_over &= not output.may_be_on_trial(last.time, time)
     is_last = all(move.cause != "hand" for move in output.channel.moves) and output.route_of(last).is_clear(last.time)
     return [output.channel.attributes["fail_safe"]] if is_over and is_last else []
 

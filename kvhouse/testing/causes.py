@@ -48,6 +48,7 @@ def causes_of(output: Demands) -> Iterator[Cause]:
         yield from _of_change_at_device(output, move)
     yield from _of_fail_safe(output)
     yield from _of_outdated_hosts(output)
+    yield from _of_trials(output)
     if output.channel.role == "relay":
         yield from _of_groups(output)
 
@@ -224,6 +225,7 @@ def _of_safety_rule(output: Demands, lock: Wired, edge: Move) -> Iterator[Cause]
         if earlier.value and lock.levels(began - 0.01) == {False}:
             break
     before = output.channel.between(began - 0.01, lock.route.deadline(began))
+    before += [output.channel.at(trial.end - 0.01) for trial in output.trials if began < trial.end <= edge.time]
     yield Cause("end of a safety rule", edge.time, deadline, WANTED, tuple(before))
 
 
@@ -269,6 +271,20 @@ def _of_fail_safe(output: Demands) -> Iterator[Cause]:
     for time in (REACTION_S, *(time for fault in route.faults for time in (fault.begin, fault.end))):
         yield Cause("fail-safe", time - REACTION_S, route.deadline(time), attributes["fail_safe"])
         yield Cause("end of the fail-safe", time - REACTION_S, route.deadline(time), WANTED)
+
+
+def _of_trials(output: Demands) -> Iterator[Cause]:
+    """An output is made safe when a trial takes it, and gets what is wanted at the moment of its hand-over."""
+    attributes = output.channel.attributes
+    for trial in output.trials:
+        if any(wired.rule.form == "runs" for wired in output.rules):
+            yield Cause("end of a run", trial.begin, output.deadline(trial.begin), False)
+        if "fail_safe" in attributes:
+            yield Cause("fail-safe", trial.begin, output.deadline(trial.begin), attributes["fail_safe"])
+            yield Cause("fail-safe", trial.end, output.deadline(trial.end), attributes["fail_safe"])
+        for wired in (*output.states, *output.locks) if trial.end < math.inf else ():
+            if True in wired.levels(trial.end):
+                yield Cause("hand-over", trial.end, output.deadline(trial.end), wired.value)
 
 
 def _of_outdated_hosts(output: Demands) -> Iterator[Cause]:

@@ -70,6 +70,8 @@ class Demands:
         self.rules: Final = [self._wire(rule) for rule in journal.rules if rule.output in paths]
         self.locks: Final = [wired for wired in self.rules if wired.rule.form == "locked"]
         self.states: Final = [wired for wired in self.rules if wired.value is not None and wired not in self.locks]
+        self.trials: Final = journal.trials.get(self.main.path, [])
+        self.routes: Final = [self.route, *(wired.route for wired in self.rules)]
 
     def _wire(self, rule: Rule) -> Wired:
         values = _VALUES.get(rule.form, (rule.value, rule.otherwise))
@@ -84,7 +86,11 @@ class Demands:
 
     def deadline(self, time: float) -> float:
         """Return the time by which the output's agent and its rules have acted on something at the device."""
-        return max(route.deadline(time) for route in (self.route, *(wired.route for wired in self.rules)))
+        return max(route.deadline(time) for route in self.routes)
+
+    def may_be_on_trial(self, begin: float, end: float) -> bool:
+        """Return True if a trial may hold the output back at some time between these two."""
+        return any(trial.begin <= end and begin <= self.deadline(trial.end) for trial in self.trials)
 
     def is_cut_from_rules(self, begin: float, end: float) -> bool:
         """Return True if the only link between the rules and the output's agent is cut for this whole time."""
@@ -132,7 +138,8 @@ class Demands:
             is_running = hold.time + REACTION_S <= time < hold.time + hold.seconds
             is_timed = all(fault.kind not in ("clock", "disk") for fault in self.route.between(hold.time, time))
             is_last = self.touched_until(time, but=hold) < hold.time
-            if hold in self.journal.acknowledged_holds and is_running and is_timed and is_last:
+            is_taken = hold in self.journal.acknowledged_holds and not self.may_be_on_trial(hold.time, time)
+            if is_taken and is_running and is_timed and is_last:
                 return hold
         return None
 
@@ -213,6 +220,8 @@ class Demands:
 
     def required(self, time: float) -> list[Any]:
         """Return the values of which the output must have one. The list is empty if it may have any."""
+        if self.may_be_on_trial(time, time):
+            return []
         if self.may_be_locked(time):
             return [False] if all(lock.levels(time) == {True} for lock in self.locks) else []
         if self.possible_holds(time):
@@ -231,6 +240,7 @@ class Demands:
     def _rules_have_last_word(self, time: float) -> bool:
         """Return True if a rule has surely acted since the last choice, or the last person has let go."""
         edges = [edge.time for wired in self.rules for edge in self._noticed_edges(wired, time)]
+        edges = [edge for edge in edges if not self.may_be_on_trial(edge, time)]
         touched = self.touched_until(time)
         if not edges or (touched > -math.inf and any(wired.rule.form == "glows" for wired in self.rules)):
             return False

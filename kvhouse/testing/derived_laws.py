@@ -8,7 +8,7 @@ from statistics import fmean
 from typing import Any, Final
 
 from .journal import Fault, Journal, Look
-from .laws import REACTION_S, _age_limit_s, _channels
+from .laws import ABSENCE_S, REACTION_S, _age_limit_s, _channels
 from .wiring import Channel
 
 ROUNDING: Final = 1
@@ -30,9 +30,12 @@ def derived_is_true(journal: Journal) -> Iterator[str]:
     for look in journal.looks:
         troubles = journal.troubles(look.time - REACTION_S, look.time)
         for path, sources in _derivations(journal).items():
-            if path not in look.fresh or _has_no_rules(journal, path, troubles):
+            if path not in look.fresh:
                 continue
-            since = look.time - REACTION_S - max(_age_limit_s(source, troubles) for source in sources)
+            limit_s = max(_age_limit_s(source, troubles) for source in sources)
+            if path not in journal.channels and any(_silences_rules(journal, fault) for fault in troubles):
+                limit_s = max(limit_s, ABSENCE_S)
+            since = look.time - REACTION_S - limit_s
             shown = look.values.get(path)
             if not _was_possible(shown, sources, since, look.time):
                 yield f"{look.host} shows {path} as a fresh {shown} at {look.time:.1f} s, which is wrong"
@@ -46,8 +49,6 @@ def derived_has_grounds(journal: Journal) -> Iterator[str]:
         if not all(_spares_hosts(journal, fault) for fault in troubles):
             continue
         for path in derivations:
-            if _has_no_rules(journal, path, troubles):
-                continue
             looks = earlier, later
             if all(path in look.fresh and not _is_decided(look, derivations[path]) for look in looks):
                 yield f"{later.host} shows {path} as fresh at {later.time:.1f} s, although its inputs are not"
@@ -65,10 +66,11 @@ def _spares_hosts(journal: Journal, fault: Fault) -> bool:
     return fault.kind != "clock" and fault.places <= journal.kinds.keys()
 
 
-def _has_no_rules(journal: Journal, path: str, troubles: Sequence[Fault]) -> bool:
-    """Return True for a computed value whose rules may be out of reach. It keeps its last result until they return."""
-    of_rules = [fault for fault in troubles if not fault.program or fault.program.startswith(("rules/", "node@"))]
-    return path not in journal.channels and any(not fault.places.isdisjoint(journal.rule_hosts) for fault in of_rules)
+def _silences_rules(journal: Journal, fault: Fault) -> bool:
+    """Return True if the rules may have gone without a word. As with any agent, that takes a while to notice."""
+    is_of_rules = not fault.program or fault.program.startswith(("rules/", "node@"))
+    says_goodbye = fault.kind == "stopped" and fault.program.startswith("rules/")
+    return is_of_rules and not says_goodbye and not fault.places.isdisjoint(journal.rule_hosts)
 
 
 def _derivations(journal: Journal) -> dict[str, list[Channel]]:

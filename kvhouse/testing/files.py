@@ -16,7 +16,7 @@ from kvhouse.files.folder import merge
 from kvhouse.planning.checks import check
 from kvhouse.planning.grants import wanted_grants
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
+from kvnode.model.about import ABOUT
 
 Kinds = Mapping[str, Callable[[], AgentKind[Any]]]
 

@@ -23,6 +23,13 @@ class WithDerivedValues(Author):
         self._devices["bus"] = "mqtt"
         self._devices["box"] = rng.choice(("mqtt", "modbus", "knx"))
 
+    def _build(self) -> Iterator[str]:
+        yield from super()._build()
+        if "home.near_temp" in self._wired:
+            verb, wait_s = self._rng.choice((("stop", 60), ("stop", 60), ("kill", 270)))
+            losses = [f"{verb} {program}" for program in self._programs if program.startswith("rules/")]
+            self._mishaps.append(["recover", *losses, "turn home.near_temp 40", f"run {wait_s} s"])
+
     def _parts(self) -> list[str]:
         parts = [self._lamps, self._warmest, self._garage]
         if self._devices["box"] == "mqtt":

@@ -23,7 +23,7 @@ from kvagents.framework.running import registry
 from kvnode.client import ABSENT, CasFailed, Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
+from kvnode.model.about import ABOUT
 from kvnode.store.base import StoreFull
 
 from .address import AddressProgram, Interface
@@ -80,7 +80,7 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
         with (
             tempfile.TemporaryDirectory(prefix="house-") as folder,
             patch("kvagents.framework.running.agent.platform", SimpleNamespace(node=running_place)),
-            patch("kvnode.node.lead.candidate.is_house_in", lambda replica: True),
+            patch("kvnode.building.election.candidate.is_house_in", lambda replica: True),
             patch("kvhouse.address.keeper.Interface", Interface),
         ):
             result = anyio.run(main, FilePath(folder), backend_options={"loop_factory": VirtualLoop})

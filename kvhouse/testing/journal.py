@@ -85,6 +85,14 @@ class Fault:
 
 
 @dataclass(slots=True)
+class HeldBack:
+    """The time for which a trial has an output, from the command that takes it to the one that gives it back."""
+
+    begin: float
+    end: float = math.inf
+
+
+@dataclass(slots=True)
 class Journal:
     """Everything that was done to a house, and seen in it."""
 
@@ -125,6 +133,17 @@ class Journal:
     has_router: bool = False
     replaceable: frozenset[str] = frozenset()
     """The hosts whose programs all run on another host too."""
+    trials: dict[str, list[HeldBack]] = field(default_factory=dict)
+    """The times in which each output was held back."""
+
+    def note_owner(self, path: str, now: float, *, is_held_back: bool) -> None:
+        """Begin or end the time in which a trial has an output."""
+        trials = self.trials.setdefault(path, [])
+        was_held_back = bool(trials) and trials[-1].end == math.inf
+        if is_held_back and not was_held_back:
+            trials.append(HeldBack(now))
+        elif was_held_back and not is_held_back:
+            trials[-1].end = now
 
     def note_faults(
         self, present: set[tuple[str, frozenset[str], str]], now: float, busy_hosts: frozenset[str] = frozenset()

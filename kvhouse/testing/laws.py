@@ -56,6 +56,8 @@ def holds_hold(journal: Journal) -> Iterator[str]:
         later = [one.time for one in journal.commands if one.path == hold.path and one is not hold]
         later += [move.time for move in output.moves if move.cause != "agent"]
         end = min([hold.time + hold.seconds - ROUNDING_S, *(time for time in later if time >= hold.time - REACTION_S)])
+        for trial in journal.trials.get(output.path, ()):  # it refuses a hold, and ends one
+            end = min(end, trial.begin) if hold.time < trial.end else end
         if _is_locked(journal, output, hold.time - REACTION_S, end) or "fail_safe" in output.attributes:
             continue
         for move in output.writes:
@@ -93,6 +95,9 @@ def delays_last(journal: Journal) -> Iterator[str]:
             end = press + rule.seconds
             others = [fault for fault in journal.troubles(press, end + REACTION_S) if fault.kind != "clock"]
             if others or after < end + REACTION_S or not _is_calm_around(journal, press, after_s=POLL_S):
+                continue
+            trials = journal.trials.get(output.path, ())
+            if any(trial.begin <= end + REACTION_S and press <= trial.end for trial in trials):
                 continue
             is_clear = any(edge.time == press for edge in _clear_edges(source))
             if not is_clear or _is_touched(journal, output, press - REACTION_S):

@@ -22,7 +22,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvnode.node.lead.witnesses import PROBE_S, PROMPT_S
+from kvnode.building.election.witnesses import PROBE_S, PROMPT_S
 
 HOST: Final = "127.0.0.1"
 ROUTER: Final = "router"

@@ -17,11 +17,11 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import name_of
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
-from kvnode.data.holds import Decision
-from kvnode.data.hosts import HOSTS, Standing
-from kvnode.data.outcomes import record_of
-from kvnode.data.points import Points
-from kvnode.data.sources import Quality, Source
+from kvnode.model.holds import Decision
+from kvnode.model.hosts import HOSTS, Standing
+from kvnode.model.outcomes import record_of
+from kvnode.model.points import Points
+from kvnode.model.sources import Quality, Source
 from kvnode.node.diagnosis.findings import of_status
 
 from .house import House
@@ -126,13 +126,13 @@ async def look_at(house: House, host: str, more: Iterable[str] = ()) -> Look:
         tuple(findings),
         "" if standing is None else standing.lead,
         0 if rules is None else rules.token,
-        {text: who for text, path in declared.items() if (who := _decider(points.sources[path], readings))},
+        {text: who for text, path in declared.items() if (who := _decider(points.sources.get(path), readings))},
         frozenset(str(path[-1]) for path, reading in readings.items() if _is_ended_rule(path, reading.value)),
     )
 
 
-def _decider(source: Source, readings: Mapping[Path, Reading]) -> str | None:
-    place = record_of(source)
+def _decider(source: Source | None, readings: Mapping[Path, Reading]) -> str | None:
+    place = None if source is None else record_of(source)
     decision = Decision.from_record(readings[place].value) if place is not None and place in readings else None
     if decision is None:
         return None

@@ -19,12 +19,12 @@ from kvagents.framework.claims.process import Process
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.machine import Machine
 from kvagents.framework.running.run import serve
+from kvnode.building.service import Node
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SERVER_WAIT_S, Clock, running_on
 from kvnode.data.system.private_files import write_private
 from kvnode.node.clock import NodeClock
 from kvnode.node.config.model import NodeConfig
-from kvnode.node.service import Node
 from kvnode.node.startup import listening, load_replica
 from kvnode.security.identity import KEY, TRUST, Identity
 from kvnode.store.memory import MemoryDisk, MemoryStore

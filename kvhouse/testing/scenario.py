@@ -20,9 +20,9 @@ from kvagents.framework.kind import AgentKind
 from kvnode.client import Client, EventItem, KvError, Put
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data.outcomes import Outcome
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.yaml_text import native_documents
+from kvnode.model.outcomes import Outcome
 
 from . import (
     cause_laws,
@@ -32,8 +32,10 @@ from . import (
     fitness_laws,
     mechanism_laws,
     merge_laws,
+    ownership,
     people,
     silence_laws,
+    trial_laws,
 )
 from .controller import Controller
 from .devices import SimulatedDevice
@@ -63,6 +65,7 @@ MORE_LAWS: Final = (
     *merge_laws.LAWS,
     *mechanism_laws.LAWS,
     *derived_laws.LAWS,
+    *trial_laws.LAWS,
 )
 
 _PARTS: Final = {
@@ -404,6 +407,14 @@ class _Player:
         async with self._house.client(host) as kv:
             self._note_command(kv, "release", path)
             await kv.release(path)
+
+    @_step("trial (starts|ends)")
+    async def _trial(self, verb: str) -> None:
+        await ownership.switch_trial(self._house, self.journal, is_on=verb == "starts")
+
+    @_step("(hand over|take back) NAME")
+    async def _pass_output(self, verb: str, path: str) -> None:
+        await ownership.pass_output(self._house, self.journal, path, is_taken_back=verb == "take back")
 
     @_step("send NAME TEXT[ on NAME]")
     async def _send(self, path: str, value: str, host: str | None) -> None:

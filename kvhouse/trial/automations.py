@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path as FilePath
 from typing import Any
 
@@ -62,3 +63,5 @@ async def switch(login: Login, automations: Sequence[str], *, on: bool) -> None:
             await api.call("automation.turn_on", {"entity_id": list(automations)})
         else:
             await api.call("automation.turn_off", {"entity_id": list(automations), "stop_actions": False})
+        with suppress(Failed):  # otherwise it saves them within 15 minutes, and the agent sees to the rest
+            await api.call("homeassistant.save_persistent_states", {})

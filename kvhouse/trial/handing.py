@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path as FilePath
@@ -15,6 +16,7 @@ from kvagents.framework.running.survey import Survey, by_agent, survey
 from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.parsing.catalogue import surroundings
 from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.trial.report import NO_TRIAL, RuleResult, read_report
 from kvhouse.commands.shared import ask_first
 from kvhouse.planning.checks import RULES
 from kvhouse.planning.tree import read_tree, require_configuration, rows_below
@@ -25,12 +27,13 @@ from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.session import CommandSession
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
-from kvnode.data._trial import TRIAL, HandOver, HouseTrial, hand_overs_in
 from kvnode.data.clock import SYSTEM
-from kvnode.data.sources import SOURCES, STATUS, state_of
+from kvnode.model.sources import SOURCES, STATUS, state_of
+from kvnode.model.trial import TRIAL, HandOver, HouseTrial, hand_overs_in
 
 FOLLOW_S: Final = 30.0
 POLL_S: Final = 0.1
+_BY_POSITION: Final = re.compile(r"automation\.automation_\d+")
 
 
 @contextmanager
@@ -57,7 +60,7 @@ class RunningTrial:
         await require_configuration(link)
         entries = (await read_tree(link)).values
         if not HouseTrial.of(entries).is_on:
-            raise usage("there is no trial; to start one, add trial: true to house.yaml and apply it")
+            raise usage(NO_TRIAL)
         surveyed = survey(entries)
         tree = {SOURCES / path: source.value() for path, source in surveyed.points.items()}
         with link.limit():
@@ -72,15 +75,25 @@ class RunningTrial:
         known |= {path for planned in surveyed.plans.values() for path in planned.plan.bindings}
         return cls(link, entries, surveyed, Subjects(surveyed, rules, known, mirrored), folder)
 
-    async def hand_over(self, name: str, *, yes: bool) -> list[HandOver]:
-        """Ask, turn the automations off, and let first the devices and then the rules act. Raises CliError."""
+    async def hand_over(self, name: str, *, yes: bool, force: bool = False) -> list[HandOver]:
+        """Show the verdict, ask, turn the automations off, and let first the devices and then the rules act.
+
+        Raises CliError, also if a rule with an error would replace a running automation, unless forced.
+        """
         wanted = self.subjects.hand_overs(self.subjects.find(name))
         rules = [hand_over.of for hand_over in wanted if hand_over.of.is_below(RULES)]
         earlier = {hand_over.of: hand_over.automation for hand_over in hand_overs_in(self.entries).values()}
         places = {hand_over.of: entry for entry, hand_over in hand_overs_in(self.entries).items()}
+        with self.link.limit():
+            results = [result for result in (await read_report(self.link.client)).rules if result.view.path in rules]
+        for result in results:
+            for line in result.summary():
+                complain(line)
         with _asking_home_assistant("nothing was handed over; --leave-automations does without Home Assistant"):
             login = automations.login_of(self.entries, self.folder) if rules and self.folder else None
             running = {} if login is None else await automations.running_automations(login, rules)
+            if running and not force:
+                _refuse_errors(results, running.values())
             wanted = [
                 replace(hand_over, automation=running.get(hand_over.of) or earlier.get(hand_over.of))
                 for hand_over in wanted
@@ -90,9 +103,8 @@ class RunningTrial:
             ask_first("hand over?", yes=yes)
             if login is not None and running:
                 await automations.switch(login, list(running.values()), on=False)
-        devices_only = [
-            hand_over.devices_only() for hand_over in wanted if hand_over.of in rules and hand_over.of not in places
-        ]
+        waiting = list(filter(HouseTrial.of(self.entries).holds_back, rules))
+        devices_only = [hand_over.devices_only() for hand_over in wanted if hand_over.of in waiting]
         for step in filter(None, (devices_only, wanted)):
             await self._write(
                 [Put(places.get(hand_over.of, TRIAL / hand_over.of), hand_over.value()) for hand_over in step]
@@ -106,13 +118,16 @@ class RunningTrial:
             yield "these rules share a script, a timer or a helper, so they go together"
         for hand_over in wanted:
             if not hand_over.of.is_below(RULES):
-                yield f"{hand_over.of} will work as without a trial"
+                along = ", ".join(map(str, hand_over.paths[1:]))
+                yield f"{hand_over.of} will work as without a trial{along and f', and takes along {along}'}"
                 waiting = filter(after.holds_back, self.subjects.setting(hand_over.of))
                 yield from (f"the rule {name_of(rule)} sets it, and stays on trial" for rule in waiting)
                 continue
             yield f"{name_of(hand_over.of)} will act, and takes along {', '.join(map(str, hand_over.paths[1:]))}"
             if hand_over.automation is not None:
                 yield f"{hand_over.automation} will be turned off in Home Assistant"
+                if _BY_POSITION.fullmatch(hand_over.automation):
+                    yield "it has no alias, so it was found by its number: check that it is the right one"
             elif "__" not in str(hand_over.of[-1]):  # an imported script or timer has no automation
                 yield f"turn off what {name_of(hand_over.of)} replaces yourself, or both will act"
         staying = not_started(self.survey, after)
@@ -132,6 +147,7 @@ class RunningTrial:
         with _asking_home_assistant("nothing was taken back; --leave-automations does without Home Assistant"):
             login = automations.login_of(self.entries, self.folder) if turned_off and self.folder else None
         complain(f"back on trial: {', '.join(name_of(hand_over.of) for hand_over in ending.values())}")
+        complain("runs in progress are undone, and outputs get their fail_safe value; all others stay as they are")
         for automation in turned_off:
             complain(f"{automation} {'stays off' if login is None else 'will be turned on'} in Home Assistant")
         ask_first("take back?", yes=yes)
@@ -162,6 +178,16 @@ class RunningTrial:
             if is_running and row.value.get("trial") not in (None, trial.checksum):
                 behind.append("/".join(map(str, path[len(STATUS) :])))
         return behind
+
+
+def _refuse_errors(results: Sequence[RuleResult], running: Iterable[str]) -> None:
+    for result in results:
+        if result.view.problem:
+            raise CliError(
+                f"nothing was handed over: {result.view.name} has an error, and would replace {', '.join(running)}; "
+                "mend it, or use --force",
+                Exit.REFUSED,
+            )
 
 
 def _overlaps(hand_over: HandOver, subject: Path) -> bool:

@@ -9,9 +9,11 @@ from kvagents.framework.running.survey import Survey
 from kvagents.framework.running.trial import split_for_trial
 from kvhouse.planning.checks import Checked
 from kvhouse.planning.tree import rows_below
+from kvhouse.trial.subjects import name_of
 from kvnode.cli.session import CommandSession
+from kvnode.client import Del, Put
 from kvnode.core.path import Path
-from kvnode.data._trial import NOTICE, TRIAL, TRIED, HouseTrial
+from kvnode.model.trial import NOTICE, TRIAL, TRIED, HandOver, HouseTrial, hand_overs_in
 
 
 def not_started(survey: Survey, trial: HouseTrial) -> dict[Path, str]:
@@ -39,6 +41,7 @@ def trial_notes(checked: Checked, present: Mapping[Path, Any]) -> list[str]:
     if trial.is_on:
         return [
             NOTICE,
+            *left_without_owner(present),
             *(f"not started in the trial: {line}" for line in by_reason(not_started(checked.survey, trial))),
         ]
     if HouseTrial.of(present).is_on:
@@ -46,9 +49,25 @@ def trial_notes(checked: Checked, present: Mapping[Path, Any]) -> list[str]:
     return []
 
 
-async def ended_entries(link: CommandSession, changed: set[Path], kept: Mapping[Path, Any]) -> list[Path]:
-    """Return the hand-overs and results to delete, if the `changed` entries start or end a trial."""
+def left_without_owner(present: Mapping[Path, Any]) -> list[str]:
+    """Say what nothing controls if a trial starts in a house with these entries. Pure."""
+    if HouseTrial.of(present).is_on or not any(path[:1] == ("agent",) for path in present):
+        return []
+    lines = ["outputs that kvnode has set get their fail_safe value; those without one stay as they are"]
+    for hand_over in hand_overs_in(present).values():
+        if hand_over.automation is not None:
+            lines.append(f"{hand_over.automation} is off too; kv trial take-back {name_of(hand_over.of)} turns it on")
+    return lines
+
+
+async def clearing_writes(link: CommandSession, changed: set[Path], kept: Mapping[Path, Any]) -> list[Put | Del]:
+    """Return the writes that clear the hand-overs and results, if the `changed` entries start or end a trial."""
     if TRIAL not in changed:
         return []
-    present = [*await rows_below(link, TRIAL), *await rows_below(link, TRIED)]
-    return [path for path in present if path not in changed and path not in kept]
+    writes: list[Put | Del] = []
+    for path, row in (await rows_below(link, TRIAL) | await rows_below(link, TRIED)).items():
+        if path not in changed and path not in kept:
+            hand_over = HandOver.from_value(row.value)
+            record = hand_over and hand_over.ended()
+            writes.append(Del(path) if record is None else Put(path, record.value()))
+    return writes

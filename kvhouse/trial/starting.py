@@ -6,13 +6,14 @@ from pathlib import Path as FilePath
 
 from kvhouse.files.folder import files_in
 from kvhouse.files.model import House
-from kvhouse.trial.planning import ended_entries
+from kvhouse.planning.tree import read_tree
+from kvhouse.trial.planning import clearing_writes, left_without_owner
 from kvnode.cli.errors import complain
 from kvnode.cli.session import CommandSession
-from kvnode.client import Del, Put
+from kvnode.client import Put
 from kvnode.client.points import visible
-from kvnode.data._trial import NOTICE, TRIAL
-from kvnode.data.applied import RECORD, digest, hashes_in, record_with
+from kvnode.model.applied import RECORD, digest, hashes_in, record_with
+from kvnode.model.trial import NOTICE, TRIAL
 
 
 async def start_if_asked(link: CommandSession, house: House, folder: FilePath) -> None:
@@ -28,9 +29,11 @@ async def start_if_asked(link: CommandSession, house: House, folder: FilePath) -
         complain(f"the house is live: {folder} asks for a trial, but a later apply has ended that; see kv plan")
         return
     hashes = hashes_in(record.value) | {TRIAL: digest(TRIAL, True)}
-    leftovers = await ended_entries(link, {TRIAL}, house.entries)
-    await link.client.batch([Put(TRIAL, True), Put(RECORD, record.value | record_with(hashes)), *map(Del, leftovers)])
-    complain(NOTICE)
+    notes = [NOTICE, *left_without_owner((await read_tree(link)).values)]
+    clearing = await clearing_writes(link, {TRIAL}, house.entries)
+    await link.client.batch([Put(TRIAL, True), Put(RECORD, record.value | record_with(hashes)), *clearing])
+    for line in notes:
+        complain(line)
 
 
 def _last_edit_s(folder: FilePath) -> float:

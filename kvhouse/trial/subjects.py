@@ -13,8 +13,8 @@ from kvagents.rules.trial.shadow import only_computes, reaches_out, sends_of
 from kvhouse.planning.checks import RULES
 from kvnode.cli.errors import usage
 from kvnode.core.path import Path, PathError
-from kvnode.data._trial import HandOver
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.trial import HandOver
 
 
 def name_of(path: Path) -> str:
@@ -54,7 +54,7 @@ class Subjects:
     def hand_overs(self, subject: Path) -> list[HandOver]:
         """Return the hand-over of a subject, and those of the rules that cannot work apart from it."""
         if subject not in self._rules:
-            return [HandOver(subject, (subject,))]
+            return [HandOver(subject, (subject, *self._setpoints_of(subject)))]
         group = [self._rules[subject]]
         others = {path: rule for path, rule in self._rules.items() if path != subject}
         for member in group:
@@ -65,6 +65,11 @@ class Subjects:
     def setting(self, device: Path) -> list[Path]:
         """Return the rules that set a device."""
         return [path for path, rule in self._rules.items() if any(one.path.is_below(device) for one in rule.writes)]
+
+    def _setpoints_of(self, entry: Path) -> list[Path]:
+        """Return the outputs of the control loops at or below an entry, which cannot work without them."""
+        uses = (use for use in self._survey.uses if use.is_exclusive and use.entry.is_below(entry))
+        return list(dict.fromkeys(use.target for use in uses if isinstance(use.target, Path)))
 
     def _feeds(self, rule: Rule, other: Rule) -> bool:
         """Return True if a rule starts the other as a script, or sets a helper of this house that the other reads."""

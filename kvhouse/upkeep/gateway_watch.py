@@ -15,9 +15,9 @@ import msgspec
 
 from kvnode.client import Change, Client
 from kvnode.core.path import Path, Pattern
-from kvnode.data._dialling import BROKERS, LocalClient, local_clients
-from kvnode.data._health import Gateway
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.dialling import BROKERS, LocalClient, local_clients
+from kvnode.model.health import Gateway
 
 PAUSE_S: Final = 15.0
 """The least time between two counts. A gateway that is being adopted changes many entries."""

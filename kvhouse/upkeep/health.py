@@ -20,10 +20,10 @@ from kvhouse.upkeep.services import Services
 from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
 from kvnode.client import Client, Del, KvError, Put
 from kvnode.core.path import Path
-from kvnode.data._health import HEALTH, PROGRAM_FAILED, REPORT_EVERY_S, BackupHealth, HostHealth, ProgramHealth
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
 from kvnode.data.system.versions import version_on_disk
+from kvnode.model.health import HEALTH, PROGRAM_FAILED, REPORT_EVERY_S, BackupHealth, HostHealth, ProgramHealth
 
 LOOK_S: Final = 2.0
 LOOK_AT_SERVICES_S: Final = 1.0

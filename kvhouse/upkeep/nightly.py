@@ -16,8 +16,8 @@ import anyio
 import anyio.to_thread
 
 from kvhouse.host.lineup import Nightly
-from kvnode.data._health import BackupHealth
 from kvnode.data.clock import SYSTEM
+from kvnode.model.health import BackupHealth
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")

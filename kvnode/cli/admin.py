@@ -108,7 +108,7 @@ def load_admin() -> Identity:
 async def without_key_advice(client: Client) -> str:
     """Return what a user without the admin key can do. In a house, the health reports say which hosts have one."""
     from kvnode.client import KvError
-    from kvnode.data._health import HEALTH, HostHealth
+    from kvnode.model.health import HEALTH, HostHealth
 
     try:
         async with client.tree(HEALTH) as rows:

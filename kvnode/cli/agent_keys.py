@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Final
 
+from kvnode.building.access.agent_rights import agent_rules
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
-from kvnode.security.agent_rights import agent_rules
 from kvnode.security.identity import Identity, IdentityError
 from kvnode.security.keys import PrivateKey
 from kvnode.security.statements import LOGIN, NODE, USER

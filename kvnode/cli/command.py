@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from difflib import get_close_matches
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, overload
 
@@ -131,6 +130,8 @@ class _Parser(_OptionParser):
         arguments = [param.name for param in self.ctx.command.params if isinstance(param, click.Argument)]
         if len(state.largs) >= len(arguments) or arguments[len(state.largs)] != "value":
             return False
+        from difflib import get_close_matches
+
         name = arg.partition("=")[0]
         options = [*self._long_opt, *self._short_opt]
         is_misspelt = name.startswith("--") and get_close_matches(name[2:], [one.lstrip("-") for one in options])

@@ -11,8 +11,8 @@ from kvnode.cli.writing import write_limit
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
-    from kvnode.data.outcomes import Result
-    from kvnode.data.points import Points
+    from kvnode.model.outcomes import Result
+    from kvnode.model.points import Points
 
 
 def typed_for(points: Points, path: Path, parsed: Any, text: str) -> Any:

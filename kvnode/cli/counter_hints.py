@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kvnode.core.path import Path
-from kvnode.data._counters import is_number, node_of_run
+from kvnode.data.counters import is_number, node_of_run
 from kvnode.data.text.plural import counted
 
 from .errors import complain

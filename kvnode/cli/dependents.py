@@ -14,7 +14,7 @@ from kvnode.cli.errors import complain
 from kvnode.cli.session import CommandSession
 from kvnode.client import Refused
 from kvnode.core.path import Path, PathError
-from kvnode.data.about import ABOUT
+from kvnode.data.subtrees import ABOUT
 from kvnode.data.system.entry_points import COMMANDS, installed
 
 READ_S: Final = 60.0

@@ -13,12 +13,12 @@ from kvnode.client import KvError
 from kvnode.core.history import Keep
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.policy import KINDS, Policy
-from kvnode.data._locale import EXPECTED, LOCALE, Locale
-from kvnode.data.about import About
-from kvnode.data.kinds import kind
-from kvnode.data.sources import STATUS
 from kvnode.data.system.entry_points import AGENTS, declared_kinds, installed
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.about import About
+from kvnode.model.kinds import kind
+from kvnode.model.locale import EXPECTED, LOCALE, Locale
+from kvnode.model.sources import STATUS
 
 if TYPE_CHECKING:
     from kvnode.cli.session import CommandSession

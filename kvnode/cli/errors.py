@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 
-from kvnode.data.system._journal import WARNING, for_stream
+from kvnode.data.system.journal import WARNING, for_stream
 from kvnode.service.errors import ServiceError
 
 from .text import printable

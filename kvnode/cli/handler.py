@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-import shutil
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import anyio
+
+from kvnode.data.system.input_file import input_file
 
 from .errors import complain, usage
 from .render import json_line
@@ -23,6 +24,8 @@ STOP_GRACE_S: Final = 2.0
 
 def check_program(name: str) -> None:
     """Raise CliError if there is no such program."""
+    import shutil  # it loads the libraries for archives
+
     if shutil.which(name) is None:
         raise usage(f"{name}: not found or not executable; for shell syntax, use -- sh -c '...'")
 
@@ -61,12 +64,10 @@ class Handler:
         return code == 0
 
     async def _execute(self, env: dict[str, str], line: bytes) -> int:
-        async with await anyio.open_process(self._command, stdout=None, stderr=None, env=env) as process:
-            assert process.stdin is not None
+        with input_file(line) as stdin:
+            process = await anyio.open_process(self._command, stdin=stdin, stdout=None, stderr=None, env=env)
+        async with process:
             try:
-                with suppress(anyio.BrokenResourceError, anyio.ClosedResourceError, ConnectionError):
-                    await process.stdin.send(line)  # it need not read this
-                    await process.stdin.aclose()
                 return await process.wait()
             finally:
                 if process.returncode is None:

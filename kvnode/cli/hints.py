@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-from difflib import get_close_matches
 from typing import TYPE_CHECKING, Final
 
 from kvnode.core.path import Path, Pattern
@@ -63,10 +62,12 @@ async def existing(link: CommandSession, path: Path) -> Reading:
 
 async def similar_output(link: CommandSession, path: Path) -> Path | None:
     """Suggest a point beside `path` that takes commands and has a similar name, unless `path` is already in use."""
+    from difflib import get_close_matches
+
     from kvnode.client.points import load_subtree, visible
-    from kvnode.data.about import ABOUT
-    from kvnode.data.points import Points
-    from kvnode.data.sources import SOURCES
+    from kvnode.model.about import ABOUT
+    from kvnode.model.points import Points
+    from kvnode.model.sources import SOURCES
 
     points = Points()
     with link.limit():
@@ -80,6 +81,8 @@ async def similar_output(link: CommandSession, path: Path) -> Path | None:
 
 async def similar(link: CommandSession, path: Path) -> Path | None:
     """Suggest an existing path if one element of `path` is misspelt."""
+    from difflib import get_close_matches
+
     with link.limit():
         for at, element in enumerate(path):
             below = [child.path[at] for child in await link.client.children(Path(path[:at]))]

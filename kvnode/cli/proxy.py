@@ -21,7 +21,7 @@ import anyio
 from anyio.abc import SocketAttribute, SocketStream
 from anyio.from_thread import BlockingPortal, start_blocking_portal
 
-from kvnode.data.system._streams import send_eof
+from kvnode.data.system.streams import send_eof
 
 CHUNK_BYTES: Final = 65536
 _BROKEN: Final = (anyio.BrokenResourceError, anyio.ClosedResourceError, OSError)
@@ -107,19 +107,22 @@ class Proxy:
             if self._is_cut:
                 _break_at_close(near)
                 return
+            scope = anyio.CancelScope()
+            self._scopes.add(scope)  # before it connects, or a cut in that moment would miss it
             try:
                 far = await anyio.connect_tcp("127.0.0.1", self.target_port)
             except OSError:
                 _break_at_close(near)
-                return
-            async with far:
-                await self._join(near, far)
+            else:
+                async with far:
+                    await self._join(near, far, scope)
+            finally:
+                self._scopes.discard(scope)
 
-    async def _join(self, near: SocketStream, far: SocketStream) -> None:
+    async def _join(self, near: SocketStream, far: SocketStream, scope: anyio.CancelScope) -> None:
         for stream in (near, far):
             stream.extra(SocketAttribute.raw_socket).setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         ended = 0
-        scope = anyio.CancelScope()
 
         async def one_way(source: SocketStream, sink: SocketStream, gate: _Gate) -> None:
             nonlocal ended
@@ -129,14 +132,10 @@ class Proxy:
             except _BROKEN:
                 scope.cancel()
 
-        self._scopes.add(scope)
-        try:
-            with scope:
-                async with anyio.create_task_group() as tasks:
-                    tasks.start_soon(one_way, near, far, self._there)
-                    tasks.start_soon(one_way, far, near, self._back)
-        finally:
-            self._scopes.discard(scope)
+        with scope:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(one_way, near, far, self._there)
+                tasks.start_soon(one_way, far, near, self._back)
         if ended < 2:
             _break_at_close(near)
             _break_at_close(far)

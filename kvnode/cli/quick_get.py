@@ -28,10 +28,10 @@ from kvnode.codec.client_messages import (
 )
 from kvnode.codec.framing import FrameDecoder, frame
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT, About
-from kvnode.data.quality import AgentStatus, judge
-from kvnode.data.sources import SOURCES, STATUS, Source, Withdrawn, agent_path
 from kvnode.data.text.value_text import to_data
+from kvnode.model.about import ABOUT, About
+from kvnode.model.quality import AgentStatus, judge
+from kvnode.model.sources import SOURCES, STATUS, Source, agent_path, declaration_in
 from kvnode.transport.address import parse_address
 
 from .address import node_address
@@ -102,8 +102,10 @@ def _trusted(node: str, path: Path) -> Reading | None:
 
         declared = None if path[:1] == ("@",) else get(SOURCES / path)
         entry = None if declared is None else declared.value
-        source = Source.from_value(entry) or Withdrawn.from_value(entry)
+        source = declaration_in(entry)
         reported = get(STATUS / agent_path(source.agent)) if isinstance(source, Source) else None
+        if reported is not None and get(SOURCES / path) != declared:
+            return None  # the status may be from after the point's withdrawal
         reading = get(path)
         if source is None and path[:1] != ("@",):  # any row raises MsgspecError: the path may stand for a device
             _ask(connection, Tree(next(numbers), SOURCES / path, None, 2, 1, keys=True), Done)

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from kvnode.cli.console import Console
+from kvnode.cli.described import has_sources
 from kvnode.cli.errors import complain
 from kvnode.cli.hints import nothing_below, similar
 from kvnode.cli.render import Output, short_value
@@ -37,17 +38,18 @@ async def judged_readings(
     console: Console, path: Path, pattern: Pattern | None, depth: int | None, *, keys: bool = False
 ) -> AsyncIterator[AsyncIterator[tuple[Reading, Verdict | None]]]:
     """Like :func:`readings`, with the verdict on each value that an agent provides. `keys` leaves verdicts out."""
-    from kvnode.client.points import load_points_below
-    from kvnode.data.points import Points
-
     async with console.session() as link:
+        if keys or not await has_sources(link, path):
+            async with _stream(link, path, pattern, depth, keys) as rows:
+                yield ((row, None) async for row in rows)
+            return
+        from kvnode.client.points import load_points_below
+
         with link.limit():
-            points = Points() if keys else await load_points_below(link.client, path, depth)
+            points = await load_points_below(link.client, path, depth)
         now = datetime.now(UTC)
         async with _stream(link, path, pattern, depth, keys) as rows:
-            yield (
-                (row, points.judge(row.path, row, now) if points.is_declared(row.path) else None) async for row in rows
-            )
+            yield ((row, points.judge(row.path, row, now) if points.is_rated(row.path) else None) async for row in rows)
 
 
 @asynccontextmanager

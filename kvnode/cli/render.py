@@ -14,7 +14,6 @@ from contextlib import contextmanager
 from typing import Any, Final, TextIO
 
 from kvnode.data.text.value_text import ValueTextError, parse_value, to_data
-from kvnode.data.text.yamlout import item_of_list, to_yaml
 
 from .text import ANY_CONTROL, printable
 
@@ -111,6 +110,8 @@ class Output:
             if text := human():
                 self.line(text)
         elif self.format == "yaml":
+            from kvnode.data.text.yamlout import to_yaml
+
             self.line(to_yaml(data))
         elif self.format == "csv":
             self._csv(data if isinstance(data, list) else [data])
@@ -137,6 +138,8 @@ class Output:
             if self.format == "json":
                 self.line(f"{'[' if count == 0 else ','}{json_line(item)}", flush=flush)
             elif self.format == "yaml":
+                from kvnode.data.text.yamlout import item_of_list
+
                 self.line(item_of_list(item), flush=flush)
             elif self.format == "csv" and self._columns:
                 self._csv([item])
@@ -159,6 +162,8 @@ class Output:
         if self.format == "human":
             self.line(printable(human()), flush=True)
         elif self.format == "yaml":
+            from kvnode.data.text.yamlout import to_yaml
+
             self.line(f"---\n{to_yaml(data)}", flush=True)
         elif self.format == "csv":
             self._csv([data])

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import anyio
 
-from kvnode.data._catching_up import catching_up
+from kvnode.data.catching_up import catching_up
 
 from .address import node_address
 from .errors import CliError, Exit, complain

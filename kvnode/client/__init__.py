@@ -17,9 +17,9 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
-    from kvnode.data.outcomes import Outcome, Result
-    from kvnode.data.quality import Verdict
-    from kvnode.data.sources import Quality
+    from kvnode.model.outcomes import Outcome, Result
+    from kvnode.model.quality import Verdict
+    from kvnode.model.sources import Quality
     from kvnode.transport.address import DEFAULT_PORT, Address, AddressError, parse_address
 
     from . import errors
@@ -134,9 +134,9 @@ __all__ = [
 ]
 
 _PUBLIC: Final = {
-    "kvnode.data.outcomes": "Outcome Result",
-    "kvnode.data.quality": "Verdict",
-    "kvnode.data.sources": "Quality",
+    "kvnode.model.outcomes": "Outcome Result",
+    "kvnode.model.quality": "Verdict",
+    "kvnode.model.sources": "Quality",
     "kvnode.transport.address": "DEFAULT_PORT Address AddressError parse_address",
     ".api": "Client",
     ".arguments": "Expect",

@@ -1,4 +1,8 @@
-"""The calls of a :class:`Client`. :func:`kvnode.client.connect` makes one."""
+"""The calls of a :class:`Client`. :func:`kvnode.client.connect` makes one.
+
+Reading, writing and watching are all that most programs do. The other calls import their modules when they are first
+made, because the model of points alone takes longer to import than the rest of the client.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +20,8 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.client import AnyRequest, wire_level
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.ticks import Dot
-from kvnode.data._counters import run_name
-from kvnode.data.outcomes import Result
+from kvnode.data.counters import run_name
 
-from . import counters, updates
-from . import holds as holding
 from .arguments import (
     Expect,
     Patterns,
@@ -34,25 +35,27 @@ from .arguments import (
     scope_of,
 )
 from .calls import done_value, unexpected
-from .changes import ChangesStream
 from .children import Child, children
 from .errors import KvError, NotFound
-from .follow import FollowStream
-from .guarded_watch import GuardedWatch
-from .history import History
-from .holds import Hold
-from .inspection import Inspection
 from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
-from .locks import TTL_S, Lock, locked
-from .mirror import LiveMirror
-from .points import PointState, command_group, command_path, fitted, group_writes, load_commanded, outcomes, read_point
+from .options import LOCK_TTL_S
 from .posted import PostedBatch
-from .saved_watch import SavedWatch
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
 from .time_limits import time_limit
 
 if TYPE_CHECKING:
+    from kvnode.model.outcomes import Result
+
+    from .changes import ChangesStream
+    from .follow import FollowStream
+    from .history import History
+    from .holds import Hold
+    from .inspection import Inspection
+    from .locks import Lock
+    from .mirror import LiveMirror
+    from .points import PointState
+    from .saved_watch import SavedWatch
     from .trust import Trust
 else:
     from kvnode.moved import names_of
@@ -115,6 +118,8 @@ class Client:
     @property
     def inspection(self) -> Inspection:
         """The maintenance calls behind ``kv verify``, ``kv quarantine`` and ``kv doctor``."""
+        from .inspection import Inspection
+
         return Inspection(self._session)
 
     def close(self) -> Awaitable[None]:
@@ -182,6 +187,8 @@ class Client:
         otherwise there is a Gap. Paths that the node never got then read as deleted, or without `unknown_as_deleted`
         are left out.
         """
+        from .guarded_watch import GuardedWatch
+
         scope = scope_of(path, pattern, depth)
         if unknown_as_deleted:
             return WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s)
@@ -204,6 +211,8 @@ class Client:
         itself. ``initial=False`` skips existing values, and ``events=False`` skips events. The client never receives
         its own events here. With `batch`, the node gathers changes for up to that many seconds, which saves CPU time.
         """
+        from .follow import FollowStream
+
         return FollowStream(
             self._session,
             patterns,
@@ -235,6 +244,8 @@ class Client:
         Values are converted to `type`: a dataclass, a msgspec struct, ``float``, ``list[str]`` and so on. `types` maps
         path patterns to other types.
         """
+        from .mirror import LiveMirror
+
         types = types or {}
         patterns = dict(zip(patterns_of(list(types)), types.values(), strict=True))
         return LiveMirror(self, self._session, scope_of(path, pattern, depth), type, patterns)
@@ -346,6 +357,8 @@ class Client:
         or ``ABSENT``, to the new one, which is called again if another writer gets in between. A lease keeps its
         remaining time. Raises Refused (``ambiguous``, ``unsuitable``, ``contended``) and the errors of :meth:`set`.
         """
+        from . import updates
+
         where = path_of(path)
         if isinstance(change, Mapping):
             change = partial(updates.with_keys, where, keys=change)
@@ -364,15 +377,19 @@ class Client:
         """Add to a counter, and return its total. Each run of a node has an entry of its own below `path`, so
         additions all count, across cuts, crashes and restores. Raises the errors of :meth:`update`.
         """
+        from . import counters
+
         total, _ = await counters.increment(self, path_of(path), amount, ack, timeout, author)
         return total
 
     async def counter(self, path: Path | str) -> float:
         """Read the total of a counter, which is 0 until the first :meth:`increment`."""
+        from . import counters
+
         return counters.total_of(await counters.counter_shares(self, path_of(path)))
 
     def lock(
-        self, path: Path | str, *, ttl: float = TTL_S, wait: float | None = None
+        self, path: Path | str, *, ttl: float = LOCK_TTL_S, wait: float | None = None
     ) -> AbstractAsyncContextManager[Lock]:
         """Hold a :class:`Lock` for an ``async with`` block. It is exclusive among the clients of one node.
 
@@ -380,6 +397,8 @@ class Client:
         block is cancelled, and raises LockLost. The same happens if the lock cannot be renewed. A dead holder's lock
         ends after `ttl` seconds. Raises Refused (``contended``) if it is still held after `wait` seconds.
         """
+        from .locks import locked
+
         return locked(self, path_of(path), ttl, wait)
 
     def resume_watch(
@@ -401,6 +420,9 @@ class Client:
         The watch never goes back. A node that lacks what it has seen gets `wait_s` seconds to catch up; then the watch
         raises Unavailable (``behind``). With `allow_older`, it yields a :class:`Gap` and follows that node instead.
         """
+        from .guarded_watch import GuardedWatch
+        from .saved_watch import SavedWatch
+
         scope = scope_of(path, pattern, depth)
         if allow_older:
             return SavedWatch(WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s), scope, file)
@@ -414,6 +436,8 @@ class Client:
 
         The path of a device stands for its main part.
         """
+        from .points import read_point
+
         with time_limit(READ_TIMEOUT_S):
             return await read_point(self, path_of(path))
 
@@ -432,6 +456,8 @@ class Client:
         requires. With `ttl`, the command is a lease. Raises Refused (``read_only``, ``bad_value``) and the errors of
         :meth:`set`.
         """
+        from .points import command_group, command_path, fitted, group_writes, load_commanded, outcomes
+
         with time_limit(timeout):
             points, where = await load_commanded(self, path_of(path), value)
             if (writes := group_writes(points, where, value, ttl)) is not None:
@@ -453,6 +479,8 @@ class Client:
 
         Another person's command, a change at the device and :meth:`release` end the hold; a safety rule overrules it.
         """
+        from . import holds as holding
+
         with time_limit(timeout):
             return await holding.hold(self, path_of(path), value, seconds, timeout, author or self._author)
 
@@ -468,6 +496,8 @@ class Client:
 
         With `safety`, delete its safety holds instead. A rule that still runs places its hold again.
         """
+        from . import holds as holding
+
         with time_limit(timeout):
             if safety:
                 return await holding.lift(self, path_of(path))
@@ -475,6 +505,8 @@ class Client:
 
     async def holds(self, path: Path | str = ROOT) -> list[Hold]:
         """List the safety holds, hand holds and manual modes at and below `path`."""
+        from . import holds as holding
+
         with time_limit(READ_TIMEOUT_S):
             return await holding.holds(self, path_of(path))
 
@@ -490,6 +522,8 @@ class Client:
         """Stream each recorded :class:`Change` that matches `patterns`, from `since` until now, oldest first. If a
         path's history starts later, :class:`Unrecorded` precedes its first change.
         """
+        from .changes import ChangesStream
+
         return ChangesStream(self._session, patterns, since)
 
     async def undo(

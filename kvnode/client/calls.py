@@ -107,7 +107,7 @@ class Calls:
 
     def overdue(self, now: float, suspended_s: float = 0.0) -> list[Call]:
         """Remove and return the calls that have timed out. The time that the machine slept during a call counts."""
-        late = [call for call in self.by_id.values() if self.limit_of(call) <= now + suspended_s - call.suspended_s]
+        late = [call for call in self.by_id.values() if self.limit_of(call) <= now + (suspended_s - call.suspended_s)]
         for call in late:
             del self.by_id[call.id]
         return late

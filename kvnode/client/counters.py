@@ -1,4 +1,4 @@
-"""Reads counters and adds to them. :mod:`kvnode.data._counters` describes their entries."""
+"""Reads counters and adds to them. :mod:`kvnode.data.counters` describes their entries."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 import anyio
 
 from kvnode.core.path import Path
-from kvnode.data._counters import is_number, share_among
+from kvnode.data.counters import is_number, share_among
 
 from .entries import Entries
 from .errors import NOT_DONE, CasFailed, Unavailable, refused

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import anyio
 
@@ -11,10 +11,12 @@ from kvnode.core.path import Path
 
 from .arguments import Patterns
 from .errors import NotFound
-from .follow import FollowStream
 from .items import Del, Put, Reading, Written
 from .streams import TreeStream
 from .time_limits import time_left
+
+if TYPE_CHECKING:
+    from .follow import FollowStream
 
 START_WAIT_S: Final = 15.0
 START_POLL_S: Final = 0.1

@@ -25,7 +25,7 @@ from kvnode.codec.client import cost_of
 from kvnode.codec.follow_messages import Follow, Room
 from kvnode.core.path import Path, Pattern, path_key
 from kvnode.core.pattern_index import PatternIndex
-from kvnode.data.system._bounded_queue import value_bytes
+from kvnode.data.system.bounded_queue import value_bytes
 
 from .arguments import Patterns, patterns_of
 from .errors import KvError, refused

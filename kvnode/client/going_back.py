@@ -43,14 +43,14 @@ class SnapshotCheck:
         """Return the paths that are absent because the node, which has `known`, never got their value."""
         return {key for key, dots in self._absent.items() if not dots or not _has_all(known, dots)}
 
-    def older(self, known: Known) -> set[bytes]:
+    def older(self, known: Known, *, is_whole: bool) -> set[bytes]:
         """Return the paths at which the node shows a value that the watch has left behind.
 
         A write that is new to the watch is not older. To tell that takes a full context, which a user who may read only
-        a part of the tree does not get; `known` is empty then.
+        a part of the tree does not get; `is_whole` is false then.
         """
         lost = {key for key, dots in self._replaced.items() if not _has_all(known, dots)}
-        return self._revived | (lost - self._with_news if known.map else lost)
+        return self._revived | (lost - self._with_news if is_whole else lost)
 
 
 def _has_all(known: Known, dots: Dots) -> bool:

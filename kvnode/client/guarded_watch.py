@@ -15,7 +15,6 @@ import msgspec
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import known_of
 from kvnode.core.path import Path
-from kvnode.core.ticks import Known
 from kvnode.transport.wakeups import clock as loop_clock
 
 from .errors import unavailable
@@ -100,7 +99,7 @@ class GuardedWatch(WatchStream):
                 self._check.rows(message.rows)
             self._put([], len(message.rows), size)
         elif isinstance(message, p.Marker) and self._check is not None:
-            self._decide(self._check, known_of(message.context))
+            self._decide(self._check, message)
 
     def _begin(self, message: p.Begin) -> None:
         self._awaits_pass = False
@@ -112,10 +111,12 @@ class GuardedWatch(WatchStream):
             seen = {**self.seen_earlier, **self.state.live_dots}
             self._check = SnapshotCheck(seen, known_of(self.state.context()))
 
-    def _decide(self, check: SnapshotCheck, known: Known) -> None:
+    def _decide(self, check: SnapshotCheck, marker: p.Marker) -> None:
         assert self._reset is not None
+        known = known_of(marker.context)
+        is_whole = marker.whole and bool(known.map)  # a node of 0.6.0 withholds a context by sending an empty one
         unknown = check.unknown(known)
-        behind_at = unknown | check.older(known)
+        behind_at = unknown | check.older(known, is_whole=is_whole)
         if self._strict and behind_at:
             self._wait_or_fail(Path.from_key(min(behind_at)))
             return

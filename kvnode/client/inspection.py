@@ -17,12 +17,12 @@ from kvnode.core.messages import KeyRange
 from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot, Known
 
-from ._outline import OutlineStream
 from .arguments import scope_of
 from .calls import done_value
 from .errors import ProtocolError
 from .history import History, history_of, since_ms
 from .items import ABSENT, Sibling, value_of
+from .outline import OutlineStream
 from .session import Session
 from .time_limits import time_limit
 

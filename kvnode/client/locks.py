@@ -32,9 +32,10 @@ from .entries import NodeEntries, reading_or_none, wait_for_start
 from .errors import AckTimeout, CasFailed, KvError, LockLost, Unavailable, refused
 from .follow import FollowStream
 from .items import ABSENT, Del, Put, Reading
+from .options import LOCK_TTL_S
 from .time_limits import time_limit
 
-TTL_S: Final = 15.0
+TTL_S: Final = LOCK_TTL_S
 MIN_TTL_S: Final = 1.0
 RENEW_SHARE: Final = 0.25
 """The holder renews its lease after this share of it."""

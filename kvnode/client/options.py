@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
+
+LOCK_TTL_S: Final = 15.0
+"""How long the lock of a dead holder lasts, unless it was taken with another time to live."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,19 +13,18 @@ import msgspec
 
 from kvnode.core.path import Path, Pattern
 from kvnode.core.ticks import Dot
-from kvnode.data._groups import Group, Member, reading_of, result_of_all
-from kvnode.data._with_groups import WithGroups
-from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
-from kvnode.data.device_model.doors import POSITION, RELAY_KINDS, names_an_end
 from kvnode.data.errors import ERRORS
-from kvnode.data.holds import HOLDS, Decision
-from kvnode.data.kinds import device_types
-from kvnode.data.literals import Misfit, as_written
-from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
-from kvnode.data.points import TYPES, Point, Points, may_be_part
-from kvnode.data.quality import Verdict
-from kvnode.data.sources import ACTION, SOURCES, STATUS, Source
+from kvnode.model.about import ABOUT
+from kvnode.model.device_model.doors import POSITION, RELAY_KINDS, names_an_end
+from kvnode.model.groups import Group, Member, reading_of, result_of_all
+from kvnode.model.holds import HOLDS, Decision
+from kvnode.model.kinds import device_types
+from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result, record_of, unmarked
+from kvnode.model.points import TYPES, Point, Points, may_be_part
+from kvnode.model.quality import Verdict
+from kvnode.model.sources import ACTION, SOURCES, STATUS, Source, declaration_in
+from kvnode.model.with_groups import WithGroups
 
 from .entries import Entries
 from .errors import KvError, NotFound, Refused, refused
@@ -86,6 +85,22 @@ async def load_points(client: Entries, paths: Iterable[Path]) -> Points:
     points = Points()
     await _load_needs(client, points, paths)
     return points
+
+
+async def load_point(client: Entries, path: Path) -> Points:
+    """Load the source and agent status needed to judge the value at `path`.
+
+    Call this before reading the value, or an old value could be judged by a newer status. The source is read again
+    after the status, because an agent drops a withdrawn point from its status.
+    """
+    points = await load_points(client, [path])
+    source = points.origin(path)
+    if source is None:
+        return points
+    declared = await visible(client, SOURCES / path)
+    if declared is not None and declaration_in(declared.value) == source:
+        return points
+    return await load_points(client, [path])
 
 
 async def _load_needs(client: Entries, points: Points, paths: Iterable[Path]) -> None:
@@ -210,6 +225,8 @@ async def load_commanded(client: Entries, path: Path, value: Any = None) -> tupl
 
 def fitted(points: Points, path: Path, value: Any) -> Any:
     """Return a value as the kind of the point at `path` needs it. Raises Refused (``bad_value``)."""
+    from kvnode.model.literals import Misfit, as_written
+
     try:
         return as_written(points.point(path), value)
     except Misfit as error:
@@ -221,7 +238,7 @@ async def load_points_below(client: Entries, top: Path, depth: int | None = None
     points = Points()
     if top[:1] != ("@",):
         await load_subtree(client, points, SOURCES / top, depth)
-    if points.sources:
+    if points.sources or points.computed:
         await load_subtree(client, points, STATUS)
     if any(status.down is None for status in points.statuses.values()):
         await load_subtree(client, points, ERRORS)
@@ -230,13 +247,13 @@ async def load_points_below(client: Entries, top: Path, depth: int | None = None
 
 async def read_point(client: Entries, path: Path) -> PointState:
     """See :meth:`Client.point`."""
+    points = await load_point(client, path)
     try:
         reading = await client.get(path)
     except NotFound:
         reading = None
         if (meant := await main_part(client, path)) != path:
             return await read_point(client, meant)
-    points = await load_points(client, [path])
     if path not in points.sources and (of_group := await read_group(client, path)) is not None:
         return of_group
     await load_subtree(client, points, ABOUT / path, 0)

@@ -14,7 +14,6 @@ import msgspec
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, decode_answer, framed
 from kvnode.codec.framing import FrameDecoder, FrameError
-from kvnode.data.holds import as_program
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, ConnectionClosed, DialFailed, Transport
 from kvnode.transport.tasks import background_tasks
@@ -60,6 +59,8 @@ async def connect(
         raise refused("bad_request", "no address was given")
     auth = None if login is None else p.Auth("password", msgspec.msgpack.encode(login))
     if job := os.environ.get("KV_JOB"):  # the agent that runs jobs sets it, and their commands are not a person's
+        from kvnode.model.holds import as_program
+
         author = as_program(f"job/{job}")
     hello = p.ClientHello(p.PROTOCOL_MIN, p.PROTOCOL_MAX, SOFTWARE, author, auth)
     session = Session(options)

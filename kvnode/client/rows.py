@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, is_incarnation
-from kvnode.data.holds import SafetyHold
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
 
 from .errors import refused
-from .history import Recorded
 from .items import MISSING, OMITTED, Change, Gap, Reading, Sibling, Uptodate, Written
-from .points import PointState
+
+if TYPE_CHECKING:
+    from .history import Recorded
+    from .points import PointState
 
 
 def dot_of(text: str) -> Dot:
@@ -145,6 +146,8 @@ def point_row(state: PointState) -> dict[str, Any]:
 
 def decision_row(state: PointState) -> dict[str, Any]:
     """Build the row that says who decides a point; empty while rules and controllers do."""
+    from kvnode.model.holds import SafetyHold
+
     decision, safety = state.decision, state.safety
     if decision is None or (decision.safety is None and decision.choice is None):
         return {}

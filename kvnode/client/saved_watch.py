@@ -48,6 +48,7 @@ class SavedWatch:
             self._context = self._file.context()
             seen = {key: _dots_in(version) for key, version in self._unvisited.items()}
             self._stream.state.start_after(self._context, chain.from_iterable(seen.values()))
+            self._stream.needs_strict_context = True
             if isinstance(self._stream, GuardedWatch):
                 self._stream.seen_earlier = seen
             await self._stream.__aenter__()

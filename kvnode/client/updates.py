@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 
 from kvnode.core.path import Path
-from kvnode.data._counters import decimal_sum, is_finite, is_number
+from kvnode.data.counters import decimal_sum, is_finite, is_number
 
 from .entries import NodeEntries, reading_or_none, wait_for_start
 from .errors import CasFailed, refused

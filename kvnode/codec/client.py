@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import cache
 from hashlib import blake2b
 from typing import ClassVar, Final, NamedTuple, get_args
 
@@ -36,7 +37,6 @@ class TooOld(WireError):
 encode_part: Final = msgspec.msgpack.Encoder().encode
 """Encode part of a message, for embedding as :class:`msgspec.Raw`."""
 AnyRequest = Request | ip.InspectRequest | fm.FollowRequest | tm.TrustRequest | ip.Metrics
-_requests: Final[msgspec.msgpack.Decoder[AnyRequest]] = msgspec.msgpack.Decoder(AnyRequest)
 LAST_REQUEST: Final = max(kind.__struct_config__.tag for kind in get_args(AnyRequest))
 """The highest tag of a request, for the node's hello."""
 LEASES: Final = "leases"
@@ -47,7 +47,6 @@ FEATURES: Final = (LEASES, HANDOVER)
 An older node skips unknown fields, and would turn a thirty-second lease into a permanent value.
 """
 _answers: Final[msgspec.msgpack.Decoder[Answer]] = msgspec.msgpack.Decoder(Answer)
-_hello: Final = msgspec.msgpack.Decoder(ClientHello)
 _head: Final = msgspec.msgpack.Decoder(list[msgspec.Raw])
 
 
@@ -67,7 +66,7 @@ def first_frame(payload: bytes) -> ClientHello | bytes:
     if tag < FIRST_TAG:
         return payload
     try:
-        return _hello.decode(payload)
+        return msgspec.msgpack.decode(payload, type=ClientHello)
     except (msgspec.MsgspecError, RecursionError) as err:
         raise WireError(f"the first message of a client must be a hello: {err}") from None
 
@@ -82,10 +81,16 @@ def _tag(payload: bytes) -> int | None:
     return payload[start]
 
 
+@cache
+def _requests() -> msgspec.msgpack.Decoder[AnyRequest]:
+    """Build the decoder of requests. That takes milliseconds, and only nodes need it."""
+    return msgspec.msgpack.Decoder(AnyRequest)
+
+
 def decode_request(payload: bytes) -> AnyRequest:
     """Decode a request. Raises WireError, or TooOld if this version does not know the request type."""
     try:
-        return _requests.decode(payload)
+        return _requests().decode(payload)
     except (msgspec.MsgspecError, ValueError, RecursionError) as err:
         tag = _tag(payload)
         if tag is not None and tag > LAST_REQUEST:

@@ -154,7 +154,8 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
 
     `context` describes what the client has already seen, on any node; the node waits up to `wait_ms` to catch up with
     it. If `mirrored`, the client holds all of those readings and needs only newer changes. `keys` omits the values.
-    With `batch_ms`, the node holds changes back for up to that time, and sends them together.
+    With `batch_ms`, the node holds changes back for up to that time, and sends them together. With `strict`, a user
+    who is not an operator gets contexts that also cover forgotten deletes.
     """
 
     id: int
@@ -168,6 +169,7 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
     wait_ms: int = 10_000
     keys: bool = False
     batch_ms: int = 0
+    strict: bool = False
 
 
 class SendEvent(Message, frozen=True, array_like=True, tag=70):

@@ -66,6 +66,8 @@ _Wire = (
 )
 _TAGS: Final = frozenset([*range(1, 17), 18, *range(20, 25)])
 
+_MOST_SHARED: Final = 16
+"""The number of leading messages of a group whose encodings are kept for the next link."""
 _PAIR: Final = b"\x92"
 """The MessagePack header of a two-element array."""
 _encoder = msgspec.msgpack.Encoder()
@@ -103,19 +105,25 @@ class _Table:
 
 
 class Encoder:
-    """A message encoder. Versions sent to several links in the same message are encoded only once."""
+    """A message encoder. Versions sent to several links in the same messages are encoded only once."""
 
     def __init__(self) -> None:
-        self._last: tuple[m.PeerMessage | None, bytes] = (None, b"")
+        self._group: list[tuple[m.Versions, bytes]] = []
+        """The last messages that take effect together, with their encodings."""
 
     def encode(self, seq: int, message: m.PeerMessage) -> bytes:
         """Encode a message as a frame payload."""
-        last, encoded = self._last
-        if message is not last:
-            if not isinstance(message, m.Versions):
-                return _encoder.encode((seq, _to_wire(message)))
-            encoded = _encoder.encode(_to_wire(message))
-            self._last = (message, encoded)
+        if not isinstance(message, m.Versions):
+            return _encoder.encode((seq, _to_wire(message)))
+        group = self._group
+        for earlier, encoded in group:
+            if earlier is message:
+                return _PAIR + _encoder.encode(seq) + encoded
+        if group and not group[-1][0].more:
+            group.clear()
+        encoded = _encoder.encode(_to_wire(message))
+        if len(group) < _MOST_SHARED or not message.more:
+            group.append((message, encoded))
         return _PAIR + _encoder.encode(seq) + encoded
 
 

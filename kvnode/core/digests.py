@@ -61,6 +61,8 @@ class Digests:
         """
         link.holding = self._state.view is None and self._is_fed_beside(link, now)
         link.received_at = None if link.holding or link.partial else now.mono
+        if link.told and not link.end_got:
+            link.owes_report = True
         link.digests_out += 1
         link.end_got = False
         link.refused.clear()

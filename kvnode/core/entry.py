@@ -19,7 +19,7 @@ import msgspec
 
 from .change import Change
 from .hlc import MAX_STAMP, wall_ms
-from .msgpack_depth import is_too_deep, opens
+from .msgpack_depth import CONTAINERS, is_too_deep
 from .path import Path, checked_key, path_key
 from .ticks import MAX_TICK, Dot, Incarnation
 
@@ -47,7 +47,7 @@ class Lease(msgspec.Struct, array_like=True, frozen=True):
     ttl_ms: _Milliseconds
 
 
-class Body(msgspec.Struct, array_like=True, frozen=True):
+class Body(msgspec.Struct, array_like=True, frozen=True, gc=False):
     """The part of a version that its writer encodes.
 
     `value` is one MessagePack object and `stamp` a hybrid clock reading (see hlc.py). `author` is free text naming the
@@ -180,12 +180,16 @@ class Version(msgspec.Struct, eq=False, gc=False):
     ) -> Version:
         """Create a version from external input, validating its body. Raises ValueError (including msgspec errors)."""
         head = _decode_body(body)
-        if (body[0] > _KNOWN_FIELDS or opens(bytes(head.value))) and is_too_deep(body, MAX_DEPTH + 1):
+        may_nest = body[0] > _KNOWN_FIELDS or memoryview(head.value)[0] in CONTAINERS
+        if may_nest and is_too_deep(body, MAX_DEPTH + 1):
             raise ValueError(f"a value nested deeper than {MAX_DEPTH}")
         if not 0 < tick <= MAX_TICK or (vector and not 0 < min(vector.values()) <= max(vector.values()) <= MAX_TICK):
             raise ValueError(f"{inc}:{tick} has a number out of bounds")
-        until = None if head.lease is None else _until(head)
-        extra = extra_of(vector, sig, head.kind, head.expiry, until, head.lazy)
+        is_lasting_value = head.kind == VALUE and head.expiry is None and head.lease is None
+        if vector or sig or not is_lasting_value:
+            extra = extra_of(vector, sig, head.kind, head.expiry, _until(head), head.lazy)
+        else:
+            extra = LAZY if head.lazy else PLAIN
         return cls(inc, tick, checked_key(head.path), body, head.stamp, extra)
 
     @property
@@ -290,24 +294,24 @@ Siblings = tuple[Version, ...]
 
 Run = tuple[Incarnation, int, int]
 """An incarnation, and the first and last of a sequence of consecutive ticks."""
-_FEW: Final = 4
-"""Smaller batches are cheaper to process one version at a time."""
 
 
-def run_of(versions: Sequence[Version]) -> Run | None:
-    """Return the run that these versions form, or None if they do not form one or are too few.
-
-    The versions of a run supersede nothing from other incarnations, which is true of most batches.
-    """
-    if len(versions) < _FEW:
-        return None
-    inc, first = versions[0].inc, versions[0].tick
-    tick = first
-    for version in versions:
-        if version.tick != tick or version.inc != inc or version.extra.vector:
-            return None
-        tick += 1
-    return inc, first, tick - 1
+def written_plainly(first: Dot, stamps: range, keys: Sequence[bytes], changes: Sequence[Change]) -> list[Version]:
+    """Like :meth:`Version.written` for values with no vector, expiry or lease, under consecutive ticks."""
+    inc = first.inc
+    ticks = range(first.tick, first.tick + len(keys))
+    versions = []
+    out = bytearray()
+    for tick, stamp, key, change in zip(ticks, stamps, keys, changes, strict=True):
+        assert change.value is not None
+        fields = (change.path, stamp, VALUE, msgspec.Raw(change.value), change.author, change.principal, None, None)
+        if change.lazy:
+            _encode_into((*fields, None, True), out)
+            versions.append(Version(inc, tick, key, bytes(out), stamp, LAZY))
+        else:
+            _encode_into(fields, out)
+            versions.append(Version(inc, tick, key, bytes(out), stamp, PLAIN))
+    return versions
 
 
 class Merged(NamedTuple):

@@ -51,6 +51,15 @@ class Clock:
             stamp = above + 1
         return stamp if stamp < MAX_STAMP else MAX_STAMP
 
+    def tick_many(self, wall: int, count: int) -> range | None:
+        """Return the stamps of `count` calls of :meth:`tick`. Do nothing if they would not be consecutive."""
+        first = max(wall << COUNTER_BITS, self.last + 1)
+        last = first + count - 1
+        if last >= MAX_STAMP or not self.takes(last, wall):
+            return None
+        self.last = last
+        return range(first, last + 1)
+
     def follow(self, wall: int) -> None:
         """Reset to the system clock if it was set back by more than `max_skew_ms`.
 

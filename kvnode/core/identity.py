@@ -111,7 +111,7 @@ class Identity:
         self._addresses = addresses
         records = self._records()
         if self._state.view is None and (len(records) != 1 or records[0].get("addresses") != list(addresses)):
-            self._refresh(set(), now)
+            self.refresh(set(), now)
 
     def retire(self, name: str, now: Now) -> None:
         """Close every incarnation of another member."""
@@ -122,7 +122,8 @@ class Identity:
         self.mint(now)
         self._record(set(), more, now)
 
-    def _refresh(self, more: set[Incarnation], now: Now) -> None:
+    def refresh(self, more: set[Incarnation], now: Now) -> None:
+        """Write the record again, closing `more` incarnations too."""
         if self._state.inc is None:
             self._mint(now, more)
         else:
@@ -158,4 +159,4 @@ class Identity:
             return
         self._handled |= todo
         self._delay = min(2 * self._delay, _MAX_DELAY_MS)
-        self._refresh({i for i in todo if is_incarnation(i) and not is_volatile(i)}, now)
+        self.refresh({i for i in todo if is_incarnation(i) and not is_volatile(i)}, now)

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-_CONTAINERS: Final = bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)])
+CONTAINERS: Final = bytes([*range(0x80, 0xA0), *range(0xDC, 0xE0)])
+"""The first bytes of lists and maps."""
 _SIZED: Final = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
 """The width of the length field, for the bin and str formats."""
 _EXT: Final = {0xC7: 1, 0xC8: 2, 0xC9: 4}
@@ -32,17 +33,12 @@ _FIXED: Final = {
 }
 
 
-def opens(value: bytes) -> bool:
-    """Return whether an encoded value is a list or a map, the only types that nest."""
-    return value[0] in _CONTAINERS
-
-
 def is_too_deep(data: bytes, most: int) -> bool:
     """Return whether an encoded value is nested deeper than `most`.
 
     For most values it is enough to count the bytes that could start a container.
     """
-    if len(data) <= most or len(data) - len(data.translate(None, _CONTAINERS)) <= most:
+    if len(data) <= most or len(data) - len(data.translate(None, CONTAINERS)) <= most:
         return False
     return _depth(data) > most
 

@@ -245,16 +245,16 @@ def path_key(path: tuple[Element, ...]) -> bytes:
         text = _join(path)  # type: ignore[arg-type]  # a TypeError, if one of the elements is an integer
     except TypeError:
         return _mixed_key(path)
-    return _TEXT + text.encode() + _NUL if path else b""
+    return f"\x02{text}\0".encode() if path else b""
 
 
 def checked_key(path: Sequence[Element]) -> bytes:
     """Return the key for elements from external input. Raises :class:`PathError` if they are not a valid path."""
     try:
-        key = _TEXT + _join(path).encode() + _NUL  # type: ignore[arg-type]  # as above
+        key = f"\x02{_join(path)}\0".encode()  # type: ignore[arg-type]  # as above
     except (TypeError, UnicodeEncodeError):
         return Path(path).key
-    if key.count(_NUL) == len(path) <= MAX_ELEMENTS and len(key) <= MAX_KEY_BYTES:
+    if key.count(0) == len(path) <= MAX_ELEMENTS and len(key) <= MAX_KEY_BYTES:
         return key  # text only, and no NUL besides those that end the elements
     return Path(path).key  # raises a specific error, unless this is the root
 

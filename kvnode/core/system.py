@@ -6,7 +6,7 @@ retired and the other one renewed is a member.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
 from .entry import Siblings, Version, plain
@@ -18,6 +18,7 @@ from .tree import Tree
 
 SYSTEM: Final = "@"
 SYSTEM_KEY: Final = path_key((SYSTEM,))
+_AFTER_SYSTEM: Final = key_range_end(SYSTEM_KEY)
 NODES: Final = path_key((SYSTEM, "nodes"))
 PARTIAL: Final = path_key((SYSTEM, "partial"))
 POLICY: Final = path_key((SYSTEM, "policy"))
@@ -130,3 +131,8 @@ def _pattern(text: object) -> Pattern | None:
         return pattern(text)
     except PathError:
         return None
+
+
+def any_in_system(keys: Sequence[bytes]) -> bool:
+    """Return whether one of these keys is in the system tree. Few keys sort before it, so the lowest mostly decides."""
+    return min(keys, default=_AFTER_SYSTEM) < _AFTER_SYSTEM and any(key.startswith(SYSTEM_KEY) for key in keys)

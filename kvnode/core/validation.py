@@ -10,7 +10,7 @@ import msgspec
 from . import coverage
 from .effects import Change, Now, Refused
 from .entry import MAX_DEPTH
-from .msgpack_depth import is_too_deep, opens
+from .msgpack_depth import CONTAINERS, is_too_deep
 from .policy import live
 from .state import State
 from .ticks import MAX_TICK
@@ -95,7 +95,7 @@ def _unfit_author(author: str, most: int) -> str | None:
 def unfit_value(value: bytes) -> str | None:
     """Return why this cannot be stored as a value, or None if it can."""
     try:
-        if value and opens(value) and is_too_deep(value, MAX_DEPTH):
+        if value and value[0] in CONTAINERS and is_too_deep(value, MAX_DEPTH):
             return f"the value is nested deeper than {MAX_DEPTH}"
         _decode(value)
     except (ValueError, RecursionError) as err:

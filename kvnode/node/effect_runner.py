@@ -43,9 +43,10 @@ class Outlet:
         touched: dict[LinkId, Port] = {}
         changes: list[Notify] = []
         for effect in effects:
+            if type(effect) is Notify:  # nearly all of a batch, and a class pattern is slow
+                changes.append(effect)
+                continue
             match effect:
-                case Notify():
-                    changes.append(effect)
                 case Send(link):
                     if self._send(effect):
                         touched[link] = self.ports[link]

@@ -19,7 +19,6 @@ from kvnode.codec import greeting as g
 from kvnode.codec.client_messages import Auth
 from kvnode.codec.framing import HEADER_BYTES
 from kvnode.data.clock import SYSTEM
-from kvnode.security.authors import signed
 from kvnode.security.certificates import acceptor, dialler
 from kvnode.security.greeting import Other, Stranger, accept, dial, raw_statements, read_statements
 from kvnode.security.identity import Identity
@@ -235,12 +234,6 @@ class Membership:
         if self.identity is None or caller.user is None or caller.node:
             return ALL
         return rights_of(self.identity.trust, caller.user)
-
-    def signed(self, caller: Caller, author: str) -> str:
-        """Return the author to record for a caller that claims to be `author`."""
-        if self.identity is None or caller.user is None or caller.node:
-            return author
-        return signed(author, caller.user, self.rights(caller), self.identity.trust)
 
     def _tls(self, identity: Identity) -> tuple[ssl.SSLContext, ssl.SSLContext]:
         if self._contexts is None:

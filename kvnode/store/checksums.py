@@ -12,9 +12,12 @@ XOR, and a page with both old counters would pass for the new one.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+from functools import reduce
 from hashlib import blake2b
+from itertools import chain
+from operator import xor
 from typing import Final
 
 import msgspec
@@ -65,10 +68,10 @@ class Tally:
         self.counts[table] += 1
         self.sums[table] ^= checksum
 
-    def remove(self, table: str, checksum: int) -> None:
-        """Remove a row from the tally."""
-        self.counts[table] -= 1
-        self.sums[table] ^= checksum
+    def exchange(self, table: str, removed: Collection[int], added: Collection[int]) -> None:
+        """Remove and add rows, given their checksums."""
+        self.counts[table] += len(added) - len(removed)
+        self.sums[table] = reduce(xor, chain(removed, added), self.sums[table])
 
     def encode(self) -> bytes:
         """Serialize the tally for storage."""

@@ -38,7 +38,7 @@ class RowIndex:
     def add(self, frame: Frame, base: int) -> None:
         """Add the rows of the next frame, whose first record is at `base`."""
         self._keys += frame.head.keys
-        self._places.extend(place for _, place in frame.places(base))
+        self._places.extend(frame.places(base))
         if len(self._keys) >= self._prune_at:
             self._prune()
 

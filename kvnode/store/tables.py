@@ -100,11 +100,8 @@ class Table:
         rest = iter(rows)
         while some := list(islice(rest, _AT_ONCE[-1])):
             old = self._old_sums(db, [key for key, _ in some])
-            for checksum in old.values():
-                tally.remove(self.name, checksum)
             new = [(key, record, row_sum(self.name, key, record)) for key, record in some if record is not None]
-            for _, _, checksum in new:
-                tally.add(self.name, checksum)
+            tally.exchange(self.name, old.values(), [checksum for _, _, checksum in new])
             db.executemany(self._delete, [(key,) for key, record in some if record is None and key in old])
             self._insert(db, new)
 

@@ -16,7 +16,8 @@ import struct
 import zlib
 from collections.abc import Iterator, Sequence
 from hashlib import blake2b
-from itertools import accumulate
+from itertools import accumulate, repeat
+from operator import lshift, or_
 from typing import Final, cast
 
 import msgspec
@@ -44,6 +45,7 @@ _FASTEST: Final = 1
 """The zlib compression level."""
 REMOVED: Final = -1
 """The size or place that marks a removed row."""
+_SIZE_BITS: Final = 32
 _seed: Final = blake2b(digest_size=8, person=b"kvnode.log")
 
 
@@ -76,20 +78,21 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
     size: int
     record_bytes: int
 
-    def places(self, base: int) -> Iterator[tuple[bytes, int]]:
-        """Pair each key with its record's place (see :func:`place_of`), or REMOVED. The first record is at `base`."""
+    def places(self, base: int) -> Iterator[int]:
+        """Yield the place of each key's record (see :func:`place_of`), or REMOVED. The first record is at `base`."""
         sizes = self.head.sizes
-        if REMOVED not in sizes:  # nearly always
-            return zip(self.head.keys, map(place_of, accumulate(sizes, initial=base), sizes), strict=True)
-        return self._places_with_gaps(base)
+        if REMOVED in sizes:
+            return self._places_with_gaps(base)
+        starts = accumulate(sizes, initial=base)
+        return map(or_, map(lshift, starts, repeat(_SIZE_BITS)), sizes)  # place_of, without a call for each row
 
-    def _places_with_gaps(self, base: int) -> Iterator[tuple[bytes, int]]:
+    def _places_with_gaps(self, base: int) -> Iterator[int]:
         at = base
-        for key, size in zip(self.head.keys, self.head.sizes, strict=True):
+        for size in self.head.sizes:
             if size == REMOVED:
-                yield key, REMOVED
+                yield REMOVED
             else:
-                yield key, place_of(at, size)
+                yield place_of(at, size)
                 at += size
 
     def known(self) -> dict[Incarnation, Ticks | None]:
@@ -99,12 +102,12 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
 
 def place_of(at: int, size: int) -> int:
     """Pack a record's position and size into one integer, which halves a large index compared with pairs."""
-    return at << 32 | size
+    return at << _SIZE_BITS | size
 
 
 def span_of(place: int) -> tuple[int, int]:
     """Unpack a place into the record's start and end."""
-    at = place >> 32
+    at = place >> _SIZE_BITS
     return at, at + (place & 0xFFFF_FFFF)
 
 

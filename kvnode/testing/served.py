@@ -8,6 +8,7 @@ from typing import Any
 
 import anyio
 
+from kvnode.building.application import Building
 from kvnode.client import Client, connect
 from kvnode.client.options import Options
 from kvnode.codec import client_messages as p
@@ -33,7 +34,8 @@ class ServedNode(TestNode):
 
     def __init__(self, name: str, *, limits: ClientLimits | None = None, **options: Any) -> None:
         super().__init__(name, **options)
-        self.clients = ClientServer(self.driver, limits=limits, inspector=Inspector(self.driver, verify=self._verify))
+        inspector = Inspector(self.driver, verify=self._verify)
+        self.clients = ClientServer(self.driver, Building(self.driver), limits=limits, inspector=inspector)
 
     async def _verify(self, request: Verify, low: bytes, wait_s: float) -> list[Verified]:
         assert self.peers is not None

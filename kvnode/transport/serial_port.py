@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 
 from .address import LineSettings
 from .connection import TransportError

@@ -7,7 +7,7 @@ from typing import Any, Final
 import anyio
 from anyio.abc import ByteStream
 
-from kvnode.data.system._streams import send_eof
+from kvnode.data.system.streams import send_eof
 
 from .connection import BROKEN, MAX_QUEUED_BYTES, Connection, reason
 

@@ -8,7 +8,7 @@ from kvagents.framework import Config
 from kvagents.framework.running import registry
 from kvagents.framework.running.bindings import Planned, planned
 from kvnode.core.path import Path
-from kvnode.data._trial import HouseTrial
+from kvnode.model.trial import HouseTrial
 
 
 def plan(kind: str, entry: dict[str, Any], *live: str) -> Planned[Any]:
@@ -35,3 +35,10 @@ def test_a_job_runs_only_after_the_hand_over():
     job = {"program": "backup", "interval": "1d"}
     assert not plan("job", job).plan.bindings
     assert plan("job", job, "agent.job.house").plan.bindings
+
+
+def test_a_bridge_leaves_its_client_id_to_the_old_broker_until_it_is_handed_over():
+    bridge = {"bridge": "127.0.0.1:1883", "client_id": "mosquitto.cloud", "topics": ["# both 1"]}
+    place = Path.parse("agent.mqtt.house.it")
+    assert plan("mqtt", bridge).plan.bindings[place].client_id == "kvnode-house-it"
+    assert plan("mqtt", bridge, str(place)).plan.bindings[place].client_id == "mosquitto.cloud"

@@ -14,8 +14,8 @@ from kvnode.client.items import ABSENT, OMITTED, Change, Del, EventItem, Gap, Pu
 from kvnode.core.hlc import stamp_of
 from kvnode.core.path import Path, Pattern, path_key
 from kvnode.core.ticks import Dot
-from kvnode.data.about import ABOUT
-from kvnode.data.sources import SOURCES
+from kvnode.model.about import ABOUT
+from kvnode.model.sources import SOURCES
 
 INC = "a~0123456789abcdef"
 OTHER = "b~fedcba9876543210"
@@ -91,7 +91,8 @@ class FakeClient:
         return self.entries[path]
 
     async def children(self, path: Path, *, limit: int = 1_000) -> list[Child]:
-        self._called("children", path, limit)
+        if path[:2] not in (SOURCES, ABOUT):  # many commands look for descriptions first
+            self._called("children", path, limit)
         below = sorted({p[: len(path) + 1] for p in self.entries if p.is_below(path) and p != path}, key=path_key)
         more = {c for c in below for p in self.entries if p != c and p.is_below(c)}
         return [Child(Path(c), c in self.entries, c in more) for c in below[:limit]]

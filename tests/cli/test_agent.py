@@ -12,7 +12,7 @@ import pytest
 from kvnode.cli import session
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorRecord, Severity
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.cli.conftest import Result
 from tests.cli.fake import INC, FakeClient, reading
 

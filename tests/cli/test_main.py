@@ -20,7 +20,7 @@ from kvnode.cli.elsewhere import NAMES
 from kvnode.cli.errors import EXIT_MEANING, CliError, Exit, explain, unwrap
 from kvnode.cli.main import COMMANDS, FIRST_WEEK, main, root
 from kvnode.client import errors
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 from tests.cli.conftest import Result
 from tests.cli.fake import FakeClient, reading
 from tests.support.command_lines import parse_example

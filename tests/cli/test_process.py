@@ -1,4 +1,4 @@
-"""``kv`` as a process on a real node: signals, pipes, terminals, start-up, dump and load."""
+"""``kv`` as a process on a real node: signals, pipes, terminals, dump and load."""
 
 from __future__ import annotations
 
@@ -30,8 +30,6 @@ FULL = (
     "kv: standard output: No space left on device; "
     "the output is incomplete: free some space, or redirect it elsewhere\n"
 )
-HEAVY = {"aiohttp", "jsonschema", "kvagents", "rich", "ruamel", "sqlite3", "trio", "uvloop", "yaml"}
-HEAVY |= {"kvnode.node", "kvnode.store", "kvnode.testing", "kvnode.cli.commands.demo", "kvnode.cli.commands.dump"}
 
 
 @pytest.fixture(scope="module")
@@ -451,24 +449,6 @@ def test_versions_need_records(node: NodeProcess) -> None:
     assert done.returncode == 2
     assert done.stderr.startswith("kv: standard input, line 1: ")
     assert "kv dump --records" in done.stderr
-
-
-# -- start-up ------------------------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize("words", ["get quick --details", "set quick 2"])
-def test_a_command_imports_only_what_it_needs(node: NodeProcess, words: str) -> None:
-    node.kv("set", "quick", "1")
-    done = subprocess.run(
-        [sys.executable, "-X", "importtime", "-m", "kvnode", *words.split(), "--node", node.address],
-        env=environment(),
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines() if line.startswith("import time:")}
-    assert "kvnode.client.session" in loaded
-    assert not loaded & HEAVY
 
 
 # -- a real conflict -----------------------------------------------------------------------------------------

@@ -14,6 +14,7 @@ from typing import Any
 
 import anyio
 import pytest
+import trio
 from trio.testing import MockClock
 
 from kvnode.cli.commands import move
@@ -187,6 +188,13 @@ def test_watch_continues_after_a_command_fails_without_reading(kv: Kv, tree: Syn
     assert (done.code, done.err.count("exited with code 1")) == (70, 2), done
 
 
+def test_watch_says_nothing_about_a_command_that_does_not_read(tree: SyncClient) -> None:
+    tree.batch([Put(f"a.{name}", "x" * 500_000) for name in "xyz"])
+    words = ["watch", "a", "--snapshot", "--node", os.environ["KV_NODE"], "--", "true"]
+    done = subprocess.run([sys.executable, "-m", "kvnode", *words], capture_output=True, env=environment(), check=True)
+    assert done.stderr == b""
+
+
 def test_stopping_the_watch_stops_the_command(tree: SyncClient) -> None:
     tree.set("a", 1)
     words = ["watch", "a", "--initial", "--node", os.environ["KV_NODE"], "--", "sh", "-c", "cat; exec sleep 600"]
@@ -223,7 +231,7 @@ def test_load_waits_for_a_restart_longer_than_a_read_would() -> None:
             with pytest.raises(CliError, match="within 60 s"):
                 await write_items(CommandSession(client, "a", 60), items(), Counts(), "memory", lambda: None)
 
-    anyio.run(load_early, backend="trio", backend_options={"clock": MockClock(autojump_threshold=0)})
+    trio.run(load_early, clock=MockClock(autojump_threshold=0))
 
 
 def test_type_from_set_to_delete(kv: Kv, tree: SyncClient) -> None:

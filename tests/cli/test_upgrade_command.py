@@ -97,6 +97,7 @@ def test_the_only_copy_in_memory_is_not_thrown_away(kv_here: Kv, tmp_path: Path)
 
 
 @pytest.mark.proof
+@pytest.mark.needs("git:history")
 def test_rolling_upgrade_from_0_2_under_load(tmp_path: Path, kv_here: Kv) -> None:
     """Old nodes ignore the claim, so the test restarts each when its turn comes. Then the new ones do it themselves."""
     with ExitStack() as stack:

@@ -11,7 +11,7 @@ import msgspec
 
 from kvnode.client.history import History, Recorded
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.cli.fake import FakeClient, reading, sibling
 
 Kv = Callable[..., Any]

@@ -17,7 +17,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from kvnode.client import KvError, sync
-from kvnode.data.hosts import Standing
+from kvnode.model.hosts import Standing
 from tests.failover.devices import HOUSE, PATIENCE_S, SECRETS, Api, Browser, Knxd, Modbus, Phone, Wallbox, Zigbee
 from tests.failover.lan import DEVICES, ROUTER, Host, Machine, ip, make_switch, until
 

@@ -14,7 +14,7 @@ from kvagents.rules.agent import Rules
 from kvhouse.planning.checks import check
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.applied import PROVIDED, RECORD, record_of
+from kvnode.model.applied import PROVIDED, RECORD, record_of
 from tests.agents.mqtt.test_lifecycle import entries_for, said
 from tests.house.test_exporting import house_of
 from tests.support.virtual_node import VirtualNode, anyio_backend, running

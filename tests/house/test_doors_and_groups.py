@@ -20,8 +20,8 @@ from kvhouse.planning.device_checks import index_of
 from kvhouse.planning.grants import rights_from, wanted_grants
 from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path, Pattern
-from kvnode.data.device_model import find_devices
-from kvnode.data.points import Points
+from kvnode.model.device_model import find_devices
+from kvnode.model.points import Points
 
 P = Path.parse
 ALL = (Pattern("home.#"),)

@@ -28,7 +28,7 @@ from kvnode.cli.errors import CliError
 from kvnode.client import Del, Reading
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
-from kvnode.data.applied import differs, hashes_in, record_of
+from kvnode.model.applied import differs, hashes_in, record_of
 from kvnode.security.rights import Rights, rules_in
 from kvnode.service.install import Places
 

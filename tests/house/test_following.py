@@ -177,6 +177,16 @@ def test_a_mistake_in_the_secrets_is_found_without_quoting_one(tmp_path: Path, s
     assert "hunter2" not in said
 
 
+@pytest.mark.parametrize("entry", ["broker.lan: hunter2", "password: hunter2", "broker.lan: [hunter2]", "hunter2:"])
+def test_a_secret_that_is_not_in_a_map_is_found_without_quoting_it(tmp_path: Path, entry: str) -> None:
+    house = RealHouse(tmp_path)
+    house.write("agents: {mqtt: {}}\n")
+    house.write(f"mqtt:\n  other.lan: {{password: words}}\n  {entry}\n", "secrets.yaml")
+    said = house.kv("plan", ".", code=2)
+    assert "secrets.yaml: line 3: mqtt: expected a map below each host or device" in said
+    assert "hunter2" not in said
+
+
 def test_a_host_starts_from_settings_of_format_1(real_house: RealHouse) -> None:
     house = real_house
     saved = json.loads((Path(__file__).parents[1] / "fixtures/house-1/attic.host.json").read_text())

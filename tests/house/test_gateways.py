@@ -24,9 +24,9 @@ from kvhouse.planning.checks import check
 from kvhouse.planning.roster import placement
 from kvnode.cli.commands.doctor_hosts import of_dialling, of_gateways
 from kvnode.client import Address
-from kvnode.data._dialling import BROKERS, LocalClient, local_clients
-from kvnode.data._health import HostHealth
-from kvnode.data.sources import STATUS
+from kvnode.model.dialling import BROKERS, LocalClient, local_clients
+from kvnode.model.health import HostHealth
+from kvnode.model.sources import STATUS
 from kvnode.security.certificates import names_in
 
 ADDRESS, ATTIC, CELLAR = "192.0.2.10", "192.0.2.1", "192.0.2.2"

@@ -19,7 +19,7 @@ from kvhouse.upkeep.processes import SETTLED_S, Process
 from kvhouse.upkeep.services import Services
 from kvnode.cli.ports import free_port
 from kvnode.client import sync
-from kvnode.data._health import ProgramHealth
+from kvnode.model.health import ProgramHealth
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
 

@@ -20,7 +20,7 @@ from kvhouse.planning import roster
 from kvhouse.planning.checks import check
 from kvhouse.runtime import units
 from kvnode.cli.errors import CliError
-from kvnode.data._lan import default_gateways, interface_for
+from kvnode.model.lan import default_gateways, interface_for
 from kvnode.security.identity import Enclosures, enclosures_of
 from kvnode.service.install import Places
 

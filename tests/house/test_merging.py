@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kvhouse.planning.merging import merged
 from kvnode.core.path import Path
-from kvnode.data.applied import digest
+from kvnode.model.applied import digest
 from tests.house.test_export_command import HOUSE, Kv, exported, file, kv
 from tests.support.commands import kv_here
 

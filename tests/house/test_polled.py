@@ -1,4 +1,4 @@
-"""The manual's polled driver, as a plug-in in a real house."""
+"""The manual's polled driver, as a plug-in in a real house. Its box also wants a password."""
 
 from __future__ import annotations
 
@@ -17,11 +17,14 @@ pytestmark = [pytest.mark.integration, pytest.mark.cold_start, pytest.mark.timeo
 PAGE = (Path(__file__).parents[2] / "docs/how-to/write-an-agent.md").read_text(encoding="utf-8")
 DRIVER = re.search(r"```python\n(import anyio.*?)```", PAGE, re.DOTALL)[1]
 HOUSE = re.search(r"```text\n(agents:\n  valves.*?)```", PAGE, re.DOTALL)[1]
+SECRETS, PASSWORD = re.search(r"`(valves: .*)` in `secrets.yaml`, the password is `(.*)`", PAGE).groups()
 
 
 class Box(socketserver.StreamRequestHandler):
     def handle(self) -> None:
-        _, channel, *value = self.rfile.readline().decode().split()
+        password, _, channel, *value = self.rfile.readline().decode().split()
+        if password != "sesame":
+            return
         if value:
             self.server.channels[channel] = value[0]
         self.wfile.write(f"{self.server.channels[channel]}\n".encode())
@@ -40,7 +43,9 @@ def box() -> Iterator[socketserver.TCPServer]:
 
 def test_it_is_read_commanded_and_made_safe(real_house: RealHouse, box, tmp_path: Path, monkeypatch) -> None:
     assert len(DRIVER.splitlines()) < 60
-    (tmp_path / "valves.py").write_text(DRIVER)
+    (tmp_path / "valves.py").write_text(
+        DRIVER.replace("    async with", f"    request = {PASSWORD} + ' ' + request\n    async with")
+    )
     (tmp_path / "valves-1.dist-info").mkdir()
     (tmp_path / "valves-1.dist-info/METADATA").write_text("Metadata-Version: 2.1\nName: valves\nVersion: 1\n")
     (tmp_path / "valves-1.dist-info/entry_points.txt").write_text("[kvnode.agents]\nvalves = valves:Valves\n")
@@ -49,7 +54,10 @@ def test_it_is_read_commanded_and_made_safe(real_house: RealHouse, box, tmp_path
     house.write(HOUSE.replace("channel: 3, ", ""))
     assert "channel: this attribute is required" in house.kv("plan", ".", code=2)
     house.write(HOUSE.replace("box.lan, interval: 10", f"127.0.0.1, port: {port}, interval: 0.2"))
-    with house.up("--compact"):
+    house.write(SECRETS.replace("box.lan", "unused.lan: stray, 127.0.0.1"), "secrets.yaml")
+    (house.folder / "secrets.yaml").chmod(0o600)
+    assert "secrets.yaml: line 1: valves: expected a map" in house.kv("plan", ".", code=2)
+    with house.up("--compact"):  # the stray secret does not keep the house from starting
         house.until("home.bath.valve", 12)
         house.kv("set", "home.bath.valve", "40")
         assert box.channels == {"3": "40.0"}

@@ -9,7 +9,7 @@ import pytest
 
 from kvhouse.runtime import readiness
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.support.virtual_node import VirtualNode, anyio_backend
 
 __all__ = ["anyio_backend"]

@@ -6,7 +6,7 @@ import pytest
 
 from kvagents.rules.checking.meaning import meaning_of
 from kvhouse.files.errors import Invalid
-from kvnode.data.device_model import find_devices
+from kvnode.model.device_model import find_devices
 from tests.house.test_doors_and_groups import DOOR, LAMP, P, checked, points
 
 

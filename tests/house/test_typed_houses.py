@@ -7,7 +7,7 @@ import pytest
 from kvhouse.host.hosts import SETTINGS_SUFFIX
 from kvnode.client import sync
 from kvnode.core.path import Path
-from kvnode.data.applied import RECORD, record_of
+from kvnode.model.applied import RECORD, record_of
 from tests.house.test_following import open_errors
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for

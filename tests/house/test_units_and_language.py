@@ -16,14 +16,14 @@ from kvhouse.files.compiling import compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
 from kvhouse.planning.device_checks import unit_problems
-from kvnode.data._locale import LOCALE, Locale
-from kvnode.data._wording import Wording
-from kvnode.data.about import ABOUT, About
-from kvnode.data.points import Points, describe
-from kvnode.data.sources import Source
+from kvnode.model.about import ABOUT, About
+from kvnode.model.locale import LOCALE, Locale
+from kvnode.model.points import Points, describe
+from kvnode.model.sources import Source
+from kvnode.model.wording import Wording
 from tests.agents.rules.house import HOUSE, ROOT
 from tests.house.test_doors_and_groups import P, checked
-from tests.unit.data.test_wording import NOW, record
+from tests.unit.model.test_wording import NOW, record
 
 PORCH = P("home.porch")
 THERMOMETER = "home.porch: {kind: temperature, mqtt: {topic: porch}}"

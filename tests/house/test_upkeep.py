@@ -20,12 +20,12 @@ from kvhouse.host.lineup import Nightly
 from kvhouse.planning import applying
 from kvhouse.planning.options import listens
 from kvhouse.upkeep.nightly import KEEP, Backups, is_due
+from kvnode.building.health.findings import of_installation
 from kvnode.cli.ports import free_port
 from kvnode.cli.sight import sees_all, sees_some
 from kvnode.core.path import Path as TreePath
-from kvnode.data._health import HostHealth
 from kvnode.data.system.logs import set_up_logging
-from kvnode.node.diagnosis.findings import of_installation
+from kvnode.model.health import HostHealth
 from kvnode.security.rights import Rights, rules_in
 from tests.support.houses import KV, RealHouse, real_house
 from tests.support.nodes import wait_for

@@ -11,6 +11,9 @@ from tests.houses.test_planted_bugs import DRIVING, Bug, plant, returns
 
 READING = f"{DRIVING}.group_reading"
 BUGS = {
+    "a computed value outlives its rules": Bug(
+        20, "derived_is_true", {"kvagents.rules.agent.computed_entries": returns({})}
+    ),
     "a lost lamp counts": Bug(5, "derived_has_grounds", {f"{READING}._doubt_about": returns(None)}),
     "a group misses its lamps": Bug(5, "derived_is_true", {f"{READING}._known_to_be_on": returns(set())}),
 }
@@ -27,7 +30,12 @@ def test_a_law_catches_the_bug(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> Non
     assert bug.law in [broken.law for broken in breaches(generate(bug.seed), bug.seed)]
 
 
-@pytest.mark.proof
-@pytest.mark.parametrize("seed", range(1, 13))
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(20, marks=pytest.mark.slow),  # its rules stop
+        *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(1, 13)),
+    ],
+)
 def test_a_random_house_keeps_the_laws(seed: int) -> None:
     assert breaches(generate(seed), seed) == []

@@ -27,7 +27,7 @@ BUGS = {
     ),
     "false is never late": Bug(21, "writes_have_causes", {"kvagents.rules.runtime.outbox._is_late": returns(False)}),
     "any path takes commands": Bug(
-        408, "commands_are_not_writes", {"kvnode.data.points.Points.misdirected": returns(None)}
+        408, "commands_are_not_writes", {"kvnode.model.points.Points.misdirected": returns(None)}
     ),
     "each point reports its device": Bug(
         110,

@@ -10,8 +10,8 @@ from kvhouse.testing.generate_standbys import generate
 from kvhouse.testing.search import breaches
 from tests.houses.test_planted_bugs import Bug, plant, returns
 
-ELECTION = "kvnode.node.lead.election.Election"
-REACHABILITY = "kvnode.node.lead.reachability.Reachability"
+ELECTION = "kvnode.building.election.election.Election"
+REACHABILITY = "kvnode.building.election.reachability.Reachability"
 HOUSE = """
 hosts attic cellar
 router
@@ -60,7 +60,7 @@ BUGS = {
     ),
     "a dead host is not an error": (
         LEAD_LOST,
-        Bug(0, "dead_hosts_are_reported", {"kvnode.node.lead.reports.HostReports.report_down": returns(None)}),
+        Bug(0, "dead_hosts_are_reported", {"kvnode.building.election.reports.HostReports.report_down": returns(None)}),
     ),
     "recorders exchange nothing": (
         LEAD_LOST,

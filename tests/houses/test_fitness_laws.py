@@ -8,7 +8,7 @@ from kvhouse.testing import fitness_laws
 from kvhouse.testing.search import breaches
 from tests.houses.test_planted_bugs import Bug, plant, returns
 
-ELECTION = "kvnode.node.lead.election.Election"
+ELECTION = "kvnode.building.election.election.Election"
 HOUSE = """
 hosts attic cellar
 router
@@ -33,7 +33,7 @@ BUGS = {
     ),
     "an ill host says nothing": (
         LEAD_LOSES_GATEWAY,
-        Bug(0, "ill_hosts_are_reported", {"kvnode.node.lead.reports.network_faults": returns([])}),
+        Bug(0, "ill_hosts_are_reported", {"kvnode.building.election.reports.network_faults": returns([])}),
     ),
 }
 

@@ -94,7 +94,9 @@ def test_an_old_arrival_beyond_a_split_opens_no_door(rule: str) -> None:
 
 
 @pytest.mark.parametrize("rule", RULES)
-@pytest.mark.parametrize("outage", ["power off pi; power on pi", "cut box; heal"])
+@pytest.mark.parametrize(
+    "outage", ["power off pi; power on pi", pytest.param("cut box; heal", marks=pytest.mark.proof)]
+)
 def test_an_arrival_that_is_first_reported_after_an_outage_opens_no_door(rule: str, outage: str) -> None:
     begin, end = outage.split("; ")
     play(f"""
@@ -108,6 +110,38 @@ def test_an_arrival_that_is_first_reported_after_an_outage_opens_no_door(rule: s
         run 12 s
         expect 0 writes to home.garage
         expect error {"not_moved" if "else" not in rule and rule.startswith("while") else "missed"} at rules.house
+    """)
+
+
+@pytest.mark.parametrize(("before", "wanted"), [(100, 0), (0, 100)])
+@pytest.mark.parametrize(
+    "rule",
+    [
+        "while: car, for: 3 min, do: MOVE",
+        "when: [{becomes: car, for: 3 min}], do: MOVE",
+        "while: not car, linger: 3 min, do: {away: true}, else: MOVE",
+    ],
+)
+def test_a_rules_own_delay_does_not_make_a_door_late(rule: str, before: int, wanted: int) -> None:
+    play(f"""
+        {house_with_rule(rule.replace("MOVE", f"{{garage: {wanted}}}"))}
+        turn home.garage {before}
+        run 25 s
+        turn home.car true
+        run 178 s
+        expect 0 writes to home.garage
+        run 4 s
+        expect 1 writes to home.garage
+        expect no errors
+    """)
+
+
+def test_an_arrival_after_a_quiet_time_starts_a_rule_that_something_else_ends() -> None:
+    play(f"""
+        {house_with_rule(f"while: car, until: not go, do: {OPEN}")}
+        run 5 min
+        turn home.car true
+        within 10 s expect 1 write to home.garage
     """)
 
 

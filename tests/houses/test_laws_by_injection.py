@@ -8,7 +8,7 @@ import random
 import pytest
 
 from kvhouse.testing import injection, play
-from kvhouse.testing.__main__ import generate_any
+from kvhouse.testing.__main__ import generate_in_turn
 from kvhouse.testing.cause_laws import writes_have_causes
 from kvhouse.testing.journal import Command, Fault, Journal, Rule
 from kvhouse.testing.wiring import Channel, Move
@@ -71,7 +71,7 @@ def test_faults_give_a_door_at_most_a_minute(car, held_at, opened_at, has_cause)
 @pytest.mark.timeout(7200)
 def test_the_shares_in_random_houses(capsys: pytest.CaptureFixture[str]) -> None:
     seeds = seed_range(os.environ.get("SEEDS", "1..70"))
-    shares = injection.shares((play(generate_any(seed), seed=seed) for seed in seeds), random.Random(1))
+    shares = injection.shares((play(generate_in_turn(seed), seed=seed) for seed in seeds), random.Random(1))
     with capsys.disabled():
         say("".join(f"\n{kind}: {share}" for kind, share in shares.items()))
     assert shares[injection.FLIP].caught >= 0.85 * shares[injection.FLIP].tried

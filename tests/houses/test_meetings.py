@@ -60,7 +60,7 @@ BUGS = {
     ),
     "data is not a sign of life": (
         story("standby-on-a-narrow-link", "run 120 s"),
-        Bug(0, "slow_is_not_dead", {"kvnode.node.lead.election.Election.note_traffic": returns(None)}),
+        Bug(0, "slow_is_not_dead", {"kvnode.building.election.election.Election.note_traffic": returns(None)}),
     ),
 }
 

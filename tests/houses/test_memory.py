@@ -183,3 +183,31 @@ def test_a_message_that_waited_on_the_lead_outlives_a_standby_that_starts_first(
         run 80 s
         expect 1 write to home.notify
     """)
+
+
+def test_two_rules_keep_their_own_delays_across_a_boot_in_1970() -> None:
+    play("""
+        hosts pi
+        set home.hall.motion true
+        set home.bath.motion true
+        entry agent.rules.house.a {in: home.hall, while: motion, linger: 5 min, do: {lamp: true}, else: {lamp: false}}
+        entry agent.rules.house.b {in: home.bath, while: motion, linger: 5 min, do: {lamp: true}, else: {lamp: false}}
+        agent rules house on pi
+        run 10 s
+        set home.hall.motion false
+        run 3 min
+        set home.bath.motion false
+        run 10 s
+        power off pi
+        run 10 s
+        clock of pi is 1970-01-01
+        power on pi
+        run 20 s
+        clock of pi is right
+        run 70 s
+        expect home.hall.lamp = true
+        within 20 s expect home.hall.lamp = false
+        run 170 s
+        expect home.bath.lamp = true
+        within 20 s expect home.bath.lamp = false
+    """)

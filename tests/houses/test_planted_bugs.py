@@ -18,8 +18,8 @@ from kvhouse.testing import cause_laws
 from kvhouse.testing.generate import generate
 from kvhouse.testing.laws import LAWS
 from kvhouse.testing.search import breaches, shrink
-from kvnode.data.holds import Mark
-from kvnode.data.quality import FRESH
+from kvnode.model.holds import Mark
+from kvnode.model.quality import FRESH
 
 Replace = Callable[[Callable[..., Any]], Callable[..., Any]]
 COUNTER = "kvagents.framework.toolbox.counter"
@@ -69,7 +69,7 @@ BUGS = {
         "writes_have_causes",
         {f"{SENDER}.give_up": returns(None), f"{DRIVING}.device_reports._confirm": returns(None)},
     ),
-    "a hand hold stops no rule": Bug(215, "holds_hold", {"kvnode.data.holds.Decision.admits": returns(True)}),
+    "a hand hold stops no rule": Bug(215, "holds_hold", {"kvnode.model.holds.Decision.admits": returns(True)}),
     "the device's agent ignores safety holds": Bug(
         466, "interlocks_hold", {f"{DRIVING}.safety._ruling_part": returns(None)}
     ),
@@ -91,7 +91,7 @@ BUGS = {
         },
     ),
     "outcomes are not recorded": Bug(1916, "causes_have_writes", {f"{DRIVING}.parts.PartState.answer": returns(None)}),
-    "every value counts as fresh": Bug(1983, "fresh_is_true", {"kvnode.data.quality._of_source": returns(FRESH)}),
+    "every value counts as fresh": Bug(1983, "fresh_is_true", {"kvnode.model.quality._of_source": returns(FRESH)}),
     "a reading has the wrong sign": Bug(
         1282, "fresh_is_true", {"kvagents.framework.planning.convert.Converter.to_tree": inverts}
     ),

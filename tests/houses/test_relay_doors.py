@@ -7,7 +7,7 @@ import pytest
 
 from kvhouse.testing import House, play, run_house
 from kvnode.core.path import Path
-from kvnode.data._trial import HELD_BACK, TRIAL, HandOver
+from kvnode.model.trial import HELD_BACK, TRIAL, HandOver
 
 pytestmark = pytest.mark.slow
 

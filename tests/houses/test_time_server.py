@@ -104,6 +104,15 @@ def test_a_lamp_does_not_wait_for_the_time_server() -> None:
     """)
 
 
+@pytest.mark.parametrize("time", ['during: "12:01-16:00"', "while: hour > 12.016 and hour < 16"])
+def test_a_safety_rule_on_a_door_does_not_wait_for_the_time_server(time: str) -> None:
+    play(f"""
+        {house_with_rule(time + ", level: safety, do: {garage: 100}")}
+        {BOOT_WITH_THE_OLD_TIME}
+        expect 1 writes to home.garage
+    """)
+
+
 def test_the_old_time_starts_no_event() -> None:
     event = "UID:a DTSTART:20270301T120100Z DURATION:PT1H SUMMARY:Sauna"
     source = "\r\n".join(["BEGIN:VCALENDAR", "BEGIN:VEVENT", *event.split(), "END:VEVENT", "END:VCALENDAR"])

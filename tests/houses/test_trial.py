@@ -17,7 +17,7 @@ from kvagents.rules.trial.tally import Tally, tally_of
 from kvhouse.testing import House, run_house
 from kvnode.codec.values import from_json
 from kvnode.core.path import Path
-from kvnode.data._trial import HELD_BACK, TRIAL, HandOver, HouseTrial
+from kvnode.model.trial import HELD_BACK, TRIAL, HandOver, HouseTrial, hand_overs_in
 from tests.houses.test_house import Diarist
 
 RULE, LAMP = Path.parse("agent.rules.house.hall"), Path.parse("home.lamp")
@@ -111,6 +111,24 @@ def test_only_what_is_handed_over_acts_and_nothing_is_made_up_for(kind: str) -> 
         await house.program(f"{kind}/bus").stop()
         await anyio.sleep(1)
         assert len(house.channel("home.lamp").writes) == 1
+
+    run_house(story)
+
+
+@pytest.mark.slow
+def test_only_false_ends_a_trial() -> None:
+    async def story(house: House) -> None:
+        await build(house, TOGGLE)
+        async with house.client() as kv:
+            for typed in ("ture", "yes", "false", "", 1, 0, {"on": True}):
+                await kv.set(TRIAL, typed)
+                await anyio.sleep(3)
+                assert await kv.command(LAMP, True) == HELD_BACK
+            assert house.channel("home.lamp").writes == []
+            await kv.set(TRIAL, False)
+            await anyio.sleep(3)
+            await kv.command(LAMP, True)
+        assert house.channel("home.lamp").value is True
 
     run_house(story)
 
@@ -212,9 +230,22 @@ def test_messages_go_to_the_inbox_and_a_plug_in_waits_for_the_end_of_the_trial()
     run_house(story)
 
 
+def stored_entries(format: int) -> dict[Path, Any]:
+    stored = json.loads((FilePath(__file__).parents[1] / f"fixtures/trial-{format}/entries.json").read_text())
+    return {Path.parse(path): from_json(value) for path, value in stored.items()}
+
+
+def test_the_entries_of_format_2_keep_their_meaning() -> None:
+    entries = stored_entries(2)
+    (record,) = hand_overs_in(entries).values()
+    assert (record.automation, record.paths) == ("automation.stairs", ())
+    tally = Tally.from_value(entries[tally_of(RULE)]).judged()
+    assert str(tally) == "agreed 2 times of 25; 2 steps would have changed nothing"
+    assert tally.apart_s(tally.written) == {"home.lamp": 1900}
+
+
 def test_the_entries_of_format_1_keep_their_meaning() -> None:
-    stored = json.loads((FilePath(__file__).parents[1] / "fixtures/trial-1/entries.json").read_text())
-    entries = {Path.parse(path): from_json(value) for path, value in stored.items()}
+    entries = stored_entries(1)
     trial = HouseTrial.of(entries)
     assert trial.holds_back(LAMP)
     assert not trial.holds_back(Path.parse("home.hall.lamp.brightness"))

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kvhouse.testing import twin
-from kvhouse.testing.journal import Journal
+from kvhouse.testing.journal import Journal, Look
 from kvhouse.testing.twin.law import Exceptions, Period, differences
 from kvhouse.testing.wiring import Channel, Move
 from tests.houses.recipe_stories import twin_houses
@@ -88,3 +88,14 @@ def test_what_counts_as_a_difference(role, sound, faulty, finding) -> None:
 
     found = list(differences(house(sound), house(faulty), [Period(100, 130, 400)], Exceptions()))
     assert [text.startswith(f"x {finding}") for text in found] == ([True] if finding else [])
+
+
+@pytest.mark.parametrize(("off_at", "is_detour"), [(133, False), (137, True)])
+def test_a_rule_may_run_its_else_only_until_its_sensor_is_read_again(off_at: int, is_detour: bool) -> None:
+    def lamp(*writes):
+        return {"x": Channel("x", "relay", "bus", 0, {}, [Move(time, value, "agent") for time, value in writes])}
+
+    looks = [Look(time, "pi", {}, frozenset(["motion"] if time >= 136 else []), {}) for time in range(130, 150)]
+    faulty = Journal(lamp((50, True), (off_at, False), (138, True)), looks=looks)
+    period = Period(100, 130, 400, lacks_sensors=True)
+    assert any(differences(Journal(lamp((50, True))), faulty, [period], Exceptions())) == is_detour

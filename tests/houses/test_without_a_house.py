@@ -12,8 +12,8 @@ import pytest
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.running.run import serve
 from kvhouse.testing import House, run_house
+from kvnode.building.election.entries import is_house_in
 from kvnode.client import Del, LockLost, Outcome, Refused
-from kvnode.node.lead.entries import is_house_in
 from tests.houses.test_house import Diarist
 
 pytestmark = pytest.mark.slow
@@ -21,7 +21,7 @@ pytestmark = pytest.mark.slow
 
 def run_bare(story: Callable[[House], Awaitable[None]], hosts: tuple[str, ...] = ("attic", "cellar")) -> None:
     async def bare(house: House) -> None:
-        with patch("kvnode.node.lead.candidate.is_house_in", is_house_in):
+        with patch("kvnode.building.election.candidate.is_house_in", is_house_in):
             for host in hosts:
                 await house.add_host(host)
                 await anyio.sleep(1)
@@ -198,6 +198,27 @@ def test_a_counter_does_not_grow_with_restarts_and_a_reset_holds_for_a_node_that
         assert await totals_and_entries(house) == (1, 1, 1)
 
     run_bare(story)
+
+
+def test_shares_that_only_an_absent_member_holds_are_folded_when_it_is_back() -> None:
+    async def story(house: House) -> None:
+        await anyio.sleep(20)
+        house.power_off("garage")
+        for _ in range(3):
+            await restart(house, "attic")
+            await anyio.sleep(20)
+            await add_one(house, "attic", "peer:1")
+        house.power_off("cellar")
+        house.power_off("attic")
+        await house.power_on("garage")
+        await house.replace_card("attic")
+        await anyio.sleep(60)
+        await restart(house, "attic")
+        await anyio.sleep(60)
+        await house.power_on("cellar")
+        assert await totals_and_entries(house) == (3, 3, 2)
+
+    run_bare(story, ("attic", "cellar", "garage"))
 
 
 def test_an_update_and_a_lock_on_a_node_with_a_new_card_build_on_what_its_peer_has() -> None:

@@ -6,7 +6,7 @@ import json
 import shutil
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -58,25 +58,61 @@ def test_the_far_node_of_a_chain_is_relayed(tmp_path: Path) -> None:
         wait_for(lambda: state_of_c() == ["unlinked"], "c is unlinked")
 
 
-def test_a_user_with_few_rights_gets_no_false_delete_from_a_restored_node(tmp_path: Path, kv_here: Kv) -> None:
-    socket, state = tmp_path / "eva.sock", tmp_path / "state"
-    admin = {"XDG_CONFIG_HOME": str(tmp_path / "admin")}
-    watch = ("watch", "home", "--state", str(state), "--snapshot", "--timeout", "1", "--node", f"unix:{socket}")
-    with NodeProcess("n", tmp_path, socket=tmp_path / "n.sock", args=[f"--user-socket=eva:600={socket}"]) as node:
+@pytest.fixture
+def node_with_eva(tmp_path: Path) -> Iterator[NodeProcess]:
+    """A secured node with a user who may read only ``home``."""
+    eva_socket = f"--user-socket=eva:600={tmp_path / 'eva.sock'}"
+    with NodeProcess("n", tmp_path, socket=tmp_path / "n.sock", args=[eva_socket]) as node:
         user = ("--user", "eva", "job/eva", str(tmp_path / "eva"), "--grant", "eva", "read", "home.#")
-        run_kv("cluster", "provision", str(node.socket), *user, env=admin)
-        kv_here("store", "backup", str(tmp_path / "backup"), "--node", node.address)
-        kv_here("set", "home.door", "open", "--node", node.address)
-        assert "home.door" in kv_here(*watch).out
-        node.kill()
-        kv_here("store", "restore", str(tmp_path / "backup"), "--data", str(node.data), "--force")
-        node.start()
-        before = state.read_bytes()
-        failed = kv_here(*watch)
-        assert (failed.code, failed.out) == (3, ""), failed.err
-        assert "--allow-older" in failed.err
-        assert state.read_bytes() == before
-        assert "home.door gone" in kv_here(*watch, "--allow-older").out
+        run_kv("cluster", "provision", str(node.socket), *user, env={"XDG_CONFIG_HOME": str(tmp_path / "admin")})
+        yield node
+
+
+def evas_watch(folder: Path) -> tuple[str, ...]:
+    address = f"unix:{folder / 'eva.sock'}"
+    return ("watch", "home", "--state", str(folder / "state"), "--snapshot", "--timeout", "1", "--node", address)
+
+
+def restore(node: NodeProcess, backup: Path, kv: Kv) -> None:
+    node.kill()
+    kv("store", "restore", str(backup), "--data", str(node.data), "--force")
+    node.start()
+
+
+def test_a_user_with_few_rights_gets_no_false_delete_from_a_restored_node(
+    tmp_path: Path, node_with_eva: NodeProcess, kv_here: Kv
+) -> None:
+    node, watch = node_with_eva, evas_watch(tmp_path)
+    kv_here("store", "backup", str(tmp_path / "backup"), "--node", node.address)
+    kv_here("set", "home.door", "open", "--node", node.address)
+    assert "home.door" in kv_here(*watch).out
+    restore(node, tmp_path / "backup", kv_here)
+    before = (tmp_path / "state").read_bytes()
+    failed = kv_here(*watch)
+    assert (failed.code, failed.out) == (3, ""), failed.err
+    assert "--allow-older" in failed.err
+    assert (tmp_path / "state").read_bytes() == before
+    assert "home.door gone" in kv_here(*watch, "--allow-older").out
+
+
+def test_a_user_with_few_rights_does_not_see_a_deleted_entry_again(
+    tmp_path: Path, node_with_eva: NodeProcess, kv_here: Kv
+) -> None:
+    node, watch = node_with_eva, evas_watch(tmp_path)
+    kv_here("set", "home.door", "open", "--node", node.address)
+    kv_here("store", "backup", str(tmp_path / "with-door"), "--node", node.address)
+    assert "home.door" in kv_here(*watch).out
+    kv_here("delete", "home.door", "--node", node.address)
+    wait_for(lambda: not status(node)["tombstones"], "the delete is forgotten")
+    kv_here("store", "backup", str(tmp_path / "without-door"), "--node", node.address)
+    kv_here("set", "garden.gate", "open", "--node", node.address)
+    assert "home.door gone" in kv_here(*watch).out
+    restore(node, tmp_path / "with-door", kv_here)
+    failed = kv_here(*watch)
+    assert (failed.code, failed.out) == (3, ""), failed.err
+    restore(node, tmp_path / "without-door", kv_here)  # this one lacks only what she cannot see
+    resumed = kv_here(*watch)
+    assert (resumed.code, resumed.out) == (0, "-- up to date --\n"), resumed.err
 
 
 def test_a_running_watch_reports_a_gap_and_no_delete_when_its_node_has_a_new_disk(tmp_path: Path) -> None:
@@ -97,6 +133,7 @@ def test_a_running_watch_reports_a_gap_and_no_delete_when_its_node_has_a_new_dis
 
 
 @pytest.mark.proof
+@pytest.mark.needs("git:history")
 def test_both_releases_count_and_read_the_same_sum_in_a_mixed_cluster(tmp_path: Path) -> None:
     old = environment_of(unpacked("0.6.0", tmp_path / "release"))
 

@@ -9,11 +9,11 @@ from pathlib import Path
 import anyio
 import pytest
 
+from kvnode.building.service import run_node
 from kvnode.cli.bundle import write_bundle
 from kvnode.client import connect
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import doctor
-from kvnode.node.service import run_node
 from kvnode.testing.processes import free_port
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]

@@ -25,7 +25,7 @@ from kvnode.store.migrations import SCHEMA_VERSION
 from kvnode.testing.processes import COMMAND_TIMEOUT_S, NodeProcess, environment, run_kv
 from tests.integration.test_secured_cluster import ADMIN_KEY, cluster
 from tests.support.nodes import Three, Writer, ask, dump_of, equal_dumps, put, status, values, wait_for
-from tests.support.releases import RELEASES, VERSIONS, WITH_WHEEL, copied_store, environment_of, unpacked
+from tests.support.releases import LAST_OF_EACH_MINOR, RELEASES, VERSIONS, copied_store, environment_of, unpacked
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -68,6 +68,7 @@ def old_kv(
     return done
 
 
+@pytest.mark.needs("git:history")
 def test_the_release_is_what_runs(old: dict[str, str]) -> None:
     assert old_kv(old, "--version").stdout == f"kvnode {BEFORE}\n"
 
@@ -75,7 +76,9 @@ def test_the_release_is_what_runs(old: dict[str, str]) -> None:
 # -- node by node --------------------------------------------------------------------------------------------
 
 
-@pytest.fixture(params=[BEFORE, *(pytest.param(version, marks=pytest.mark.proof) for version in WITH_WHEEL[1:])])
+@pytest.fixture(
+    params=[BEFORE, *(pytest.param(version, marks=pytest.mark.proof) for version in LAST_OF_EACH_MINOR[1:])]
+)
 def three(request: pytest.FixtureRequest, release: Path, tmp_path: Path) -> Iterator[Three]:
     old = environment_of(release if request.param == BEFORE else unpacked(request.param, tmp_path))
     with ExitStack() as stack:
@@ -107,6 +110,7 @@ def wait_for_writes(writers: Iterable[Writer]) -> None:
         list(threads.map(lambda writer: writer.wait(20), writers))
 
 
+@pytest.mark.needs("git:history")
 def test_node_by_node_under_load(three: Three) -> None:
     a, b, c = three.all
     with Writer(a, PAUSE_S) as on_a, Writer(b, PAUSE_S) as on_b, Writer(c, PAUSE_S) as on_c:
@@ -173,13 +177,15 @@ def watched(env: dict[str, str], node: NodeProcess, path: str, change: tuple[str
     return rows
 
 
+@pytest.mark.needs("git:history")
 def test_an_old_kv_gets_on_with_a_new_node(old: dict[str, str], tmp_path: Path) -> None:
     with NodeProcess("a", tmp_path) as node:
         talk(partial(old_kv, old), old, node)
 
 
 @pytest.mark.proof
-@pytest.mark.parametrize("version", WITH_WHEEL[1:])
+@pytest.mark.parametrize("version", LAST_OF_EACH_MINOR[1:])
+@pytest.mark.needs("git:history")
 def test_clients_and_nodes_of_later_releases_work_with_ours(version: str, tmp_path: Path) -> None:
     old = environment_of(unpacked(version, tmp_path))
     with NodeProcess("a", tmp_path) as new_node, NodeProcess("b", tmp_path, env=old) as old_node:
@@ -187,6 +193,7 @@ def test_clients_and_nodes_of_later_releases_work_with_ours(version: str, tmp_pa
         talk(run_kv, {}, old_node)
 
 
+@pytest.mark.needs("git:history")
 def test_a_new_kv_gets_on_with_an_old_node_and_says_what_it_cannot_do(old: dict[str, str], tmp_path: Path) -> None:
     with NodeProcess("a", tmp_path, env=old) as node:
         talk(run_kv, {}, node)
@@ -198,6 +205,7 @@ def test_a_new_kv_gets_on_with_an_old_node_and_says_what_it_cannot_do(old: dict[
         put(node, "room.after", 1)
 
 
+@pytest.mark.needs("git:history")
 def test_output_for_programs_keeps_its_fields(old: dict[str, str], tmp_path: Path) -> None:
     with NodeProcess("a", tmp_path) as node:
         put(node, "room.temp", 21.5)
@@ -255,6 +263,7 @@ def run_on(data: Path) -> tuple[str, ...]:
     return ("node", "run", "--name", "a", "--data", str(data), "--listen", "127.0.0.1:0", "--socket", "none")
 
 
+@pytest.mark.needs("git:history")
 def test_the_release_before_refuses_a_newer_store_and_leaves_it_alone(old: dict[str, str], tmp_path: Path) -> None:
     with NodeProcess("a", tmp_path) as node:
         put(node, "x", 1)
@@ -282,6 +291,7 @@ def test_this_release_refuses_the_store_of_the_next_one(tmp_path: Path) -> None:
 # -- the ways back -------------------------------------------------------------------------------------------
 
 
+@pytest.mark.needs("git:history")
 def test_back_to_the_release_before_through_the_peers(old: dict[str, str], tmp_path: Path) -> None:
     """As the refusal says: an empty directory, and the peers, which stay new, fill it."""
     a = NodeProcess("a", tmp_path)
@@ -302,6 +312,7 @@ def test_back_to_the_release_before_through_the_peers(old: dict[str, str], tmp_p
         assert found["after"] == ["the way back"]
 
 
+@pytest.mark.needs("git:history")
 def test_back_to_the_release_before_by_a_dump(old: dict[str, str], tmp_path: Path) -> None:
     """For a node without peers: its history of deletes stays behind, its values come along."""
     dump = tmp_path / "dump.jsonl"
@@ -338,6 +349,7 @@ class Between(Future):
     low, high = 1, 2
 
 
+@pytest.mark.needs("git:history")
 def test_protocols_are_negotiated(old: dict[str, str], tmp_path: Path) -> None:
     a = NodeProcess("a", tmp_path, env=old)
     b = Between("b", tmp_path, peers=[a.address])
@@ -368,6 +380,7 @@ def unfit(node: NodeProcess) -> list[str]:
 # -- securing a cluster with nodes that know nothing of it -----------------------------------------------------
 
 
+@pytest.mark.needs("git:history")
 def test_the_release_before_takes_part_in_a_secured_cluster_until_it_is_locked(
     old: dict[str, str], tmp_path: Path
 ) -> None:

@@ -15,13 +15,13 @@ import pytest
 from tests.integration.build_context import ROOT, copy_build_context
 from tests.support import offered
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(400), pytest.mark.needs("git:checkout")]
 
 ENTRY_CHECK = """
 import json, sys
 from importlib.metadata import entry_points, version
 import kvagents, kvnode
-from kvnode.data.kinds import kind
+from kvnode.model.kinds import kind
 from kvnode.data.schemas import read_schema
 print(json.dumps({
     "version": version("kvnode"),

@@ -22,9 +22,9 @@ from kvagents.rules.engine.engine import Engine
 from kvagents.rules.engine.facts import Fact
 from kvagents.rules.engine.state import State
 from kvnode.core.path import Path
-from kvnode.data.holds import Intent, Mark, SafetyHold, is_automatic
-from kvnode.data.outcomes import COMMANDS
-from kvnode.data.sources import Source
+from kvnode.model.holds import Intent, Mark, SafetyHold, is_automatic
+from kvnode.model.outcomes import COMMANDS
+from kvnode.model.sources import Source
 from tests.agents.rules.house import plan
 from tests.model.setups import HOLD_S, HOURS, OUTPUT, STEP_S, Device, Event, Setup
 

@@ -8,26 +8,28 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from distribution.commands import ROOT, run, source_date
 from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, Host, check_rule
 from tests.package.podman import PROOF, eventually
 from tests.package.test_deb import later_package, native
+from tests.support.releases import COMMITS
 
 pytestmark = PROOF
-
-RELEASED = "3d27d48e8dd9428bf7b48d7bce6cdfb18bb62405"
 
 
 def released_package(folder: Path) -> Path:
     """Build the package of 0.5.0 with that release's own code and scripts."""
     folder.mkdir()
-    run("git", "archive", "--output", folder / "source.tar", RELEASED)
+    run("git", "archive", "--output", folder / "source.tar", COMMITS["0.5.0"])
     run("tar", "--extract", "--file", "source.tar", cwd=folder)
     build = (sys.executable, "-m", "distribution.dist", "--debian", "12", "--arch", native().arch)
     run(*build, cwd=folder, SOURCE_DATE_EPOCH=source_date(ROOT))
     return next(folder.glob("dist/kvnode_0.5.0-*.deb"))
 
 
+@pytest.mark.needs("git:history")
 def test_a_house_of_the_last_release_is_upgraded(new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
     shutil.copy(released_package(tmp_path / "released"), tmp_path / "kvnode.deb")
     shutil.copy(later_package(dist), tmp_path / "later.deb")

@@ -47,6 +47,7 @@ def test_unfinished_work_is_refused(tmp_path: Path) -> None:
 
 @pytest.mark.proof
 @pytest.mark.timeout(1200)
+@pytest.mark.needs("git:history")
 def test_a_release_is_all_or_nothing(tmp_path: Path) -> None:
     def make(*words: str) -> None:
         path = f"{tmp_path}:{tmp_path}/agents"
@@ -80,4 +81,6 @@ def test_a_release_is_all_or_nothing(tmp_path: Path) -> None:
     assert "not released" not in git("show", "v90.10.0:CHANGELOG.md")
     recorded = {Path(file).name for file in git("ls-files", str(FIXTURES / "90.10.0")).split()}
     assert {"kv.sqlite", "house.yaml", "host.tar.gz"} <= recorded
+    assert not git("ls-files", "*.whl")
+    assert f"| 90.10.0 | {git('rev-parse', 'v90.10.0^{commit}')} |" in (tmp_path / FIXTURES / "README.md").read_text()
     assert git("status", "--porcelain") == ""

@@ -6,10 +6,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kvnode.core.entry import Version, run_of
+from kvnode.core.entry import Version
 from kvnode.core.hlc import stamp_of
 from kvnode.core.messages import Digest, Versions
-from kvnode.core.ticks import Incarnation, Ticks, incarnation
+from kvnode.core.series import series_of
+from kvnode.core.ticks import Incarnation, incarnation
 from tests.support.replicas import WALL, Net
 from tests.support.strangers import Stranger, version
 
@@ -91,15 +92,13 @@ def test_one_message_or_many(
 
 
 @given(st.lists(st.tuples(st.sampled_from(INCS), st.integers(1, 9)), min_size=1, max_size=8), st.booleans())
-def test_a_run_is_one_incarnation_without_a_gap(dots: list[tuple[Incarnation, int]], over: bool) -> None:
-    versions = [version("x", tick, inc=inc, vector={"V~0000000000000009": 1} if over else {}) for inc, tick in dots]
-    incs, ticks = [inc for inc, _ in dots], [tick for _, tick in dots]
-    is_one = (
-        len(dots) >= 4 and not over and len(set(incs)) == 1 and ticks == list(range(ticks[0], ticks[0] + len(dots)))
-    )
-    assert run_of(versions) == ((incs[0], ticks[0], ticks[-1]) if is_one else None)
-    consecutive = [version("x", ticks[0] + n, inc=incs[0]) for n in range(len(dots))]
-    run = run_of(consecutive)
-    assert (run is not None) == (len(dots) >= 4)
-    if run is not None:
-        assert Ticks((run[1], run[2] + 1)) == Ticks.of(*(v.tick for v in consecutive))
+def test_a_series_is_one_incarnation_in_ascending_order(dots: list[tuple[Incarnation, int]], over: bool) -> None:
+    vector = {"V~0000000000000009": 1} if over else {}
+    for tried in (dots, sorted(dots), [(INCS[0], tick) for _, tick in sorted(dots)]):
+        series = series_of([version("x", tick, inc=inc, vector=vector) for inc, tick in tried])
+        incs, ticks = {inc for inc, _ in tried}, [tick for _, tick in tried]
+        is_one = len(tried) >= 4 and not over and len(incs) == 1 and ticks == sorted(set(ticks))
+        assert (series is not None) == is_one
+        if series is not None:
+            has_holes = ticks != list(range(ticks[0], ticks[-1] + 1))
+            assert series.run == (None if has_holes else (tried[0][0], ticks[0], ticks[-1]))

@@ -34,7 +34,7 @@ def test_an_index_tells_the_last_place_of_each_key(
         frame, _ = encode(b"epoch..1", seq, end, Batch([Persist(seq, rows, {})]))
         end = frame.end
         index.add(frame, base)
-        model.update(frame.places(base))
+        model.update(zip(frame.head.keys, frame.places(base), strict=True))
         base += frame.record_bytes
         assert index.table() == model
         assert len(model) <= len(index) <= max(2 * len(model), 8) + len(rows)

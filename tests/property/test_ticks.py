@@ -175,3 +175,9 @@ def test_known_inclusion(a: dict[str, frozenset[int]], b: dict[str, frozenset[in
             assert _known(a).has(inc, tick)
     assert Dot("N9~0000000000000009", 1) not in _known(a)
     assert _known(a)["N9~0000000000000009"] == EMPTY
+
+
+@given(st.sets(st.integers(1, 30)), st.integers(1, 30), st.integers(0, 5))
+def test_ticks_backwards_and_spans_outside_them(ticks: set[int], first: int, more: int) -> None:
+    assert list(reversed(Ticks.of(*ticks))) == sorted(ticks, reverse=True)
+    assert Ticks.of(*ticks).excludes(first, first + more) == ticks.isdisjoint(range(first, first + more + 1))

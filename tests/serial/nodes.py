@@ -9,9 +9,9 @@ from typing import Any
 
 import anyio
 
+from kvnode.building.service import run_node
 from kvnode.client import Client, NotFound, connect
 from kvnode.node.config.load import load
-from kvnode.node.service import run_node
 from kvnode.testing.inprocess import WAIT_S
 
 

@@ -52,8 +52,15 @@ PRELOADED = (
     "yaml",
     "cryptography.hazmat.backends.openssl.backend",
     "kvnode.cli.session",
+    "kvnode.client.changes",
+    "kvnode.client.counters",
+    "kvnode.client.holds",
+    "kvnode.client.inspection",
+    "kvnode.client.locks",
+    "kvnode.client.mirror",
+    "kvnode.client.saved_watch",
     "kvnode.client.trust",
-    "kvnode.node.service",
+    "kvnode.building.service",
     "uvloop",
 )
 READ_AT_START = ("PYTHON", "LANG", "LC_", "TZ", "LD_")

@@ -33,6 +33,8 @@ WHOLE = ("kvnode.client",)
 """Every public name in these packages is offered."""
 DATA = "kvnode.data"
 """Up to 0.5.0, so was every one in this package. A newer one is offered if its list or the manual mentions it."""
+MODEL = "kvnode.model"
+"""The model of a point was in `DATA` up to 0.6.0, and took the list for plug-ins with it."""
 HOUSE = "kvhouse.testing"
 """All that this package exports is offered."""
 FRAMEWORK = "kvagents.framework"
@@ -165,8 +167,9 @@ def _texts(checkout: Path) -> Iterator[str]:
         text = file.read_text(encoding="utf-8")
         yield "\n".join(re.findall(r"```.*?```", text, re.DOTALL)) if "internals" in file.parts else text
     yield f"{FRAMEWORK} {import_module(FRAMEWORK).__doc__}"
-    for module, row in re.findall(r"^(\w+) +(``.*)", import_module(DATA).__doc__ or "", re.MULTILINE):
-        yield from (f"{DATA}.{module}.{name}" for name in re.findall(r"``(\w+)``", row))
+    model = MODEL if _is_module(MODEL) else DATA
+    for module, row in re.findall(r"^(\w+) +(``.*)", import_module(model).__doc__ or "", re.MULTILINE):
+        yield from (f"{model}.{module}.{name}" for name in re.findall(r"``(\w+)``", row))
 
 
 def _is_module(name: str) -> bool:

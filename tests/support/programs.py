@@ -3,6 +3,9 @@
 A name is a program, ``npm:PACKAGE``, or ``deb:PACKAGE`` for a Debian package without programs. Where one is missing or
 unusable, the test is left out, and the summary says so. With REQUIRE_COUNTERPARTS=1, as in the gate, it fails instead.
 
+``git:history`` is a full clone, and ``git:checkout`` any clone. They cannot be installed, so even the gate leaves out
+the tests that lack them. The summary names each of those.
+
 An ordinary test sees only the counterparts that it declares: the others are taken off its PATH and NODE_PATH. A run on
 a machine that has them all thus shows that the tests also pass with any part of them.
 """
@@ -22,6 +25,8 @@ from typing import Any
 
 import pytest
 
+from tests.support import history
+
 ROOT = Path(__file__).parents[2]
 NODE_MODULES = ROOT / "build/npm/node_modules"
 PATH = os.pathsep.join([str(ROOT / "build/conda/bin"), os.environ["PATH"], str(NODE_MODULES / ".bin")])
@@ -34,11 +39,14 @@ PROBES = {
     "micropython": ["-c", "import sys; sys.exit(int(sys.implementation.version < (1, 25)))"],
 }
 """Arguments with which a program succeeds only if it is usable."""
+REPOSITORY = {"git:history": history.has_history, "git:checkout": history.is_checkout}
 
 
 @cache
 def is_available(name: str) -> bool:
     """Return True if a counterpart is installed and usable."""
+    if name in REPOSITORY:
+        return REPOSITORY[name]()
     source, _, package = name.partition(":")
     if source == "npm" and package:
         return (NODE_MODULES / package / "package.json").exists()
@@ -100,6 +108,7 @@ class Views:
         return {
             "PATH": os.pathsep.join([*self._base, self._links(programs)] if programs else self._base),
             "NODE_PATH": self._links({name: NODE_MODULES / name for name in packages}) if packages else "",
+            history.UNDECLARED: "" if "git:history" in needed else "1",
         }
 
 
@@ -115,6 +124,14 @@ def _needs(item: pytest.Item) -> list[str]:
     return [name for mark in item.iter_markers("needs") for name in mark.args]
 
 
+def _missing(item: pytest.Item) -> list[str]:
+    """Return the needs for which a test is left out."""
+    needs = _needs(item)
+    if os.environ.get("REQUIRE_COUNTERPARTS") == "1":
+        needs = [name for name in needs if name in REPOSITORY]
+    return [name for name in needs if not is_available(name)]
+
+
 class Counterparts:
     """The plug-in for pytest."""
 
@@ -123,7 +140,8 @@ class Counterparts:
         config.add_cleanup(folder.cleanup)
         os.chmod(folder.name, 0o755)
         self._views = Views(Path(folder.name))
-        self._left_out: Counter[str] = Counter()
+        self._left_out: dict[str, str] = {}
+        """For each test that is left out, the first thing that it lacks."""
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection(self) -> Generator[None, object, object]:
@@ -132,13 +150,10 @@ class Counterparts:
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
-        if os.environ.get("REQUIRE_COUNTERPARTS") == "1":
-            return
         kept, left_out = [], []
         for item in items:
-            missing = [name for name in _needs(item) if not is_available(name)]
-            self._left_out.update(missing[:1])
-            if missing:
+            if missing := _missing(item):
+                self._left_out[item.nodeid] = missing[0]
                 left_out.append(item)
             else:
                 kept.append(item)
@@ -155,16 +170,22 @@ class Counterparts:
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
         """A worker of xdist reports to the main process, which collects nothing itself."""
         if hasattr(session.config, "workeroutput"):
-            session.config.workeroutput["left out"] = dict(self._left_out)
+            session.config.workeroutput["left out"] = self._left_out
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_testnodedown(self, node: Any) -> None:
         """Each worker has collected the same."""
-        self._left_out |= Counter(getattr(node, "workeroutput", {}).get("left out", {}))
+        self._left_out |= getattr(node, "workeroutput", {}).get("left out", {})
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        for name, count in sorted(self._left_out.items()):
-            terminalreporter.write_line(f"left out: {count} that need {name}; see `.ci/run packages`")
+        for name, count in sorted(Counter(self._left_out.values()).items()):
+            if name not in REPOSITORY:
+                terminalreporter.write_line(f"left out: {count} that need {name}; see `.ci/run packages`")
+                continue
+            terminalreporter.write_line(f"left out: {count} that need {name}; a full clone runs them:")
+            tests = {test.partition("[")[0] for test, lacks in self._left_out.items() if lacks == name}
+            for test in sorted(tests):
+                terminalreporter.write_line(f"  {test}")
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import zipfile
 from collections.abc import Iterator
@@ -9,10 +10,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from tests.support.history import built_wheel
+
 RELEASES: Final = Path(__file__).parents[1] / "fixtures" / "releases"
 VERSIONS: Final = sorted(folder.name for folder in RELEASES.iterdir() if folder.is_dir() and folder.name[0].isdigit())
-WITH_WHEEL: Final = [version for version in VERSIONS if any((RELEASES / version).glob("*.whl"))]
-"""The last release of each minor version."""
+LAST_OF_EACH_MINOR: Final = list({version.rpartition(".")[0]: version for version in VERSIONS}.values())
+COMMITS: Final[dict[str, str]] = dict(
+    re.findall(r"^\| ([\d.]+) \| (\w{40}) \|", (RELEASES / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
+)
+"""The commit of each release. A clone may lack the tags."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,15 +31,10 @@ class Frame:
     payload: bytes
 
 
-def wheel_of(version: str) -> Path:
-    (wheel,) = (RELEASES / version).glob("*.whl")
-    return wheel
-
-
 def unpacked(version: str, folder: Path) -> Path:
-    """The release below `folder`, ready to be first on the path."""
+    """The release below `folder`, ready to be first on the path. The test needs ``git:history``."""
     place = folder / f"kvnode-{version}"
-    with zipfile.ZipFile(wheel_of(version)) as archive:
+    with zipfile.ZipFile(built_wheel(COMMITS[version])) as archive:
         archive.extractall(place)
     return place
 

@@ -22,6 +22,7 @@ import trio.testing
 
 from kvagents.framework.running.agent import Agent, AgentKind
 from kvhouse.testing.loop import VirtualLoop
+from kvnode.building.service import Node
 from kvnode.client import ABSENT, Client, Reading, connect
 from kvnode.codec.values import pack, unpack
 from kvnode.core.effects import Change, Now, Refused
@@ -31,7 +32,6 @@ from kvnode.data.clock import Clock, running_on
 from kvnode.data.errors import ERRORS
 from kvnode.node.clock import NodeClock
 from kvnode.node.config.model import NodeConfig
-from kvnode.node.service import Node
 from kvnode.node.startup import load_replica
 from kvnode.store.memory import MemoryStore
 from kvnode.transport.frame_reader import Frames

@@ -35,19 +35,19 @@ from kvnode.cli.agent_keys import waiting_keys
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
-from kvnode.data._effects import Effect, effects_in
-from kvnode.data._health import HostHealth
-from kvnode.data._lead import CHOSEN, PREFERRED
-from kvnode.data._locale import Locale
-from kvnode.data.applied import hashes_in
-from kvnode.data.device_model import find_devices
-from kvnode.data.holds import ENDED, Decision, Intent, Mark, SafetyHold
-from kvnode.data.hosts import Standing
-from kvnode.data.outcomes import Last
-from kvnode.data.points import Points
-from kvnode.data.quality import AgentStatus
-from kvnode.data.sources import PartOf, Quality, Source
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.applied import hashes_in
+from kvnode.model.device_model import find_devices
+from kvnode.model.effects import Effect, effects_in
+from kvnode.model.health import HostHealth
+from kvnode.model.holds import ENDED, Decision, Intent, Mark, SafetyHold
+from kvnode.model.hosts import Standing
+from kvnode.model.lead import CHOSEN, PREFERRED
+from kvnode.model.locale import Locale
+from kvnode.model.outcomes import Last
+from kvnode.model.points import Points
+from kvnode.model.quality import AgentStatus
+from kvnode.model.sources import PartOf, Quality, Source
 from kvnode.security.rights import rights_of
 from kvnode.testing.processes import NodeProcess
 from kvnode.testing.served import served_client
@@ -391,6 +391,15 @@ def test_what_a_rule_owes_and_what_an_agent_only_remembers() -> None:
     }
     assert since == {"gate.contact": at("11:59"), "lux": at("11:50"), "lux.other": None}
     assert Last.from_record(values[P("@.commands.mqtt.house.home.gate.position.set")]).result.is_unsent
+
+
+def test_a_computed_value_has_an_origin_but_is_no_point() -> None:
+    ((entry, value),) = values_in("computed.jsonl").items()
+    found = Points()
+    spare = found.take(entry, value)
+    assert (found.origin(spare).agent, found.origin(spare).value()) == ("rules/house", value)
+    assert not found.is_point(spare)
+    assert Source.from_value(value) is None, "the rules of 0.6.0 would refuse to compute it"
 
 
 def test_the_locale_a_childs_limits_and_the_effects_of_a_scene() -> None:

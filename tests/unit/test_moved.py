@@ -18,6 +18,19 @@ def test_an_old_name_is_the_same_thing() -> None:
     assert Link is PeerState
 
 
+def test_a_moved_package_keeps_its_names_and_modules() -> None:
+    from kvnode.data.device_model import find_devices
+    from kvnode.data.device_model.finding import devices_among
+    from kvnode.model.device_model import finding
+
+    assert find_devices is finding.find_devices
+    assert devices_among is finding.devices_among
+
+
+def test_an_older_node_finds_the_module_by_which_it_checks_an_upgrade() -> None:
+    assert import_module("kvnode.node.service") is import_module("kvnode.building.service")
+
+
 def test_a_program_runs_under_its_old_name() -> None:
     command = [sys.executable, "-m", "kvagents.onewire.simulator", "--help"]
     told = subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout

@@ -43,9 +43,9 @@ def test_the_check_notices_what_is_gone() -> None:
 
 
 @pytest.mark.proof
-def test_a_new_name_of_the_data_package_is_offered_only_if_it_is_listed() -> None:
+def test_a_new_name_of_the_model_is_offered_only_if_it_is_listed() -> None:
     names = offered.python_names(offered.ROOT)
-    assert "name kvnode.data.devices:devices_of(points)" in names
+    assert "name kvnode.model.device_model:find_devices(points,others)" in names
     assert not [name for name in names if "wiring_of" in name]
 
 
@@ -54,10 +54,10 @@ def test_a_moved_module_is_the_same_under_both_names() -> None:
     assert kvagents.framework.binding is import_module("kvagents.framework.planning.attributes")
 
 
-@pytest.mark.parametrize("package", ["kvagents.framework", "kvnode.data"])
+@pytest.mark.parametrize("package", ["kvagents.framework", "kvnode.model"])
 def test_the_list_for_plug_ins_names_what_exists(package: str) -> None:
     module = import_module(package)
-    rows = [line.split() for line in module.__doc__.splitlines() if " ``" in line and "  " in line.strip()]
+    rows = [line.split() for line in module.__doc__.splitlines() if re.match(r"(\w+|.*  ) +``", line)]
     listed = [(row[0], word.strip("`,:")) for row in rows for word in row if word.rstrip(",:").endswith("``")]
     listed = [(first, name) for first, name in listed if name.isidentifier() and name != "agent"]
     assert len(listed) > 10

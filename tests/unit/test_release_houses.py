@@ -34,8 +34,8 @@ from kvhouse.upkeep import archive
 from kvnode.cli.commands.dump import dump_row
 from kvnode.core.path import Path
 from kvnode.data.clock import Clock
-from kvnode.data.holds import Decision, SafetyHold
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.holds import Decision, SafetyHold
 from kvnode.security.identity import Identity
 from kvnode.security.rights import rights_of
 from kvnode.store.wal_store import WalStore

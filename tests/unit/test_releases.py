@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import random
 import time
+import tomllib
 from collections.abc import Callable
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
@@ -22,17 +22,16 @@ from kvnode.core.effects import Loaded, Now
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 from kvnode.store.wal_store import WalStore
-from tests.support.releases import RELEASES, VERSIONS, WITH_WHEEL, Frame, copied_store, frames, wheel_of
+from tests.support.history import git
+from tests.support.releases import COMMITS, RELEASES, VERSIONS, Frame, copied_store, frames
 
 pytestmark = pytest.mark.parametrize("version", VERSIONS)
 
 
-def test_the_last_release_of_a_minor_version_keeps_the_wheel_that_the_readme_names(version: str) -> None:
-    text = (RELEASES / "README.md").read_text(encoding="utf-8")
-    minor = version.rpartition(".")[0]
-    last = [other for other in VERSIONS if other.rpartition(".")[0] == minor][-1]
-    assert sha256(wheel_of(last).read_bytes()).hexdigest() in text
-    assert (version in WITH_WHEEL) == (version == last)
+@pytest.mark.needs("git:history")
+def test_the_readme_names_the_commit_of_the_release(version: str) -> None:
+    project = tomllib.loads(git("show", f"{COMMITS[version]}:pyproject.toml"))["project"]
+    assert project["version"] == version
 
 
 # -- stores --------------------------------------------------------------------------------------------------
@@ -178,6 +177,7 @@ REVIEWED = {
     ("SendEvent", "quiet"): "harmless: an answer comes that nobody waits for",
     ("SendEvent", "served"): "harmless: it is empty unless the node has the feature handover",
     ("Watch", "batch_ms"): "harmless: changes come at once",
+    ("Watch", "strict"): "harmless: the contexts of a user who is not an operator are empty, as before",
     ("Events", "back_ms"): "harmless: only new events come, as before",
     ("Tree", "keys"): "harmless: values come that nobody asked for",
     ("Watch", "keys"): "harmless: values come that nobody asked for",

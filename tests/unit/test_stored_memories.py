@@ -7,7 +7,7 @@ from kvagents.energy.ems.memory import PERIOD
 from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.saved import restore
 from kvnode.client import Refused
-from kvnode.data.outcomes import Last
+from kvnode.model.outcomes import Last
 from kvnode.testing.served import served_client
 from tests.agents.energy.heat.rigs import Desk
 from tests.unit.test_house_entries import at, values_in

@@ -21,6 +21,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import AWAITS_SERVER, CLOCK, LOOK_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as DOUBT_S
 from kvnode.data.errors import Severity
+from kvnode.model.sources import Quality
 
 SETTLE_S: Final = 0.1
 """The pause after a write. It bounds the traffic while two instances disagree after a partition."""
@@ -84,16 +85,22 @@ class Runner:
     async def _wait_for_clock(self) -> None:
         """Wait for the time server, for a set clock, and for up to an hour while that is behind the last write."""
         while SYSTEM.is_set() and SYSTEM.awaits_server():
-            self._link.failed(self._clock_part, CLOCK, f"{AWAITS_SERVER}, so the calendar waits", Severity.WARNING)
+            self._report_wait(AWAITS_SERVER)
             await SYSTEM.wait(anyio.Event(), LOOK_S)
         top = self._calendar.dest
         give_up = SYSTEM.steady() + DOUBT_S
         times = [one.time for path, one in self._tree.entries.items() if path.is_below(top)]
         while not SYSTEM.is_set() or (times and self._link.wall() + BEHIND < max(times) and SYSTEM.steady() < give_up):
             reason = "the clock is behind the calendar's last change" if SYSTEM.is_set() else SYSTEM.doubt()
-            self._link.failed(self._clock_part, CLOCK, f"{reason}, so the calendar waits", Severity.WARNING)
+            self._report_wait(reason)
             await SYSTEM.wait(anyio.Event(), BEHIND.total_seconds() / 4)
         self._clock.take_step()
+
+    def _report_wait(self, reason: str | None) -> None:
+        """Warn of the wait. Until they are worked out again, the values are those of some earlier time."""
+        message = f"{reason}, so the calendar waits"
+        self._link.failed(self._clock_part, CLOCK, message, Severity.WARNING)
+        self._link.reporter.doubt(self._link.path, Quality.UNKNOWN, message)
 
     def _has_jumped(self) -> bool:
         """Return whether the clock has been stepped since the last call, to a time that may be wrong."""
@@ -188,6 +195,7 @@ class Runner:
         if writes:
             await tree.write(writes)
             await anyio.sleep(SETTLE_S)
+        self._link.reporter.trust(self._link.path)
         return min((time for event in ordered for time in (event.start, event.end) if time > now), default=None)
 
     async def _write_matches(self, running: Sequence[str], has_jumped: bool) -> None:

@@ -15,9 +15,12 @@ from kvagents.dbus.config import PLACEHOLDER, SYSTEMD, Member
 from kvagents.dbus.values import from_dbus, to_arguments, to_variant
 from kvagents.framework import AWAY, Failed, Feed, Link, Lost, shown
 from kvagents.framework.driving.drive import ANSWER_S, drive
+from kvagents.framework.toolbox.read_backs import follow_read_back
 from kvnode.client import KvError
 
 MAX_QUEUED_SIGNALS: Final = 1000
+READ_BACK_S: Final = 10.0
+"""How often a property is read that is only set, and shown at its ``state``."""
 _UNIT_METHODS: Final = {"start": "StartUnit", "stop": "StopUnit", "restart": "RestartUnit", "reload": "ReloadUnit"}
 
 
@@ -44,6 +47,8 @@ class _Binding:
                     tasks.start_soon(partial(drive, self.link, self.spec.output, self.apply, answer_s=answer_s))
                 if self.feed:
                     await self._read(self.feed)
+                elif self.spec.output and self.spec.role == "property":
+                    await follow_read_back(self.link, self.spec.output, self.read_back, READ_BACK_S)
 
     async def _read(self, feed: Feed) -> None:
         failures = 0
@@ -75,6 +80,9 @@ class _Binding:
     async def refresh(self, feed: Feed) -> None:
         raise NotImplementedError
 
+    async def read_back(self) -> Any:
+        raise NotImplementedError
+
     async def apply(self, command: Any) -> None:
         raise Failed("refused", f"a {self.spec.role} takes no commands")
 
@@ -93,6 +101,9 @@ class _Property(_Binding):
     async def refresh(self, feed: Feed) -> None:
         await self.bus.match(sender=self.spec.service, path=self.object, interface=PROPERTIES)
         feed.tell(from_dbus(await self.get(self.name)))
+
+    async def read_back(self) -> Any:
+        return from_dbus(await self.get(self.name))
 
     async def get(self, name: str) -> Variant:
         body = [self.spec.interface, name]

@@ -53,6 +53,10 @@ def private_daemon(listen: str) -> Iterator[subprocess.Popen[bytes]]:
 class Driver(Export):
     """A service that also accepts writes and assigns instance numbers."""
 
+    def lose_device(self) -> None:
+        """Say that the device is gone, but keep its last values, as many drivers of other makers do."""
+        self.update({"/Connected": 0})
+
     def answer(self, call: Message) -> tuple[str, Any] | None:
         """SetValue insists on the item's type and range. An empty array releases an override."""
         if (call.member, call.path) == ("SetValue", OVERRIDE) and call.body[0] == Variant("ai", []):
@@ -73,12 +77,17 @@ class Driver(Export):
 
 @asynccontextmanager
 async def simulated_gx(bus: str) -> AsyncIterator[dict[str, Driver]]:
-    """Put the drivers on a running bus. Yields them by device type."""
+    """Put the drivers on a running bus. Yields them by device type.
+
+    As after a boot, a driver takes its name first, and its items are invalid until it has heard from its device.
+    """
     async with AsyncExitStack() as stack:
         drivers = {}
         for name, values in _DEVICES.items():
-            driver = Driver(await stack.enter_async_context(connect(Address.parse(bus))), values)
+            at_boot = {path: value if path == "/DeviceInstance" else None for path, value in values.items()}
+            driver = Driver(await stack.enter_async_context(connect(Address.parse(bus))), at_boot)
             await driver.register(f"{VICTRON}.{name}")
+            driver.update(values if name == "settings" else {**values, "/Connected": 1})
             drivers[name.partition(".")[0]] = driver
         yield drivers
 

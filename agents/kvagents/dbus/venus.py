@@ -17,7 +17,10 @@ from kvagents.framework import Failed
 
 ITEM: Final = re.compile(r"[\w-]{1,80}(/[\w-]{1,80}){2,15}", re.ASCII)
 MAX_ITEMS: Final = 50_000
+CONNECTED: Final = "Connected"
 _CREDENTIAL: Final = re.compile(r"passw|passphrase|secret|token|pincode|/pin$|key$", re.IGNORECASE)
+_OF_DRIVER: Final = re.compile(r"Connected|DeviceInstance|CustomName|Product(Name|Id)|Serial|\w+Version|Mgmt/.+")
+"""The items that stay true while a driver has lost its device."""
 _KINDS: Final = {name: name.lower() for name in ("Voltage", "Current", "Power", "Temperature", "Humidity", "Frequency")}
 
 Listener = Callable[[str, Any], None]
@@ -32,10 +35,15 @@ def kind_of(item: str) -> str | None:
 
 
 class Venus(ABC):
-    """A connected GX device. `items` has the latest values, with None for an item that has no valid value."""
+    """A connected GX device. `items` has the latest values, with None for an item that has no valid value.
+
+    That includes the items of a device whose ``Connected`` is 0: some drivers keep showing their last readings.
+    """
 
     def __init__(self) -> None:
         self.items: Final[dict[str, Any]] = {}
+        self._reported: Final[dict[str, Any]] = {}
+        self._disconnected: Final[set[str]] = set()
         self._listeners: dict[str | None, list[Listener]] = defaultdict(list)
 
     @contextmanager
@@ -66,10 +74,41 @@ class Venus(ABC):
             return
         if value == [] or (isinstance(value, float) and not math.isfinite(value)):
             value = None
+        self._reported[item] = value
+        self._show(item)
+        device, name = _split(item)
+        if name == CONNECTED and value is not None:
+            self._note_connection(device, is_lost=value == 0)
+
+    def _note_connection(self, device: str, *, is_lost: bool) -> None:
+        if is_lost == (device in self._disconnected):
+            return
+        if is_lost:
+            self._disconnected.add(device)
+        else:
+            self._disconnected.remove(device)
+        for item in [item for item in self._reported if item.startswith(f"{device}/")]:
+            self._show(item)
+
+    def _show(self, item: str) -> None:
+        device, name = _split(item)
+        is_outdated = device in self._disconnected and not _OF_DRIVER.fullmatch(name)
+        value = None if is_outdated else self._reported[item]
         self.items[item] = value
         for listener in (*self._listeners.get(item, ()), *self._listeners[None]):
             listener(item, value)
 
     def _remove(self, item: str) -> None:
-        self._update(item, None)
-        self.items.pop(item, None)
+        if item in self.items:
+            self._update(item, None)
+            del self.items[item]
+            del self._reported[item]
+            device, name = _split(item)
+            if name == CONNECTED:  # its driver is leaving, so the other items are not shown again
+                self._disconnected.discard(device)
+
+
+def _split(item: str) -> tuple[str, str]:
+    """Return the device of an item, as ``TYPE/INSTANCE``, and its path there."""
+    device_type, instance, name = item.split("/", 2)
+    return f"{device_type}/{instance}", name

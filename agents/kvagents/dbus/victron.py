@@ -15,12 +15,13 @@ from kvagents.dbus.config import ExportedDevice, GxItem, ItemGlobs
 from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.values import to_arguments
 from kvagents.dbus.venus import Venus, kind_of
-from kvagents.framework import AWAY, Failed, Feed, Link, read_meaning, shown
+from kvagents.framework import AWAY, Failed, Feed, Link, Output, read_meaning, shown
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.toolbox.read_backs import show_read_back
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.sources import SOURCES, Source
 from kvnode.data.system.versions import software
+from kvnode.model.sources import SOURCES, Source
 
 SETTINGS: Final = f"{VICTRON}.settings"
 FRESHNESS_CHECK_S: Final = 1.0
@@ -79,6 +80,8 @@ async def run_item(spec: GxItem, link: Link) -> None:
             link.failed(link.path, "no_value", f"the GX device has no value for {item}")
         elif feed:
             feed.tell(value)
+        elif spec.output is not None and spec.output.state is not None:
+            _show_state(link, spec.output, value)
 
     async def read() -> Any:
         return venus.items.get(spec.name)
@@ -91,6 +94,19 @@ async def run_item(spec: GxItem, link: Link) -> None:
             await anyio.sleep_forever()
         else:
             await drive(link, spec.output, partial(venus.set, spec.name), read=read)
+
+
+def _show_state(link: Link, output: Output, value: Any) -> None:
+    """Show an output that has no feed. Having no value is not an error for it, since a released override has none."""
+    if value is None:
+        link.reporter.unavailable(link.path)
+        return
+    try:
+        show_read_back(link, output, value)
+    except Failed as error:
+        link.failed(link.path, error.code, error.message)
+    else:
+        link.works(link.path)
 
 
 async def run_device(spec: ExportedDevice, link: Link) -> None:

@@ -26,7 +26,7 @@ class EnergyKind(AgentKind[Spec]):
         return simulated
 
     def in_trial(self, path: Path, spec: Spec) -> Spec:
-        """Run as usual, since the agents of the devices hold the commands back."""
+        """Run, since the agents of the devices hold the commands back. ``link.is_held_back`` says which."""
         return spec
 
     def max_ages(self, configured: Mapping[str, float]) -> Mapping[str, float]:

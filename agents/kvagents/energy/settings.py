@@ -9,7 +9,7 @@ from typing import Any
 from kvagents.framework import AttributeProblem, attribute_path
 from kvagents.framework.planning.time_attributes import seconds_of
 from kvnode.core.path import Path
-from kvnode.data.literals import time_of_day
+from kvnode.model.literals import time_of_day
 
 
 def required(attributes: Mapping[str, Any], key: str) -> Any:

@@ -18,7 +18,7 @@ from kvagents.framework import AttributeProblem, Config, Problem, checker_for
 from kvagents.framework.control import Image
 from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvnode.core.path import Path
-from kvnode.data.sources import Source, source_of
+from kvnode.model.sources import Source, source_of
 
 SCHEMA: Final = "agent-ems"
 MAX_PARTS: Final = 32

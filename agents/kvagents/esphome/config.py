@@ -22,7 +22,7 @@ from kvagents.framework import (
 )
 from kvagents.framework.toolbox.adoption import device_of, element_of, expiry_of_sleeper, without_device
 from kvnode.core.path import Path
-from kvnode.data.sources import PartOf
+from kvnode.model.sources import PartOf
 
 SCHEMA: Final = "agent-esphome"
 PORT: Final = 6053

@@ -15,7 +15,7 @@ from kvagents.framework import read_meaning
 from kvagents.framework.toolbox.adoption import element_of, expiry_of_sleeper, free_path, without_device
 from kvagents.framework.toolbox.moved_in import STATE, Awaited
 from kvnode.core.path import ROOT
-from kvnode.data.device_classes import spelled
+from kvnode.model.device_classes import spelled
 
 JITTER: Final = 0.25
 """Times between wake-ups count as equal if they differ by at most this fraction."""

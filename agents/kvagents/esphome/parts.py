@@ -16,7 +16,7 @@ from aioesphomeapi import ClimateFeature, LightColorCapability
 
 from kvagents.framework.planning.habits import MAIN
 from kvagents.framework.toolbox.checks import CHANNELS, one_of, rgb_of, truth, within
-from kvnode.data.device_classes import BINARY_KINDS, HALF_OPEN, Meaning, meaning_of
+from kvnode.model.device_classes import BINARY_KINDS, HALF_OPEN, Meaning, meaning_of
 
 UNCHANGED: Final = object()
 """The reading of a part that has nothing to report, such as a lock that is still turning."""

@@ -109,6 +109,8 @@ class Gpio(AgentKind[Pin]):
             async with chip.request(line.number, spec.settings, "kvnode gpio") as requested:
                 if spec.mode == "write":
                     await define_level(chip, line, requested, spec)
+                elif spec.mode in ("button", "count"):
+                    await requested.get()  # a silent expander may still grant the request
                 link.up()
                 await self._work(requested, spec, link)
 
@@ -116,13 +118,13 @@ class Gpio(AgentKind[Pin]):
         if spec.mode == "read":
             await read(line, spec, link, self._look_s)
         elif spec.mode == "button":
-            await press(line, spec, link)
+            await press(line, spec, link, self._look_s)
         elif spec.mode == "count":
-            await count(line, spec, link, self._totals)
+            await count(line, spec, link, self._totals, self._look_s)
         elif spec.mode == "write":
             await write(line, spec, link, self._look_s)
         else:
-            await Timed(line, spec, link).run()
+            await Timed(line, spec, link).run(self._look_s)
 
 
 @asynccontextmanager

@@ -13,7 +13,7 @@ import anyio
 
 from kvagents.framework import Failed
 from kvagents.gpio.chip import Edge, LineInfo, LineSettings
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 
 try:
     import gpiod

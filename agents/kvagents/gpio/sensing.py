@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -11,7 +12,7 @@ import anyio
 from kvagents.framework import Failed, Feed, Link
 from kvagents.framework.toolbox.counter import Counter, Counting, Totals
 from kvagents.gpio.button import Presses
-from kvagents.gpio.chip import GpioLine
+from kvagents.gpio.chip import Edge, GpioLine
 from kvagents.gpio.config import Pin
 from kvnode.client import KvError
 
@@ -38,7 +39,15 @@ async def read(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
             feed.tell(level)
 
 
-async def press(line: GpioLine, pin: Pin, link: Link) -> None:
+async def _next_edges(line: GpioLine, look_s: float) -> Sequence[Edge]:
+    """Wait for edges. A quiet line is read every `look_s`, which raises OSError if its expander has fallen silent."""
+    while True:
+        with anyio.move_on_after(look_s):
+            return await line.edges()
+        await line.get()
+
+
+async def press(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
     """Report button gestures. They are events: without a node they are lost, not acted on hours later."""
     assert pin.input is not None
     presses = Presses(pin.times.long, pin.times.gap)
@@ -47,7 +56,7 @@ async def press(line: GpioLine, pin: Pin, link: Link) -> None:
         found: list[str] = []
         wait_s = presses.deadline() - anyio.current_time() - ahead
         with anyio.move_on_after(wait_s if math.isfinite(wait_s) else None) as waiting:
-            for edge in await line.edges():
+            for edge in await _next_edges(line, look_s):
                 ahead = edge.time_s - anyio.current_time()
                 found += presses.edge(edge.is_active, edge.time_s)
         if waiting.cancelled_caught:
@@ -73,7 +82,7 @@ async def _report_gesture(pin: Pin, link: Link, what: str) -> None:
         link.works(pin.path)
 
 
-async def count(line: GpioLine, pin: Pin, link: Link, totals: Totals) -> None:
+async def count(line: GpioLine, pin: Pin, link: Link, totals: Totals, look_s: float) -> None:
     """Count edges by their sequence numbers, which include those that the kernel had to drop."""
     assert pin.input is not None
     counter = Counter(link, Counting(pin.input, pin.rate, pin.output, pin.times.interval, pin.times.idle), totals)
@@ -82,7 +91,7 @@ async def count(line: GpioLine, pin: Pin, link: Link, totals: Totals) -> None:
     async def take_edges() -> None:
         nonlocal seen
         while True:
-            for edge in await line.edges():
+            for edge in await _next_edges(line, look_s):
                 counter.add(edge.number - seen, edge.time_s)
                 seen = edge.number
 

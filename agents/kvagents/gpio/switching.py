@@ -78,12 +78,13 @@ class Timed:
         """The time for which the level was last computed. The next change counts from it, so none is skipped."""
         self._news = anyio.Event()
 
-    async def run(self) -> None:
-        """Apply commands until cancelled."""
+    async def run(self, look_s: float) -> None:
+        """Apply commands until cancelled. The line is read back every `look_s`."""
         try:
             await self._line.set(False)
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._keep)
+                tasks.start_soon(self._read_back, look_s)
                 await drive(self._link, self._output, self._apply, read=self._off, resume=self._output.rules.restore)
         finally:
             if self._output.rules.fail_safe is NOTHING or not self._pattern.stays_on(SYSTEM.steady()):
@@ -122,6 +123,13 @@ class Timed:
         if isinstance(value, (int, float)) and 0 <= value < math.inf:
             return Pattern(now, value, end=now + value)
         raise Failed("value", f"a oneshot takes true, false or a number of seconds, not {shown(value)}")
+
+    async def _read_back(self, every_s: float) -> None:
+        """Put back a level that another program has changed, since no timer would end it. Raises OSError."""
+        while True:
+            await anyio.sleep(every_s)
+            if await self._line.get() != self._pattern.level(self._set_at):
+                await self._line.set(self._pattern.level(self._set_at))
 
     async def _keep(self) -> None:
         """Change the level when it is time."""

@@ -15,8 +15,8 @@ from typing import Any, Final
 from kvagents.framework.toolbox.topics import AVAILABILITY, levels, message_path
 from kvagents.hass.values import Value
 from kvnode.core.path import Path
-from kvnode.data.points import Points
-from kvnode.data.sources import Source, agent_path
+from kvnode.model.points import Points
+from kvnode.model.sources import Source, agent_path
 
 AGENTS: Final = AVAILABILITY
 TROUBLED: Final = "troubled"
@@ -25,7 +25,7 @@ _ROOT: Final = "agent"
 
 def availability(value: Value) -> dict[str, Any]:
     """Return the component keys that point to its availability topics."""
-    source = value.source
+    source = value.origin
     if source is None:
         return {}
     topic = f"{AGENTS}/{levels(agent_path(source.agent))}"

@@ -12,8 +12,8 @@ from kvagents.hass.agent import STATUS_TOPIC
 from kvagents.hass.view import View
 from kvnode.client import Client
 from kvnode.core.path import Path
-from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.plural import counted
+from kvnode.model.sources import STATUS, state_of
 
 BROKERS: Final = STATUS / ("broker",)
 CLIENTS: Final = Path(("@", "mqtt", "wills"))

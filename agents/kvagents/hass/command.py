@@ -20,10 +20,10 @@ from kvagents.hass.moving import moved
 from kvagents.hass.view import View, entries_of
 from kvnode.client import ABSENT, Client, Del, Put
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import ABOUT, About
-from kvnode.data.kinds import kind, kinds
-from kvnode.data.sources import STATUS, Source, source_of, state_of
 from kvnode.data.text.plural import counted
+from kvnode.model.about import ABOUT, About
+from kvnode.model.kinds import kind, kinds
+from kvnode.model.sources import STATUS, Source, source_of, state_of
 
 HOUSE: Final = "house"
 PATH: Final = PathParam()

@@ -8,7 +8,7 @@ from typing import Any
 from kvagents.hass.devices import identity_of
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT, About
+from kvnode.model.about import ABOUT, About
 
 
 def moved(abouts: Mapping[Path, Any], old: Path, new: Path) -> dict[Path, Any]:

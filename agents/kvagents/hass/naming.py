@@ -10,7 +10,7 @@ from typing import Final
 
 from kvagents.hass.values import Abouts, Value
 from kvnode.core.path import Element, Path
-from kvnode.data.about import About
+from kvnode.model.about import About
 
 _PLAIN: Final = re.compile(r"[A-Za-z0-9_]+")
 _OTHERS: Final = re.compile(r"[^A-Za-z0-9]+")

@@ -24,8 +24,8 @@ from kvagents.hass.setup_step import STEP_TIMEOUT_S, SetupStep, pass_on_hints
 from kvnode.client import KvError, parse_address
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data._dialling import BROKERS, house_address
-from kvnode.data.applied import RECORD
+from kvnode.model.applied import RECORD
+from kvnode.model.dialling import BROKERS, house_address
 from kvnode.service import install, mosquitto
 from kvnode.service.install import Places
 

@@ -8,10 +8,10 @@ from typing import Final
 
 from kvagents.framework.toolbox.topics import value_topic
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import About
-from kvnode.data.kinds import Kind, KindError, kind
-from kvnode.data.points import Limits, Point, describe
-from kvnode.data.sources import Source
+from kvnode.model.about import About
+from kvnode.model.kinds import Kind, KindError, kind
+from kvnode.model.points import Limits, Point, describe
+from kvnode.model.sources import Source
 
 ANNOUNCED: Final = ("mqtt/", "hass/")
 """Agents whose devices Home Assistant has already: they announce themselves to it, or they come from it."""
@@ -34,6 +34,13 @@ class Value:
     """True if it stands for a device that has no value of its own."""
     is_door: bool = False
     """True if its device is a garage door or a gate."""
+    computed: Source | None = None
+    """The rule that computes it."""
+
+    @property
+    def origin(self) -> Source | None:
+        """The declaration that its availability depends on."""
+        return self.source or self.computed
 
     @property
     def point(self) -> Point:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -17,8 +18,8 @@ from kvagents.hass.values import Hidden, opt_in_values, read_values
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
-from kvnode.data.points import SUBTREES, TYPES, Points
-from kvnode.data.sources import STATUS
+from kvnode.model.points import SUBTREES, TYPES, Points
+from kvnode.model.sources import STATUS
 
 OURS: Final = message_path(AGENTS)
 
@@ -91,6 +92,8 @@ class View:
         if self._known is None:
             spec, points = self._spec, self._points
             values, hidden = read_values(points.sources, points.abouts, spec.patterns, points.limits)
+            for path in values.keys() & points.computed.keys():
+                values[path] = replace(values[path], computed=points.computed[path])
             devices, more = devices_of(values, points.abouts, by_agent=spec.by_agent, is_old=spec.form != DEVICE)
             self._known = devices, [*hidden, *more]
         return self._known
@@ -100,7 +103,7 @@ class View:
 
         Topics of deleted agents are removed. Others are kept, as another Home Assistant may use them.
         """
-        agents = {e.value.source.agent for d in self.devices for e in d.entities if e.value.source is not None}
+        agents = {e.value.origin.agent for d in self.devices for e in d.entities if e.value.origin is not None}
         wanted = availability_entries(agents, self._points, now)
         kept = {*wanted, *availability_entries(self._points.statuses.keys() - agents, Points(), now)}
         gone = {path: ABSENT for path in self._agents if path not in kept}

@@ -32,9 +32,9 @@ from kvagents.homekit.bridge import IDENTITIES, Driver
 from kvagents.homekit.selection import MOST, Spec, Thing, select
 from kvnode.client import Change, parse_address
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import ABOUT
-from kvnode.data.points import TYPES, Points
-from kvnode.data.sources import SOURCES
+from kvnode.model.about import ABOUT
+from kvnode.model.points import TYPES, Points
+from kvnode.model.sources import SOURCES
 from kvnode.service.needs import ListeningPort, Need
 
 PORT: Final = 27570

@@ -27,7 +27,7 @@ from kvagents.homekit.tile import Tile
 from kvagents.homekit.writes import NO_RESPONSE, write
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.system._listeners import stop_accepting
+from kvnode.data.system.listeners import stop_accepting
 
 IDENTITIES: Final = Path(("@", "homekit"))
 ANNOUNCE_S: Final = 2.0

@@ -19,8 +19,8 @@ from unicodedata import category
 from kvagents.homekit import services
 from kvagents.homekit.services import PRESS, SENSORS, Service, Trait
 from kvnode.core.path import Path, Pattern
-from kvnode.data.device_model import Device, Part, PartRole, find_devices
-from kvnode.data.points import Point, Points
+from kvnode.model.device_model import Device, Part, PartRole, find_devices
+from kvnode.model.points import Point, Points
 
 MOST: Final = 149  # HomeKit takes 150 accessories from a bridge, which is one of them
 MOST_FUNCTIONS: Final = 98  # and 100 services in an accessory, two of which describe it

@@ -11,8 +11,8 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework.toolbox.checks import CHANNELS
 from kvagents.homekit.travel import Motion
 from kvnode.core.path import Path
-from kvnode.data.points import Point
-from kvnode.data.units import conversion
+from kvnode.model.points import Point
+from kvnode.model.units import conversion
 
 Convert = Callable[[Any], Any]
 Parts = Mapping[str, Point]

@@ -17,7 +17,7 @@ from kvagents.homekit.services import PRESS, TRAVEL_TARGETS, Readings, Trait, co
 from kvagents.homekit.travel import Motion, Travel
 from kvnode.client import EventItem, Gap, Quality, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.outcomes import Outcome, Result
+from kvnode.model.outcomes import Outcome, Result
 
 QUICK_DEVICE_S: Final = 5.0
 _INFORMATION: Final = 0x3E

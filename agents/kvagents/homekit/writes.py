@@ -14,7 +14,7 @@ from pyhap.const import HAP_SERVER_STATUS
 from kvagents.framework import Failed, Link
 from kvagents.homekit.tile import Panel, Rejected, Tile
 from kvnode.core.path import Path
-from kvnode.data.outcomes import Outcome, Result
+from kvnode.model.outcomes import Outcome, Result
 
 ANSWER_S: Final = 1.0
 NO_RESPONSE: Final = HAP_SERVER_STATUS.SERVICE_COMMUNICATION_FAILURE

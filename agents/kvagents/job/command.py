@@ -17,8 +17,8 @@ from kvagents.job.config import EACH
 from kvagents.job.record import RECORDS, Record
 from kvnode.client import Client
 from kvnode.core.path import Element, Path
-from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import age
+from kvnode.model.sources import STATUS, state_of
 
 JOBS: Final = Path(("agent", "job"))
 JOB: Final = click.Argument(["name"], metavar="JOB")

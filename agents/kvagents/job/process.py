@@ -12,10 +12,11 @@ from pathlib import Path
 from typing import Final
 
 import anyio
-from anyio.abc import ByteReceiveStream, ByteSendStream, Process
+from anyio.abc import ByteReceiveStream, Process
 
 from kvagents.framework import Failed
 from kvagents.job.record import RunEnd
+from kvnode.data.system.input_file import input_file
 
 MAX_OUTPUT: Final = 4096
 """How many bytes are kept from the end of each stream."""
@@ -79,8 +80,7 @@ async def run_program(
     out, err = _Tail(secrets), _Tail(secrets)
     try:
         await anyio.Path(cwd).mkdir(mode=0o700, parents=True, exist_ok=True)
-        async with _started(argv, cwd, environ) as process, anyio.create_task_group() as tasks:
-            tasks.start_soon(_feed, process.stdin, stdin)
+        async with _started(argv, cwd, environ, stdin) as process, anyio.create_task_group() as tasks:
             tasks.start_soon(out.read, process.stdout)
             tasks.start_soon(err.read, process.stderr)
             try:
@@ -104,12 +104,12 @@ async def run_program(
 
 
 @asynccontextmanager
-async def _started(argv: Sequence[str], cwd: Path, environ: Mapping[str, str]) -> AsyncGenerator[Process]:
+async def _started(argv: Sequence[str], cwd: Path, environ: Mapping[str, str], stdin: bytes) -> AsyncGenerator[Process]:
     async with await anyio.open_process(_REAPER, start_new_session=True) as reaper:
         assert reaper.stdin is not None
         try:
-            with anyio.CancelScope(shield=True):
-                process = await anyio.open_process(argv, cwd=cwd, env=environ, start_new_session=True)
+            with anyio.CancelScope(shield=True), input_file(stdin) as file:
+                process = await anyio.open_process(argv, stdin=file, cwd=cwd, env=environ, start_new_session=True)
                 await reaper.stdin.send(f"{process.pid}\n".encode())
             async with process:
                 yield process
@@ -130,11 +130,3 @@ async def _stop(process: Process) -> None:
             os.killpg(process.pid, number)
         with anyio.move_on_after(GRACE_S, shield=True):
             await _exit_of(process)
-
-
-async def _feed(stream: ByteSendStream | None, data: bytes) -> None:
-    assert stream is not None
-    with suppress(anyio.BrokenResourceError, anyio.ClosedResourceError, OSError):  # it need not read its input
-        if data:
-            await stream.send(data)
-        await stream.aclose()

@@ -20,20 +20,27 @@ from typing import Any, Final, cast
 import anyio
 from xknx import XKNX
 from xknx.core.connection_state import XknxConnectionState
-from xknx.exceptions import CommunicationError, ConfirmationError, CouldNotParseAddress, XKNXException
+from xknx.exceptions import (
+    CommunicationError,
+    ConfirmationError,
+    CouldNotParseAddress,
+    RequestResponseError,
+    XKNXException,
+)
 from xknx.io import ConnectionConfig, ConnectionType, SecureConfig
 from xknx.io.request_response.connectionstate import ConnectionState
 from xknx.io.transport.tcp_transport import TCPTransport
 from xknx.io.transport.udp_transport import UDPTransport
+from xknx.knxip import ErrorCode
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
-from kvagents.framework import Failed, Lost
+from kvagents.framework import Failed, Lost, TurnedAway
 from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 from kvnode.data.clock import SYSTEM, until_next
-from kvnode.data.hosts import SILENCE_S
+from kvnode.model.hosts import SILENCE_S
 
 START_S: Final = 10.0
 STOP_S: Final = 3.0
@@ -341,20 +348,23 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
             with anyio.fail_after(START_S):
                 await xknx.start()
         except (XKNXException, OSError) as error:  # OSError includes TimeoutError
+            if _is_full(error):
+                raise TurnedAway("unreachable", f"the KNX gateway {bus} has no free tunnel") from None
             raise Failed("unreachable", f"KNX {bus}: {str(error) or 'no answer'}") from None
         interface: Any = xknx.knxip_interface._interface
         if isinstance(udp := interface.transport, UDPTransport) and udp.transport is not None:
             udp.transport = cast("Any", _Outlet(udp.transport, connection))
         elif isinstance(tcp := interface.transport, TCPTransport) and tcp.transport is not None:
             discard_late_data(tcp.transport.get_extra_info("socket"))
-        async with anyio.create_task_group() as tasks:
-            tasks.start_soon(connection.run)
-            yield connection
-            tasks.cancel_scope.cancel()
-    except* Lost:
-        if (wait_s := SETTLE_S - connection.since_cut_s()) > 0 and not connection.is_outdated():
-            await anyio.sleep(wait_s)  # with a new tunnel at once, two leads would both act on a press
-        raise
+        try:
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(connection.run)
+                yield connection
+                tasks.cancel_scope.cancel()
+        except* Lost:
+            if (wait_s := SETTLE_S - connection.since_cut_s()) > 0 and not connection.is_outdated():
+                await anyio.sleep(wait_s)  # with a new tunnel at once, two leads would both act on a press
+            raise
     finally:
         tunnel: Any = xknx.knxip_interface._interface
         if not connection.may_disconnect() and hasattr(tunnel, "communication_channel"):
@@ -363,6 +373,13 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
         with anyio.move_on_after(STOP_S, shield=True):
             async with anyio.create_task_group() as stopping:
                 stopping.start_soon(_stop, xknx)
+
+
+def _is_full(error: BaseException) -> bool:
+    """Return True if a gateway has refused a tunnel because all are in use."""
+    cause = error.__cause__
+    refusals = (ErrorCode.E_NO_MORE_CONNECTIONS, ErrorCode.E_NO_MORE_UNIQUE_CONNECTIONS)
+    return isinstance(cause, RequestResponseError) and cause.error_code in refusals
 
 
 async def _stop(xknx: XKNX) -> None:

@@ -29,8 +29,8 @@ from kvagents.framework.cli.listing import Report, Rows, listing, watching
 from kvagents.framework.cli.storing import store
 from kvnode.client import Refused
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
 from kvnode.data.text.encodings import decode_export
+from kvnode.model.about import ABOUT
 
 if TYPE_CHECKING:
     from kvagents.knx.bus import Heard, KnxConnection

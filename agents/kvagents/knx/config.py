@@ -32,9 +32,9 @@ from kvagents.framework import (
 )
 from kvagents.knx.datapoints import Datapoint, address_number, address_pattern, kind_of, type_number
 from kvnode.core.path import Path
-from kvnode.data.kinds import device_types, kind
-from kvnode.data.sources import PartOf
 from kvnode.data.text.host_port import split_host
+from kvnode.model.kinds import device_types, kind
+from kvnode.model.sources import PartOf
 
 DEFAULT_PORT: Final = 3671
 DEFAULT_RATE: Final = 25

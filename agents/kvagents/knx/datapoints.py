@@ -32,7 +32,7 @@ from xknx.telegram.address import GroupAddress
 from xknx.telegram.address_filter import AddressFilter
 
 from kvagents.framework import is_number
-from kvnode.data.kinds import Kind, kinds
+from kvnode.model.kinds import Kind, kinds
 
 Payload = DPTArray | DPTBinary
 

@@ -12,7 +12,7 @@ from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, path_of
 from kvagents.knx.ets_purpose import trade_of
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
+from kvnode.model.about import ABOUT
 
 
 def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path, dict[str, Any]]:

@@ -17,8 +17,8 @@ from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import EVENT, SEND, TelegramExchange
 from kvagents.knx.datapoints import Datapoint, Payload, address_number, address_text, type_number
 from kvnode.client import EventItem, KvError
-from kvnode.data._trial import HELD_BACK
 from kvnode.data.errors import Severity
+from kvnode.model.trial import HELD_BACK
 
 MAX_WAITING: Final = 1000
 """The most telegrams that may wait, in each direction."""

@@ -14,7 +14,7 @@ from kvagents.knx.config import Bus, KnxPoint
 from kvagents.knx.listening import Effect, Listener, listeners_by_address
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT, About
+from kvnode.model.about import ABOUT, About
 
 
 class Runner(Protocol):

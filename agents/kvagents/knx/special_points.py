@@ -22,8 +22,8 @@ from kvagents.knx.point import ANSWER_S, ServedPoint
 from kvagents.knx.running_points import points_on
 from kvagents.knx.state_reader import StateReader
 from kvnode.client import KvError
-from kvnode.data.sources import Quality
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.sources import Quality
 
 _STEPS: Final = Datapoint("6.010")
 _KELVIN: Final = Datapoint("9.002")

@@ -32,7 +32,7 @@ from kvagents.framework import (
 from kvagents.meter.line import TIMEOUT_S, MeterLine, listen
 from kvagents.meter.telegram import Telegram, kind_of
 from kvnode.core.path import Path, Pattern
-from kvnode.data.sources import PartOf
+from kvnode.model.sources import PartOf
 
 HINT: Final = '{"port": "/dev/ttyUSB0", "dest": "home.grid"}'
 LIVE: Final = ("power", "current", "voltage", "frequency")

@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import count
 from typing import Final
 
 import anyio
@@ -52,14 +53,30 @@ def sml_frame(registers: Mapping[Obis, float]) -> bytes:
     return frame + sml.checksum(frame)
 
 
+def with_noise(frame: Callable[[], bytes]) -> Callable[[], bytes]:
+    """Add a real line's noise: a stray byte before each frame, and a flipped bit in every seventh."""
+    numbers = count(1)
+
+    def noisy() -> bytes:
+        number = next(numbers)
+        data = bytearray(frame())
+        if data and number % 7 == 0:
+            data[number % len(data)] ^= 1
+        return b"\x00" + data if data else b""
+
+    return noisy
+
+
 async def serve(
     host: str, port: int, frame: Callable[[], bytes], every_s: float, *, task_status: TaskStatus[int]
 ) -> None:
-    """Send a frame to each client at intervals."""
+    """Send a frame to each client at intervals. A meter does not wait for its listener, who begins within a frame."""
 
     async def send(client: SocketStream) -> None:
         async with client:
             with suppress(anyio.BrokenResourceError):
+                missed = frame()
+                await client.send(missed[len(missed) // 2 :])
                 while True:
                     await client.send(frame())
                     await anyio.sleep(every_s)
@@ -80,7 +97,7 @@ async def _run(dialect: str, host: str, port: int) -> None:
         return sml_frame({(1, 8, 0): energy_kwh * 1000, (16, 7, 0): power})
 
     async with until_signal() as tasks:
-        port = await tasks.start(serve, host, port, frame, 1.0)
+        port = await tasks.start(serve, host, port, with_noise(frame), 1.0)
         announce(f"simulated meter on {host}:{port}")
 
 

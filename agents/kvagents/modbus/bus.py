@@ -35,7 +35,7 @@ from pymodbus.pdu.register_message import (
     WriteSingleRegisterRequest,
 )
 
-from kvagents.framework import Failed, Lost
+from kvagents.framework import Failed, Lost, TurnedAway
 from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.modbus.clients import connect_client, make_client
 from kvagents.modbus.config import ModbusLine
@@ -149,6 +149,11 @@ class Master:
         """True while a new connection has brought no reply, and the device may still be getting ready."""
         ready_at = self._connected_at + self._line.connect_delay_s
         return self._heard_at <= self._connected_at and anyio.current_time() < ready_at + DEAF_S
+
+    @property
+    def is_unanswered(self) -> bool:
+        """True if the device has taken this network connection, and has sent nothing on it."""
+        return self._line.serial is None and self._heard_at <= self._connected_at
 
     @property
     def heard_only_adapter(self) -> bool:
@@ -342,7 +347,8 @@ class Master:
                 with suppress(ModbusException):  # no answer in time
                     answer = await self._client.execute(False, request)
         if self._is_lost or self._client is None:
-            raise Lost("connection", f"{self._line}: the connection is lost")
+            failure = TurnedAway if self.is_unanswered else Lost
+            raise failure("connection", f"{self._line}: the connection is lost")
         if request.function_code not in COPIED_FUNCTIONS:
             self._knows_adapter = True
         if answer is None or answer.function_code & 0x7F != request.function_code:

@@ -14,7 +14,7 @@ from pymodbus.client import AsyncModbusSerialClient, AsyncModbusTcpClient
 from pymodbus.client.base import ModbusBaseClient
 from pymodbus.transport import CommParams, CommType
 
-from kvagents.framework import Failed, Lost
+from kvagents.framework import Failed, Lost, TurnedAway
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.modbus.config import ModbusLine
 
@@ -93,18 +93,21 @@ def tls_context(files: Mapping[str, Any]) -> ssl.SSLContext:
 async def connect_client(client: ModbusBaseClient, line: ModbusLine) -> None:
     """Connect, or raise :class:`Lost`. The library hides the cause of a failure, so this wraps its connect call."""
     reason, create = "the connection timed out", client.ctx.call_create
+    failure = Lost
 
     async def create_and_note() -> Any:
-        nonlocal reason
+        nonlocal reason, failure
         try:
             return await create()
         except (OSError, ValueError, _SettingsError) as error:
             reason = _reason(error) if line.serial is None else _port_reason(error, line)
+            if isinstance(error, (ConnectionRefusedError, ConnectionResetError)):
+                failure = TurnedAway
             raise OSError(reason) from error
 
     client.ctx.call_create = create_and_note
     if not await client.connect():
-        raise Lost("unreachable", f"{line}: {reason}")
+        raise failure("unreachable", f"{line}: {reason}")
 
 
 def _port_reason(error: Exception, line: ModbusLine) -> str:

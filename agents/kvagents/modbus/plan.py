@@ -18,7 +18,7 @@ from kvagents.modbus.group_config import Group, read_group
 from kvagents.modbus.served_config import Served, read_served, served_units
 from kvagents.modbus.upkeep import UPKEEP, Upkeep, read_upkeep
 from kvnode.core.path import Path, Pattern
-from kvnode.data.sources import PartOf
+from kvnode.model.sources import PartOf
 
 Spec = ModbusPoint | Served | Group | Upkeep
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from kvagents.framework import Input
 from kvagents.modbus.registers import Register, ValueProblem
-from kvnode.data.kinds import kinds
+from kvnode.model.kinds import kinds
 
 RANGES: Final = {
     "temperature": (-200, 2000),

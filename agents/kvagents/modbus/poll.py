@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import DEFAULT_POLICY, Failed, Feed, Input, Link, Schedule
+from kvagents.framework import DEFAULT_POLICY, Failed, Feed, Input, Link, Schedule, TurnedAway
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import ModbusPoint
 from kvagents.modbus.flash import FlashBudget
@@ -22,7 +22,7 @@ from kvagents.modbus.silence import Unit
 from kvagents.modbus.writes import overlap, write_point
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.sources import Quality
+from kvnode.model.sources import Quality
 
 ANSWERS: Final = "answers"
 """The topic of the doubts about points that their unit has not answered for."""
@@ -52,6 +52,11 @@ class Reader:
     has_device_failure: bool = False
     _exponent: int | None = None
     _is_unknown: bool = False
+
+    @property
+    def is_on_trial(self) -> bool:
+        """True while a trial may only read this point."""
+        return self.link.in_trial(None if self.point.input is None else self.point.input.dest)
 
     @property
     def needed(self) -> list[Register]:
@@ -193,6 +198,9 @@ class Poller:
         unit = self._units.setdefault(number, Unit())
         request = self._choose(unit, readers)
         if self._unanswered >= RENEW_AFTER and not self.master.may_be_waking:
+            if all(reader.is_on_trial for reader in self._readers.values()) and not self.master.arrivals:
+                # It may be queued behind the old controller's connection, and would get its place at its restart.
+                raise TurnedAway("no_answer", f"{due[0].point.line} takes the connection, but does not answer")
             await self.master.renew()
         began = anyio.current_time()
         try:

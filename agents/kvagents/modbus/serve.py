@@ -13,7 +13,7 @@ from pymodbus.simulator import DataType, SimData, SimDevice
 
 from kvagents.framework import Failed
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
-from kvnode.data.system._listeners import stop_accepting
+from kvnode.data.system.listeners import stop_accepting
 
 _ECHOES: Final = (5, 6)
 """Functions whose answer repeats what was written."""

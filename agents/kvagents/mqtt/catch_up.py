@@ -1,4 +1,8 @@
-"""Keeps an agent's adopted points in step with their devices: with their states, and with their announcements."""
+"""Keeps an agent's adopted points in step with their devices: with their states, and with their announcements.
+
+The birth message makes gateways repeat all their states, to which another controller may react. So in a trial it
+waits for the first hand-over.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +49,7 @@ class CatchUp:
         """The slow questions that wait for their turn."""
         self._has_slow: Final = Wakeup()
         self._born_at = -math.inf
+        self._owes_birth: Final = Wakeup()
         self._wake = anyio.Event()
 
     def ask(self, questions: Iterable[Question]) -> None:
@@ -71,7 +76,16 @@ class CatchUp:
         """Publish the questions, until cancelled."""
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._ask_in_turn, link, events)
+            tasks.start_soon(self._make_up_for_birth, link)
             await self._ask_when_due(link, events)
+
+    async def _make_up_for_birth(self, link: Link) -> None:
+        while True:
+            await self._owes_birth.wait()
+            await link.outputs.trial.until_no_guest()
+            self._owes_birth.clear()
+            if any(BIRTH in questions for questions in self._unanswered.values()):
+                self.ask([BIRTH])
 
     async def _ask_in_turn(self, link: Link, events: OwnEvents) -> None:
         while True:
@@ -101,7 +115,10 @@ class CatchUp:
             if entries:
                 again_at = anyio.current_time() + next(pauses, math.inf)
             due |= {question: None for entry in entries for question in self._unanswered[entry]}
-            if BIRTH in due:
+            if BIRTH in due and link.outputs.trial.is_guest:
+                del due[BIRTH]
+                self._owes_birth.set()
+            elif BIRTH in due:
                 self._born_at = anyio.current_time()
             self._slow.update(dict.fromkeys(filter(is_slow, due)))
             self._has_slow.set()

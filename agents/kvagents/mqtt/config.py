@@ -32,8 +32,8 @@ from kvagents.mqtt.session.topics import FilterError, before_wildcard, fits, par
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path, Pattern
-from kvnode.data.kinds import kinds
-from kvnode.data.sources import PartOf
+from kvnode.model.kinds import kinds
+from kvnode.model.sources import PartOf
 
 _NOTHING: Final = '""'
 """The notation for an empty prefix in mosquitto.conf."""
@@ -407,7 +407,7 @@ def _bridge(path: Path, attributes: dict[str, Any]) -> Bridge:
     if not attributes.get("topics"):
         raise AttributeProblem("bridge", "the bridge has no topics to exchange")
     exchanges = tuple(read_exchange(text) for text in attributes["topics"])
-    client_id = attributes.get("client_id") or f"kvnode-{'-'.join(map(str, path[2:]))}"
+    client_id = attributes.get("client_id") or own_client_id(path)
     return Bridge(address, tls, client_id, exchanges, attributes["bridge"])
 
 
@@ -429,3 +429,8 @@ def read_exchange(text: str) -> Exchange:
         raise AttributeProblem("topics", f"{text!r}: shared subscriptions and wildcards in prefixes are not allowed")
     levels = () if pattern == _NOTHING else parsed.levels
     return Exchange(levels, direction, int(qos), here, there)
+
+
+def own_client_id(bridge: Path) -> str:
+    """Return the client id of a bridge that is not given one."""
+    return f"kvnode-{'-'.join(map(str, bridge[2:]))}"

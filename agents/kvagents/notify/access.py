@@ -24,8 +24,8 @@ from kvagents.notify.delivery import check_allowed, server_of
 from kvnode.client import Client, KvError
 from kvnode.client.points import visible
 from kvnode.core.path import ROOT, Path
-from kvnode.data.applied import digest
 from kvnode.data.system.private_files import write_private
+from kvnode.model.applied import digest
 
 ALLOWED: Final = Path(("@", "allowed", "notify"))
 FILE: Final = "entered-secrets.json"

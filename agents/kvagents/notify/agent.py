@@ -49,7 +49,7 @@ from kvagents.notify.questions import Questions, entry_for
 from kvagents.notify.telegram import Bot
 from kvagents.notify.troubles import WATCHED, Trouble, Troubles
 from kvnode.client import ABSENT, Change, Client, EventItem, KvError, Uptodate
-from kvnode.client._house import house_zone, read_wording
+from kvnode.client.house import house_zone, read_wording
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S

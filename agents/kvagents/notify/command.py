@@ -14,8 +14,8 @@ from kvagents.framework.cli.named_entries import find_named, maps_below, nearest
 from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
 from kvnode.client import Client
 from kvnode.core.path import Path
-from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import age
+from kvnode.model.sources import STATUS, state_of
 
 CHANNELS: Final = Path(("agent", "notify"))
 TEST_S: Final = 40.0

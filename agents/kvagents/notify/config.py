@@ -16,7 +16,7 @@ from kvagents.framework.toolbox.http_client import Origin
 from kvagents.notify.message import DEFAULT_EVENTS, MAX_TEXT_BYTES, METHODS
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import Severity
-from kvnode.data.literals import time_of_day
+from kvnode.model.literals import time_of_day
 
 SUBMISSION_PORT: Final = 587
 TLS_PORT: Final = 465

@@ -11,8 +11,8 @@ from importlib.resources import files
 from typing import Final
 
 from kvnode.client import Client, KvError
-from kvnode.client._house import house_locale
-from kvnode.data._locale import Locale
+from kvnode.client.house import house_locale
+from kvnode.model.locale import Locale
 
 _PAIR: Final = re.compile(r'"([^"]+)": "([^"]+)"')
 

@@ -10,10 +10,10 @@ from typing import Any, Final, Self
 from kvagents.framework import Failed
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
-from kvnode.data._channels import DEFAULT_EVENTS as DEFAULT_EVENTS
-from kvnode.data._channels import METHODS as METHODS
-from kvnode.data._channels import PRIORITIES as PRIORITIES
 from kvnode.data.text.value_text import to_data
+from kvnode.model.channels import DEFAULT_EVENTS as DEFAULT_EVENTS
+from kvnode.model.channels import METHODS as METHODS
+from kvnode.model.channels import PRIORITIES as PRIORITIES
 
 STATES: Final = Path(("@", "notify"))
 MAX_TEXT_BYTES: Final = 1800

@@ -19,8 +19,8 @@ from kvagents.notify.config import Channel
 from kvagents.notify.language import Language
 from kvagents.notify.message import PRIORITIES, Notification, shortened
 from kvagents.notify.troubles import Trouble
-from kvnode.data._locale import Locale
 from kvnode.data.errors import Severity
+from kvnode.model.locale import Locale
 
 MAX_QUEUE: Final = 100
 MAX_SINGLE: Final = 3

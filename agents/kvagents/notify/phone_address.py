@@ -10,7 +10,7 @@ from typing import Final
 
 from kvagents.framework.toolbox.http_client import Origin
 from kvagents.notify.config import Ntfy
-from kvnode.data._lan import default_gateways, read_routes
+from kvnode.model.lan import default_gateways, read_routes
 
 SOCKET_TABLES: Final = (FilePath("/proc/net/tcp"), FilePath("/proc/net/tcp6"))
 _LISTENING: Final = "0A"

@@ -9,10 +9,10 @@ from typing import Any, Final
 from kvagents.notify.language import Language
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data._wording import Wording, detail_of, hosts_named_in
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
-from kvnode.data.hosts import HOST_DOWN
-from kvnode.data.sources import STATUS, state_of
+from kvnode.model.hosts import HOST_DOWN
+from kvnode.model.sources import STATUS, state_of
+from kvnode.model.wording import Wording, detail_of, hosts_named_in
 
 WATCHED: Final = (ERRORS, ACKNOWLEDGED, STATUS)
 CATCH_UP: Final = timedelta(seconds=90)

@@ -22,8 +22,9 @@ from kvagents.ocpp.limiter import Limiter
 from kvagents.ocpp.messages import Load
 from kvnode.data.clock import CLOCK, SYSTEM, until_next
 from kvnode.data.errors import Severity
-from kvnode.data.sources import Quality
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.quality import AWAITED
+from kvnode.model.sources import Quality
 
 BOOT_S: Final = 2.0
 """The wait for a BootNotification. A box that has only lost its connection sends none."""
@@ -37,6 +38,10 @@ START_S: Final = 30.0
 """The time that a box gets to start a transaction."""
 SWITCH_S: Final = 180.0
 """The time that a box gets to switch phases, which includes a pause for the car."""
+TOTAL_REQUESTS: Final = 3
+"""How often an idle box is asked for its total. The first answers of one with a wrong clock look like old ones."""
+TOTALS: Final = ("energy", "soc")
+"""The readings without an age limit."""
 NO_DATE: Final = "the clock has not been set, so a wallbox that knows the date offers only the safe current"
 
 
@@ -55,10 +60,13 @@ class Attendant:
         """False if the box says that it cannot. Many boxes that can do not say so."""
         self._phases_kept_at = SYSTEM.steady()
         self._reported_at = SYSTEM.steady()
+        self._total_requests_left = TOTAL_REQUESTS
 
     async def run(self) -> None:
         """Run until cancelled."""
         charger, link = self._charger, self._link
+        for part in TOTALS:  # the car may have charged while the box was away
+            link.reporter.doubt(charger.path / (part,), Quality.UNKNOWN, AWAITED)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._report)
             await self._box.booted.wait(BOOT_S)
@@ -104,10 +112,14 @@ class Attendant:
         """Distrust the readings without an age limit if the box charges in silence, or the car has left."""
         reporter = self._link.reporter
         path = self._charger.path
+        if self._box.state == "Charging":
+            self._total_requests_left = TOTAL_REQUESTS
+        elif "energy" in news:
+            self._total_requests_left = 0
         if news or self._box.state != "Charging":
             self._reported_at = SYSTEM.steady()
         elif SYSTEM.steady() - self._reported_at > LIVE_STALE_S:
-            for part in ("energy", "soc"):
+            for part in TOTALS:
                 reporter.doubt(path / (part,), Quality.LOST, f"{self._box.id} is charging, but sends no readings")
         if news.get("connected") is False:
             reporter.doubt(path / ("soc",), Quality.MISSING, "no car is plugged in")
@@ -154,7 +166,10 @@ class Attendant:
             missing = "current or power, so its limit cannot be checked" if box.state else "state"
             warning = f"{box.id} does not report its {missing}"
             self._condition("readings", warning if silent_s > LIVE_STALE_S else "", Severity.WARNING)
-            if box.state and silent_s < SAMPLE_S + LOOK_S:
+            is_idle = box.state not in ("", "Charging")
+            if is_idle and self._total_requests_left:
+                self._total_requests_left -= 1
+            elif box.state and silent_s < SAMPLE_S + LOOK_S:
                 await anyio.sleep(until_next(LOOK_S))
                 continue
             if not box.state:

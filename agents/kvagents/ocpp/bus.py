@@ -17,7 +17,7 @@ from kvagents.ocpp.box import Box, Memory
 from kvagents.ocpp.config import Charger
 from kvagents.ocpp.messages import SUBPROTOCOL
 from kvnode.client import Address
-from kvnode.data._dialling import DIALLED
+from kvnode.model.dialling import DIALLED
 
 MAX_MESSAGE_BYTES: Final = 1 << 16
 PING_S: Final = 30.0

@@ -56,8 +56,8 @@ async def _shared_address(client: Client, agent: str) -> str:
     """Return the house's address, unless the agent is pinned to one of several hosts."""
     from kvagents.framework import values_below
     from kvnode.client.points import visible
-    from kvnode.data._dialling import BROKERS, house_address
-    from kvnode.data.applied import RECORD
+    from kvnode.model.applied import RECORD
+    from kvnode.model.dialling import BROKERS, house_address
 
     record = await visible(client, RECORD)
     hosts = {} if record is None else record.value.get("hosts", {})

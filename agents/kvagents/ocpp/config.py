@@ -22,7 +22,7 @@ from kvagents.framework import (
 from kvagents.framework.control import finite
 from kvnode.client import Address, AddressError, parse_address
 from kvnode.core.path import Path
-from kvnode.data.sources import PartOf
+from kvnode.model.sources import PartOf
 
 PORT: Final = 8887
 MIN_CURRENT: Final = 6

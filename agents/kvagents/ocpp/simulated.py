@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from base64 import b64encode
+from collections import deque
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -29,6 +30,7 @@ from kvnode.data.system.private_files import write_private
 
 RATED_A: Final = 16.0
 TOP_LEVEL: Final = 8
+MAX_QUEUED: Final = 100
 HABITS: Final = {
     "old-profile": "holds another system's profile at the highest stack level",
     "level-zero": "refuses all stack levels but 0, although it names a higher one",
@@ -59,6 +61,9 @@ class Wallbox:
         self.soc = 40
         self.has_meter = True
         """False while its meter has failed. It then sends no readings, but goes on charging."""
+        self._needs_boot = True
+        self._queued: Final[deque[Payload]] = deque(maxlen=MAX_QUEUED)
+        """The readings that it took without a connection."""
         self.triggered: Final[set[str]] = set()
         self._credentials: Final = b64encode(f"{id}:{password}".encode()).decode()
         self.behind = timedelta(hours=2 if "wrong-clock" in habits else 0)
@@ -69,6 +74,8 @@ class Wallbox:
         """Forget all profiles, as many wallboxes do in a power cut. Call it while the wallbox is not running."""
         self._keep([])
         self.has_meter = True
+        self._needs_boot = True
+        self._queued.clear()
 
     def limit(self, now: datetime) -> float:
         """The current that its profile allows at this time."""
@@ -142,6 +149,9 @@ class Wallbox:
                 with suppress(aiohttp.ClientError, OSError):
                     async with http.ws_connect(url, protocols=(SUBPROTOCOL,)) as socket:
                         await self._talk(Peer(socket, self.answer))
+                self._charge()
+                if self._samples_by_itself:
+                    self._queued.append(self._reading())
                 await anyio.sleep(self.every_s)
 
     async def _talk(self, peer: Peer) -> None:
@@ -151,21 +161,41 @@ class Wallbox:
             tasks.cancel_scope.cancel()
 
     async def report(self, peer: Peer) -> None:
-        """Send its state and readings."""
-        await peer.demand(call.BootNotification("simulated", "kvnode"))
+        """Send its state and readings. After a lost connection, the old readings come first, and no boot."""
+        if self._needs_boot:
+            await self._boot(peer)
+        while self._queued:
+            await peer.demand(call.MeterValues(1, [self._queued.popleft()]))
         reported = ""
         while True:
             state = "SuspendedEVSE" if self.state == "Charging" and not self.current else self.state
             triggered = set(self.triggered)
             self.triggered.clear()
-            self.energy_wh += self.phases * VOLTAGE * self.current * self.every_s / 3600
+            self._charge()
             if state != reported or "StatusNotification" in triggered:
                 reported = state
                 await peer.demand(call.StatusNotification(1, "NoError", state))
-            if self.has_meter and ("no-interval" not in self.habits or "MeterValues" in triggered):
-                entry = {"timestamp": time_text(SYSTEM.now() - self.behind), "sampled_value": self._samples()}
-                await peer.demand(call.MeterValues(1, [entry]))
+            if self._samples_by_itself or (self.has_meter and "MeterValues" in triggered):
+                await peer.demand(call.MeterValues(1, [self._reading()]))
             await anyio.sleep(self.every_s)
+
+    async def _boot(self, peer: Peer) -> None:
+        """Announce itself. Its meter is not up yet, and gives a total of zero."""
+        await peer.demand(call.BootNotification("simulated", "kvnode"))
+        await peer.demand(call.StatusNotification(0, "NoError", "Available"))
+        await peer.demand(call.MeterValues(1, [self._reading() | {"sampled_value": [{"value": "0"}]}]))
+        self._needs_boot = False
+
+    def _charge(self) -> None:
+        self.energy_wh += self.phases * VOLTAGE * self.current * self.every_s / 3600
+
+    @property
+    def _samples_by_itself(self) -> bool:
+        """True while it takes readings unasked, which it does only during a transaction."""
+        return self.has_meter and self.state == "Charging" and "no-interval" not in self.habits
+
+    def _reading(self) -> Payload:
+        return {"timestamp": time_text(SYSTEM.now() - self.behind), "sampled_value": self._samples()}
 
     def _samples(self) -> list[Payload]:
         samples = [{"value": f"{self.energy_wh:.0f}"}, {"value": str(self.soc), "measurand": "SoC"}]

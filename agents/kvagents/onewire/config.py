@@ -42,8 +42,8 @@ from kvagents.framework import (
 )
 from kvagents.onewire.model import FAMILIES, TEMPERATURE, Family, Quantity, Rom, RomError, family_of, is_readable
 from kvnode.core.path import Path, PathError
-from kvnode.data.kinds import kind as find_kind
 from kvnode.data.text.host_port import split_host
+from kvnode.model.kinds import kind as find_kind
 
 DEFAULT_PORT: Final = 4304
 DEFAULT_SERVER: Final = "127.0.0.1"

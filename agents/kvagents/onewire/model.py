@@ -93,7 +93,7 @@ class Quantity:
 
     @property
     def kind(self) -> str | None:
-        """The kind of its values, from :mod:`kvnode.data.kinds`. The meaning of an input is unknown."""
+        """The kind of its values, from :mod:`kvnode.model.kinds`. The meaning of an input is unknown."""
         return None if self.what is What.SWITCH and not self.writable else self.what.value
 
     @property

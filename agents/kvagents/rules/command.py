@@ -18,7 +18,7 @@ from kvagents.rules.cli.overview import RuleView, find, read_rules
 from kvagents.rules.cli.replay_command import test
 from kvagents.rules.engine.state import TracedRun
 from kvnode.client import Client
-from kvnode.client._house import house_zone
+from kvnode.client.house import house_zone
 from kvnode.data.text.times import age
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_yaml

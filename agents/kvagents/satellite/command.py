@@ -20,7 +20,7 @@ from kvagents.satellite.overview import read_boards, read_channels
 from kvagents.satellite.places import CONSOLES, status_of
 from kvnode.client import Change, Client
 from kvnode.core.path import Path
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 from kvnode.data.text.encodings import encoding_of
 
 ANSWER_TIMEOUT_S: Final = 30.0

@@ -11,7 +11,7 @@ from kvagents.framework.cli.named_entries import maps_below, open_errors
 from kvagents.satellite.places import ENTRIES, STATUSES, status_of
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
-from kvnode.data.sources import state_of
+from kvnode.model.sources import state_of
 
 
 async def read_boards(kv: Client) -> dict[Path, dict[str, Any]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from kvnode.core.path import Path
-from kvnode.data.sources import STATUS
+from kvnode.model.sources import STATUS
 
 ENTRIES: Final = Path(("agent", "satellite"))
 STATUSES: Final = STATUS / ("satellite",)

@@ -13,9 +13,9 @@ from kvagents.series.meaning import About
 from kvagents.series.rule import Rule
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.kinds import GAUGE, STATE, kinds
-from kvnode.data.points import Points
-from kvnode.data.sources import Quality, Source
+from kvnode.model.kinds import GAUGE, STATE, kinds
+from kvnode.model.points import Points
+from kvnode.model.sources import Quality, Source
 
 LONGEST_TEXT: Final = 255
 

@@ -24,11 +24,11 @@ from kvagents.series.sampling import TimedValue
 from kvagents.series.union import MS
 from kvnode.client import Change
 from kvnode.core.path import Path, PathError
-from kvnode.data.device_model.roles import role_of
-from kvnode.data.holds import DEVICE, ENDED, HOLDS, Intent, Mark, SafetyHold, is_automatic
-from kvnode.data.outcomes import unmarked
-from kvnode.data.points import Point
-from kvnode.data.sources import ACTION
+from kvnode.model.device_model.roles import role_of
+from kvnode.model.holds import DEVICE, ENDED, HOLDS, Intent, Mark, SafetyHold, is_automatic
+from kvnode.model.outcomes import unmarked
+from kvnode.model.points import Point
+from kvnode.model.sources import ACTION
 
 LOGBOOK: Final = Path(("@", "logbook"))
 RULES: Final = Path(("@", "rules"))

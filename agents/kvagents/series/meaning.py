@@ -7,8 +7,8 @@ from typing import Final
 import msgspec
 
 from kvagents.framework.past.track import Span, Track
-from kvnode.data.units import Convert as Convert
-from kvnode.data.units import conversion as conversion
+from kvnode.model.units import Convert as Convert
+from kvnode.model.units import conversion as conversion
 
 LINES: Final = "lines"
 """The record type of a series of the logbook. It has no hourly statistics, and is not listed with the values."""

@@ -205,7 +205,7 @@ def _legend(lines: Sequence[Curve], colours: dict[str, int], look: Look) -> Iter
 
 def newest(points: Points) -> str:
     """Format the newest value for display."""
-    from kvnode.data.kinds import kinds
+    from kvnode.model.kinds import kinds
 
     if not points.times:
         return ""

@@ -17,7 +17,7 @@ from kvagents.series.tables import NEVER
 from kvagents.series.union import MS, observed
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.kinds import EVENT
+from kvnode.model.kinds import EVENT
 
 Batch = tuple[dict[Path, About], list[tuple[Path, int, Any]]]
 """New metadata by path, and the points recorded after it."""

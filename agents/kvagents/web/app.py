@@ -37,7 +37,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.remembered import KEPT_S
 from kvagents.web.visitors import COOKIE, Visitor, Visitors
 from kvnode.client import KvError
-from kvnode.client._house import house_locale, house_zone
+from kvnode.client.house import house_locale, house_zone
 from kvnode.data.schemas import schema_file
 
 Call = Callable[[web.Request, Visitor], Awaitable[web.StreamResponse]]

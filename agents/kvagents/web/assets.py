@@ -24,8 +24,8 @@ from aiohttp import web
 
 from kvagents.framework.cli.page import MODULE, Page
 from kvagents.web.icons import OFFERED
-from kvnode.data.kinds import catalogue
 from kvnode.data.system.entry_points import PAGES, complaint, installed
+from kvnode.model.kinds import catalogue
 
 log: Final = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from kvagents.framework.cli.console import Unreachable
 from kvagents.framework.cli.demo import KV, Node, Stage, agent_command, simulator_command, until_value
 from kvagents.web import demo_house as house
 from kvnode.client import Put
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 
 LIBRARIES: Final = ("aiohttp", "astral", "pyownet", "pymodbus", "xknx")
 

@@ -6,13 +6,13 @@ from typing import Any, Final
 
 from kvagents.web.icons import icon_of
 from kvnode.core.path import Path
-from kvnode.data.about import About
-from kvnode.data.device_model import Device, Devices, Part
-from kvnode.data.device_model.finding import devices_among
-from kvnode.data.device_model.roles import is_reported
-from kvnode.data.points import Point, Points
 from kvnode.data.text.value_text import to_data
-from kvnode.data.units import conversion
+from kvnode.model.about import About
+from kvnode.model.device_model import Device, Devices, Part
+from kvnode.model.device_model.finding import devices_among
+from kvnode.model.device_model.roles import is_reported
+from kvnode.model.points import Point, Points
+from kvnode.model.units import conversion
 
 _SAMPLES: Final = {
     Path(("home", "hall", "motion")): About(kind="motion", name="Motion", area="Hall"),

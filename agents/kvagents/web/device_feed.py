@@ -13,8 +13,8 @@ from kvagents.web.index import Index
 from kvagents.web.problem import Problem
 from kvnode.client import Client, Uptodate
 from kvnode.core.path import Path
-from kvnode.data._with_groups import WithGroups
-from kvnode.data.device_model import Device
+from kvnode.model.device_model import Device
+from kvnode.model.with_groups import WithGroups
 
 
 class DeviceFeed(Feed):

@@ -15,11 +15,11 @@ from kvagents.web.feeds import MAX_ROWS, stream_row
 from kvagents.web.outline import Outline
 from kvnode.client import MISSING, Change, Client, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
-from kvnode.data.device_model import find_devices
-from kvnode.data.points import TYPES, Points
-from kvnode.data.sources import SOURCES, STATUS
+from kvnode.model.about import ABOUT
+from kvnode.model.device_model import find_devices
+from kvnode.model.points import TYPES, Points
+from kvnode.model.sources import SOURCES, STATUS
 
 MAX_PLACES: Final = 30
 MAX_POINTS: Final = 150

@@ -12,8 +12,8 @@ from kvagents.web.index import Index
 from kvnode.client import MISSING, Change, Client
 from kvnode.client.points import group_reading
 from kvnode.core.path import Path, Pattern
-from kvnode.data._groups import Group
-from kvnode.data.quality import Verdict
+from kvnode.model.groups import Group
+from kvnode.model.quality import Verdict
 
 
 class GroupValues:

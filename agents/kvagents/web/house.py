@@ -20,9 +20,9 @@ from kvnode.client import Refused
 from kvnode.client.points import visible
 from kvnode.client.rows import details_row
 from kvnode.core.path import ROOT, Path, PathError, Pattern
-from kvnode.data.applied import RECORD, differs, hashes_in
-from kvnode.data.kinds import catalogue
 from kvnode.data.schemas import read_schema
+from kvnode.model.applied import RECORD, differs, hashes_in
+from kvnode.model.kinds import catalogue
 
 log: Final = logging.getLogger(__name__)
 

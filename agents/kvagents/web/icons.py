@@ -8,8 +8,8 @@ from functools import cache, lru_cache
 from importlib.resources import files
 from typing import Final
 
-from kvnode.data.device_model import Device
-from kvnode.data.device_model.types import words_of
+from kvnode.model.device_model import Device
+from kvnode.model.device_model.types import words_of
 
 _APPLIANCES: Final = {
     "snowflake": r"freezer|gefrier|tiefkühl",

@@ -14,11 +14,11 @@ from kvagents.web.outline import RULES_STATUS, Outline
 from kvagents.web.problem import Problem, problem_of
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.data._with_groups import WithGroups
-from kvnode.data._wording import Wording
 from kvnode.data.clock import SYSTEM
-from kvnode.data.device_model import Devices
-from kvnode.data.points import SUBTREES, TYPES, Points
+from kvnode.model.device_model import Devices
+from kvnode.model.points import SUBTREES, TYPES, Points
+from kvnode.model.with_groups import WithGroups
+from kvnode.model.wording import Wording
 
 LINGER_S: Final = 60.0
 """An index is kept this long after its last use, so that the next page need not wait for it."""

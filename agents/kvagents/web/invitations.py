@@ -11,13 +11,13 @@ from urllib.parse import quote, urlsplit
 from kvnode.cli.errors import usage
 from kvnode.cli.rows import checked_user_name
 from kvnode.client.points import load_subtree
-from kvnode.data._dialling import ADDRESS
-from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
-from kvnode.data.device_model import find_devices
-from kvnode.data.points import Points
-from kvnode.data.sources import SOURCES, STATUS, state_of
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.about import ABOUT
+from kvnode.model.device_model import find_devices
+from kvnode.model.dialling import ADDRESS
+from kvnode.model.points import Points
+from kvnode.model.sources import SOURCES, STATUS, state_of
 from kvnode.security.logins import new_token
 from kvnode.security.rights import CHILDREN, ENTRANCES, GUEST, Visit, rights_of
 from kvnode.security.rights import FAMILY as FAMILY

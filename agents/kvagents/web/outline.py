@@ -8,9 +8,9 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
-from kvnode.data.device_model import Device, Devices
-from kvnode.data.quality import AgentStatus
-from kvnode.data.sources import STATUS, state_of
+from kvnode.model.device_model import Device, Devices
+from kvnode.model.quality import AgentStatus
+from kvnode.model.sources import STATUS, state_of
 
 RULES_STATUS: Final = STATUS / "rules"
 

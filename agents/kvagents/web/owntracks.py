@@ -12,7 +12,7 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor, Visitors
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.data.sources import STATUS, state_of
+from kvnode.model.sources import STATUS, state_of
 
 FIELDS: Final = ("_type", "tst", "event", "desc", "inregions", "lat", "lon", "acc", "t")
 MAX_BYTES: Final = 1 << 20

@@ -19,14 +19,14 @@ from kvagents.web.index import Index
 from kvagents.web.week_rows import week_row
 from kvnode.client import MISSING, Change, Client, Gap, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.data._weeks import WEEK
-from kvnode.data._wording import detail_of
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
-from kvnode.data.quality import AgentStatus, next_change
-from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.value_text import to_data
+from kvnode.model.quality import AgentStatus, next_change
+from kvnode.model.sources import STATUS, state_of
+from kvnode.model.weeks import WEEK
+from kvnode.model.wording import detail_of
 
 TICK_S: Final = 1.0
 """How often deadlines are compared with the wall clock, which may be set at any time."""

@@ -32,9 +32,9 @@ from kvagents.web.tls_site import listening_socket, serve_tls
 from kvagents.web.visitors import AUTHOR, Visitors
 from kvnode.client import Address, Client, connect
 from kvnode.client.identity import Identity, identity_in
-from kvnode.data._dialling import ADDRESS
 from kvnode.data.clock import until_next
 from kvnode.data.text.host_port import join_host
+from kvnode.model.dialling import ADDRESS
 
 KIND: Final = "web"
 CLOSING_S: Final = 1.0

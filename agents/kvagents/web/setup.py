@@ -15,7 +15,7 @@ from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.core.path import Path
-from kvnode.data._channels import CHANNELS
+from kvnode.model.channels import CHANNELS
 
 STARTING_S: Final = 45.0
 RETRY_S: Final = 0.25

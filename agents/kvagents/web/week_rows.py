@@ -7,10 +7,10 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from kvagents.web.outline import Outline
-from kvnode.data._weeks import Week, in_force
-from kvnode.data.literals import Domain, Misfit, week_of
-from kvnode.data.points import Point
 from kvnode.data.text.times import rfc3339
+from kvnode.model.literals import Domain, Misfit, week_of
+from kvnode.model.points import Point
+from kvnode.model.weeks import Week, in_force
 
 LOOK: Final = timedelta(minutes=1)
 """A row is made anew this often, since a pause may have ended, or an agent have gone."""

@@ -14,9 +14,9 @@ from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
 from kvnode.client import Put
 from kvnode.client.rows import written_row
-from kvnode.data._weeks import WEEK, Slot, read_away, week_text
-from kvnode.data.literals import Domain
 from kvnode.data.text.value_text import to_data
+from kvnode.model.literals import Domain
+from kvnode.model.weeks import WEEK, Slot, read_away, week_text
 
 _Value = bool | int | float | str
 

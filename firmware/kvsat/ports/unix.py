@@ -1,6 +1,7 @@
 """Simulated hardware for MicroPython's unix port and for CPython.
 
 The file `pins` has one byte for each pin: a level, a duty cycle, hundredths of a volt, or half degrees Celsius.
+After those and the watchdog's byte, it marks each pin that has been driven.
 """
 
 from . import Console
@@ -40,6 +41,8 @@ class Port(Console):
         if self.read(pin) != level:
             self.file.seek(pin)
             self.file.write(bytes((level,)))
+            self.file.seek(129 + pin)
+            self.file.write(b"\x01")
 
     def watch(self, pin: int, handler: object, rising: bool, falling: bool) -> None:
         self.handlers[pin] = [falling, rising, handler, bool(self.read(pin))]

@@ -41,6 +41,10 @@ class Exceptions(NamedTuple):
     """These may be off while the twin's are on, since a rule that is stopped undoes what its run has begun."""
     may_close_late: frozenset[str] = frozenset()
     """These doors may be closed when a fault has healed, since their rules have a ``late``."""
+    computed: frozenset[str] = frozenset()
+    """These get values that depend on when their step runs, and on how often it has. They are not compared."""
+    timed: frozenset[str] = frozenset()
+    """These get timed values, which are sent again. So an expired command does not excuse them."""
 
 
 def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], exceptions: Exceptions) -> Iterator[str]:
@@ -52,14 +56,14 @@ def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], excep
             yield from _other_writes(sound, hurt, periods, faulty.looks, exceptions)
         elif sound.role == "inbox":
             yield from _other_messages(sound, hurt, periods)
-        elif sound.role in _LEVELS:
+        elif sound.role in _LEVELS and path not in exceptions.computed:
             sound_levels = _targets(sound, end)
             hurt_levels = _targets(hurt, end)
             for period in periods:
                 accepted = _accepted(hurt_levels, period, faulty.looks, exceptions)
                 yield from _other_levels(sound_levels, hurt_levels, period, accepted)
             judge = _unasked_starts if path in exceptions.may_rest else _detours
-            yield from judge(sound_levels, _without_blind_moves(hurt_levels, periods))
+            yield from judge(sound_levels, _without_blind_moves(hurt_levels, periods, faulty.looks))
 
 
 def _targets(output: Channel, end: float) -> Channel:
@@ -72,15 +76,17 @@ def _targets(output: Channel, end: float) -> Channel:
 def _accepted(hurt: Channel, period: Period, looks: Sequence[Look], exceptions: Exceptions) -> list[object]:
     """Return the values that an output may have after a fault, beside its twin's."""
     values: list[object] = [False] if hurt.path in exceptions.may_rest else []
-    if _is_reported(hurt, period, looks):
+    if _is_reported(hurt, period, looks, by_expiry=hurt.path not in exceptions.timed):
         values.append(hurt.at(period.begin))
     return values
 
 
-def _is_reported(output: Channel, period: Period, looks: Sequence[Look]) -> bool:
+def _is_reported(output: Channel, period: Period, looks: Sequence[Look], *, by_expiry: bool = True) -> bool:
     """Return True if an error for an output, or for a whole run, is still open when the house has long recovered."""
     later = [look for look in looks if period.healed + SETTLE_S <= look.time <= period.end]
     for text in later[0].errors.values() if later else ():
+        if text.startswith("stale_command: ") and not by_expiry:
+            continue
         is_of_run = text.startswith(_OF_RULES) and " was not set" not in text
         if is_of_run or output.path in text:
             return True
@@ -101,14 +107,21 @@ def _other_levels(sound: Channel, hurt: Channel, period: Period, accepted: Colle
             return
 
 
-def _without_blind_moves(hurt: Channel, periods: Sequence[Period]) -> Channel:
+def _without_blind_moves(hurt: Channel, periods: Sequence[Period], looks: Sequence[Look]) -> Channel:
     """Leave out what was set on an old copy or without sensors, except for the value that is left at the end."""
     moves = hurt.moves
     for period in periods:
         if period.is_blind or period.lacks_sensors:
             blind = [move for move in moves if period.begin <= move.time <= period.healed + SETTLE_S]
-            moves = [move for move in moves if move not in blind[:-1] or move.time >= period.healed]
+            blind_until = _lacks_readings_until(period, looks)
+            moves = [move for move in moves if move not in blind[:-1] or move.time >= blind_until]
     return _targets(replace(hurt, moves=moves), periods[-1].end)
+
+
+def _lacks_readings_until(period: Period, looks: Sequence[Look]) -> float:
+    """Return the last time at which a reading was seen to be still missing, as its agent waits between attempts."""
+    settling = [look for look in looks if period.healed <= look.time < period.healed + SETTLE_S]
+    return max((look.time for look in settling if look.fresh < settling[-1].fresh), default=period.healed)
 
 
 def _detours(sound: Channel, hurt: Channel) -> Iterator[str]:
@@ -130,6 +143,19 @@ def _fault_at(time: float, periods: Sequence[Period]) -> Period | None:
     return next((period for period in periods if period.begin <= time <= period.healed), None)
 
 
+def _blind_fault_before(time: float, periods: Sequence[Period]) -> Period | None:
+    """Return the fault after which a host cannot yet be sure of what the other has done."""
+    return next((period for period in periods if period.is_blind and 0 <= time - period.healed <= SETTLE_S), None)
+
+
+def _may_wait(output: Channel, due: Move, fault: Period, exceptions: Exceptions) -> bool:
+    """Return True for a press or a closing that may be made when its fault has healed."""
+    if output.role == "action":
+        return fault.lacks_time_server
+    is_closing = output.role == "door" and due.value == 0
+    return is_closing and (fault.lacks_time_server or output.path in exceptions.may_close_late)
+
+
 def _other_writes(
     sound: Channel, hurt: Channel, periods: Sequence[Period], looks: Sequence[Look], exceptions: Exceptions
 ) -> Iterator[str]:
@@ -138,8 +164,7 @@ def _other_writes(
     def stands_for(write: Move, due: Move) -> bool:
         fault = _fault_at(due.time, periods)
         latest = due.time
-        is_closing = hurt.role == "door" and due.value == 0
-        if fault is not None and is_closing and (fault.lacks_time_server or hurt.path in exceptions.may_close_late):
+        if fault is not None and _may_wait(hurt, due, fault, exceptions):
             latest = fault.healed
         return write.value == due.value and due.time - SLACK_S <= write.time <= latest + SLACK_S
 
@@ -150,7 +175,7 @@ def _other_writes(
         else:
             yield f"{hurt.path} got {_described([write])}, and its twin did not"
     for due in unmatched:
-        fault = _fault_at(due.time, periods)
+        fault = _fault_at(due.time, periods) or _blind_fault_before(due.time, periods)
         if fault is None:
             yield f"{hurt.path} did not get {_described([due])}"
             continue

@@ -24,6 +24,7 @@ SHORT_FAULT_S: Final = 60.0
 WATCH_S: Final = SETTLE_S + SLACK_S + 5
 CHECK_S: Final = 6.0
 """A check separates two inputs by this long, so that a polled device is read in between."""
+_EXCEPTIONS: Final = ("# may rest:", "# may close late:", "# computed:", "# timed:")
 _PEOPLE: Final = ("set ", "hold ", "release ", "send ", "answer ")
 _INPUT: Final = re.compile(r"(set|hold|release|send|answer|phone|turn|press) .*|pulse .* times")
 _WAIT: Final = re.compile(r"(?:run|within) (\d[\d.]* ?[a-z]+)")
@@ -79,7 +80,7 @@ class Story(NamedTuple):
                 beats.append(Beat((step,), 0.0))
             elif _INPUT.fullmatch(step):
                 beats[-1] = Beat((*beats[-1].lines, step), 0.0)
-        exceptions = Exceptions(_named_after("# may rest:", lines), _named_after("# may close late:", lines))
+        exceptions = Exceptions(*(_named_after(label, lines) for label in _EXCEPTIONS))
         return cls(hosts[0], [_prepared(line) for line in lines[: agents[-1]]], beats, exceptions)
 
     def beside(self, other: Story) -> Story:
@@ -112,6 +113,8 @@ class Story(NamedTuple):
             faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
             end = times[-1] if next_gap is None else times[next_gap] + max(begins_s, 0)
             faulty.append((times[gap] + max(heals_s, SHORT_FAULT_S) + WATCH_S - 1, "look"))
+            if fault.has_step("{sensors}"):  # to see when their agent has found them again
+                faulty += [(times[gap] + heals_s + after_s, "look") for after_s in range(int(SETTLE_S))]
             periods.append(
                 Period(
                     begin=times[gap] + begins_s,

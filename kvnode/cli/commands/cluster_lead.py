@@ -12,9 +12,9 @@ from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import CliError, Exit
 from kvnode.client import Change, Client
-from kvnode.data._lead import CHOSEN
-from kvnode.data.hosts import HOSTS, Standing
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.hosts import HOSTS, Standing
+from kvnode.model.lead import CHOSEN
 
 MOVE_S: Final = 20.0
 """The time for a move. A host that has only just returned is heard for ten seconds first."""

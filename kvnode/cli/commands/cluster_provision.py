@@ -12,6 +12,7 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
+from kvnode.building.access.agent_rights import agent_rules
 from kvnode.cli.admin import catch_up, load_admin, now_us
 from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.command import command
@@ -24,7 +25,6 @@ from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
 from kvnode.data.system.folder_lock import FolderLock
 from kvnode.data.system.private_files import write_private
-from kvnode.security.agent_rights import agent_rules
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import KEY, TRUST, Identity
 from kvnode.security.keys import PrivateKey

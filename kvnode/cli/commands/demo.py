@@ -20,8 +20,8 @@ from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
-from kvnode.data.system._extras import install_command
 from kvnode.data.system.entry_points import DEMOS, installed
+from kvnode.data.system.extras import install_command
 
 from .demo_cluster import Story
 from .demo_simulation import simulate

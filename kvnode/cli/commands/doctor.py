@@ -148,8 +148,8 @@ def _is_here(address: str) -> bool:
 
 def _older_than_this_command(status: dict[str, Any]) -> list[dict[str, Any]]:
     """Up to release 0.4.6, a node does not notice that it has been upgraded."""
+    from kvnode.building.health.findings import of_installation
     from kvnode.data.system.versions import installed_version
-    from kvnode.node.diagnosis.findings import of_installation
 
     if "ready" in status or not status.get("software"):
         return []

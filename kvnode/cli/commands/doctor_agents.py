@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.entry_checks import KEYS, system_mistakes
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data._health import HEALTH, PROGRAM_FAILED, STALE_FILES, HostHealth
-from kvnode.data.applied import RECORD
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
-from kvnode.data.holds import Decision, far_rules
-from kvnode.data.outcomes import COMMANDS
-from kvnode.data.sources import STATUS, is_device_status, state_of
 from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.data.text.plural import counted
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.times import age
+from kvnode.model.applied import RECORD
+from kvnode.model.health import HEALTH, PROGRAM_FAILED, STALE_FILES, HostHealth
+from kvnode.model.holds import Decision, far_rules
+from kvnode.model.outcomes import COMMANDS
+from kvnode.model.sources import STATUS, is_device_status, state_of
 
 if TYPE_CHECKING:
     from kvnode.client import Client

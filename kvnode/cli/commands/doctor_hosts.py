@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 from kvnode.cli.commands.doctor_agents import ADVICE, Finding, hosts_of_house
 from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
 from kvnode.core.path import Path
-from kvnode.data._dialling import BROKERS, DIALLED, UNCERTIFIED, house_address
-from kvnode.data._health import HEALTH, HostHealth
-from kvnode.data.sources import STATUS, is_device_status, state_of
+from kvnode.model.dialling import BROKERS, DIALLED, UNCERTIFIED, house_address
+from kvnode.model.health import HEALTH, HostHealth
+from kvnode.model.sources import STATUS, is_device_status, state_of
 
 if TYPE_CHECKING:
     from kvnode.client import Client

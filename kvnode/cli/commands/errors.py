@@ -30,8 +30,8 @@ Explain = Callable[[ErrorRecord], str]
 
 async def explainer(client: Client) -> Explain:
     """Return a function that words an error for people, with the record's own message as a detail."""
-    from kvnode.client._house import house_zone, read_wording
-    from kvnode.data._wording import detail_of
+    from kvnode.client.house import house_zone, read_wording
+    from kvnode.model.wording import detail_of
 
     wording = await read_wording(client)
     zone = await house_zone(client)

@@ -10,6 +10,7 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.counter_hints import counter_advice
+from kvnode.cli.described import may_be_point
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.hints import existing
 from kvnode.cli.render import Output, full_value, short_value
@@ -18,7 +19,7 @@ from kvnode.cli.session import CommandSession
 from kvnode.cli.template import FIELDS, template_option, values_output
 from kvnode.cli.value_files import write_value
 from kvnode.core.path import Path
-from kvnode.data._counters import is_number
+from kvnode.data.counters import is_number
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 
@@ -81,18 +82,40 @@ async def get(
 
 async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | None]:
     """Read a value, and warn if it cannot be trusted. The verdict is None unless an agent provides it."""
+    if await may_be_point(link, path):
+        return await _read_point(link, path)
+    with link.limit():
+        reading = await existing(link, path)
+    await _warn_of_counter(link, reading)
+    _warn_of_expiry(reading)
+    return reading, None
+
+
+async def _warn_of_counter(link: CommandSession, reading: Reading) -> None:
+    if is_number(reading.value) and (advice := await counter_advice(link, reading.path)):
+        complain(advice)
+
+
+def _warn_of_expiry(reading: Reading) -> None:
+    if reading.expired:
+        complain(f"{reading.path} is stale: {lease_text(reading, datetime.now(UTC))}")
+
+
+async def _read_point(link: CommandSession, path: Path) -> tuple[Reading, Verdict | None]:
+    """Like :func:`_read`, for a path that may be a point, a device or a group."""
     from kvnode.client import NotFound
-    from kvnode.client.points import load_points, main_part, read_group
+    from kvnode.client.points import load_point, main_part, read_group
 
     with link.limit():
-        points = await load_points(link.client, [path])
+        points = await load_point(link.client, path)
         group = None if path in points.sources else await read_group(link.client, path)
         if group is not None and group.reading is not None:
             if not group.verdict.is_fresh:
                 complain(f"{path} is {group.verdict}")
             return group.reading, group.verdict
         if path not in points.sources and (meant := await main_part(link.client, path)) != path:
-            path, points = meant, await load_points(link.client, [meant])
+            path = meant
+            points = await load_point(link.client, path)
         try:
             reading = await existing(link, path)
         except (NotFound, CliError):
@@ -100,14 +123,13 @@ async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | No
                 raise
             why = points.judge(path, None, datetime.now(UTC)).reason
             raise CliError(f"no value at {path}: {why}", Exit.NOT_FOUND) from None
-    if is_number(reading.value) and path not in points.sources and (advice := await counter_advice(link, path)):
-        complain(advice)
+    if path not in points.sources:
+        await _warn_of_counter(link, reading)
+    _warn_of_expiry(reading)
     verdict = points.judge(path, reading, datetime.now(UTC))
-    if reading.expired:
-        complain(f"{path} is stale: {lease_text(reading, datetime.now(UTC))}")
-    elif not verdict.is_fresh:
+    if not verdict.is_fresh and not reading.expired:
         complain(f"{path} is {verdict}")
-    return reading, verdict if points.is_declared(path) else None
+    return reading, verdict if points.is_rated(path) else None
 
 
 async def _counter(link: CommandSession, out: Output, path: Path) -> None:

@@ -142,8 +142,10 @@ async def run(
     if show_config:
         _show(console.output(), settings)
         return None
+    from kvnode.building.service import main
+
     console.endless = True
-    return AfterLoop(lambda: _serve(settings))
+    return AfterLoop(lambda: main(settings))  # the node has an event loop of its own
 
 
 def settings_from(options: Mapping[str, Any]) -> Settings:
@@ -167,13 +169,6 @@ def _show(out: Output, settings: Settings) -> None:
         plain = list(value) if isinstance(value, tuple) else value
         rows.append(((key, short_value(plain), origin), {"key": key, "value": plain, "origin": origin}))
     print_rows(out, ("KEY", "VALUE", "FROM"), rows)
-
-
-def _serve(settings: Settings) -> int:
-    """Run the node on its own event loop; the command line's is closed by now."""
-    from kvnode.node.service import main
-
-    return main(settings)
 
 
 @command("retire", examples=("kv node retire attic", "kv node retire attic --node 127.0.0.1:27590"))

@@ -9,8 +9,8 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit, complain
 from kvnode.cli.table import print_rows
 from kvnode.core.path import Path
-from kvnode.data.sources import STATUS, is_device_status, state_of
 from kvnode.data.system.entry_points import AGENTS, installed
+from kvnode.model.sources import STATUS, is_device_status, state_of
 
 _FACTS: Final = ("host", "package", "version")
 

@@ -20,7 +20,7 @@ from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
     from kvnode.client import Reading
-    from kvnode.client._outline import Branch
+    from kvnode.client.outline import Branch
 
 
 class _Line(NamedTuple):

@@ -79,7 +79,7 @@ async def add(
 
     --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
     """
-    from kvnode.security.agent_rights import agent_rules
+    from kvnode.building.access.agent_rights import agent_rules
     from kvnode.security.rights import ENTRANCES
     from kvnode.security.statements import NODE, USER
 

@@ -16,7 +16,7 @@ from kvnode.cli.progress import Progress
 from kvnode.cli.render import full_value, short_value
 from kvnode.cli.rows import PATH, string_option, value_of
 from kvnode.core.path import Path
-from kvnode.data._catching_up import catching_up
+from kvnode.data.catching_up import catching_up
 from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:

@@ -14,9 +14,9 @@ from kvnode.cli.parsed import ParsedParam
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import lease_text, path_argument
 from kvnode.core.path import Path
-from kvnode.data.holds import DEVICE
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
+from kvnode.model.holds import DEVICE
 
 from .history import no_past, shown, time_in
 from .why_answer import answer, clock, writer_of
@@ -70,7 +70,7 @@ async def why(console: Console, path: Path, at: str | None) -> None:
 
     With --at, the answer comes from the logbook of the series agent: the value at that time, and its cause.
     """
-    from kvnode.client._house import house_zone
+    from kvnode.client.house import house_zone
     from kvnode.client.points import main_part
 
     out = console.output()

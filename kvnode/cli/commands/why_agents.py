@@ -13,9 +13,9 @@ import anyio
 from kvnode.client import KvError, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError
-from kvnode.data.questions import ANSWER, ANYBODY, ASK, CAUSE
-from kvnode.data.sources import STATUS, agent_path, state_of
 from kvnode.data.text.times import rfc3339
+from kvnode.model.questions import ANSWER, ANYBODY, ASK, CAUSE
+from kvnode.model.sources import STATUS, agent_path, state_of
 
 if TYPE_CHECKING:
     from kvnode.client import Client

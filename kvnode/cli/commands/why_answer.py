@@ -6,8 +6,8 @@ from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING
 
 from kvnode.cli.render import short_value
-from kvnode.data.holds import DEVICE
-from kvnode.data.outcomes import Outcome, unmarked
+from kvnode.model.holds import DEVICE
+from kvnode.model.outcomes import Outcome, unmarked
 
 from .why_cause import Cause, decider
 

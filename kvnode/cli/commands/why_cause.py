@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.commands.hold import time_left
 from kvnode.cli.render import short_value
 from kvnode.core.path import Path, PathError, Pattern
-from kvnode.data.holds import DEVICE
-from kvnode.data.outcomes import unmarked
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
+from kvnode.model.holds import DEVICE
+from kvnode.model.outcomes import unmarked
 
 if TYPE_CHECKING:
     from kvnode.client import Client, Reading, Result, Verdict
@@ -123,7 +123,7 @@ async def cause_of(client: Client, path: Path, author: str) -> Cause:
 async def _result_at(client: Client, command: Reading) -> Result | None:
     """The outcome of a value that is itself a command, at a path that some agent takes commands from."""
     from kvnode.client import Refused
-    from kvnode.data.outcomes import COMMANDS, Last
+    from kvnode.model.outcomes import COMMANDS, Last
 
     with suppress(Refused, PathError):
         pattern = Pattern(f"@.commands.+.+.{Pattern.exact(command.path).text}")

@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final
 
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint, EntryPoints

@@ -28,7 +28,7 @@ from typing import Any, Final, Literal, TextIO
 from kvnode.data.text.plural import counted
 from kvnode.data.text.times import rfc3339
 
-from ._journal import is_journal_stream, with_priority
+from .journal import is_journal_stream, with_priority
 from .line_writer import LineWriter, writer_to
 from .redact import REDACTED, is_secret_name
 

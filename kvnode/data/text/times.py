@@ -77,13 +77,14 @@ def age(time: datetime, now: datetime) -> str:
     """Format an age for display."""
     seconds = (now - time).total_seconds()
     if seconds < 0:
-        return f"in {_span(-seconds)}" if seconds < -1 else "now"
+        return f"in {short_duration(-seconds)}" if seconds < -1 else "now"
     if seconds >= _DAY_S * _DAYS_SHOWN:
         return time.astimezone(UTC).date().isoformat()
-    return f"{_span(seconds)} ago" if seconds >= 1 else "now"
+    return f"{short_duration(seconds)} ago" if seconds >= 1 else "now"
 
 
-def _span(seconds: float) -> str:
+def short_duration(seconds: float) -> str:
+    """Format a duration for display, in its largest unit."""
     for unit, size in (("d", _DAY_S), ("h", _HOUR_S), ("min", _MINUTE_S)):
         if seconds >= size:
             return f"{int(seconds // size)} {unit}"

@@ -18,6 +18,7 @@ from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.callbacks import callback
 
 from .changes import ChangesStream
+from .filtered_context import FilteredContext
 from .follow import FollowStream
 from .gate import Gate
 from .outline import OutlineStream
@@ -228,6 +229,9 @@ class OpenStreams:
 
     def _watch(self, request: p.Watch) -> None:
         context = _context_of(request)
+        filtered = None
+        if self._gate.view is not None:
+            filtered = FilteredContext(is_strict=request.strict, named=request.context or ())
         watch = WatchStream(
             request.id,
             request.credits,
@@ -235,7 +239,7 @@ class OpenStreams:
             self._driver.replica,
             self._encoder_for(request),
             latest=request.latest,
-            filtered=self._gate.view is not None,
+            filtered=filtered,
         )
         self._open(watch)
         self._shared.watches.add(watch)
@@ -285,20 +289,24 @@ class OpenStreams:
             stream.begin(p.FULL)
             return
 
+        wanted = Known() if context is None else obtainable(context, replica)
+        is_returning = self._driver.is_starting or not replica.settle.has_caught_up
+        needs_comparison = is_returning and isinstance(request, p.Watch)
+
+        def is_ready() -> bool:
+            if needs_comparison and not replica.is_reconciled():
+                return False
+            return replica.is_current and wanted <= replica.known
+
         async def begin_later() -> None:
             wait_s = min(max(request.wait_ms, 0), self._limits.wait_ms) / 1000
-            if context is not None and is_lost(obtainable(context, replica), replica):
+            if is_lost(wanted, replica):
                 wait_s = 0
-            deadline = anyio.current_time() + wait_s
-            is_returning = self._driver.is_starting or not replica.settle.has_caught_up
-            knows = context is None or await self._driver.wait_known(obtainable(context, replica), wait_s)
-            current = await self._driver.wait_current(max(deadline - anyio.current_time(), 0))
-            if knows and current and is_returning and isinstance(request, p.Watch):
-                current = await self._driver.wait_compared(max(deadline - anyio.current_time(), 0))
+            has_caught_up = await self._driver.wait_until(is_ready, wait_s)
             if self._streams.get(request.id) is not stream:
                 return
-            if not (knows and current):
-                stream.begin(p.RESET, reason=behind(knows, wait_s))
+            if not has_caught_up:
+                stream.begin(p.RESET, reason=behind(wanted <= replica.known, wait_s))
             else:
                 stream.begin(p.DELTA if request.mirrored and self._gate.view is None else p.FULL, context)
             stream.wake()

@@ -26,6 +26,10 @@ class OutlineStream(TreeStream):
         self._count = 0
         """The values found so far below `_branch`."""
 
+    def _plain_rows(self) -> list[Any]:
+        """Take none, since each entry may belong to a branch."""
+        return []
+
     def _parts(self) -> Iterator[tuple[Any, int]]:
         for _ in range(TURN_KEYS // JUMP_KEYS):
             has_jumped = yield from self._until_jump()
@@ -47,7 +51,7 @@ class OutlineStream(TreeStream):
                 cursor.at = passed
             self._branch = branch
             if branch == key:
-                yield from self._encoder.live_parts([(key, siblings)])
+                yield from self._encoder.parts([(key, siblings)], live_only=True)
             elif is_filtered:
                 self._count += self._encoder.reads(siblings)
             else:

@@ -12,15 +12,16 @@ from typing import Any, Final, Protocol
 from kvnode.codec.client import cost_of, ranges_of, reading_print
 from kvnode.codec.client_messages import DELTA, Marker, Rows
 from kvnode.core.entry import Siblings
+from kvnode.core.path import path_key
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
-from kvnode.data.sources import STATUS
+from kvnode.security.rights import STATUS
 
 from .rows import RowEncoder
 from .streams import FRAME_BYTES, Emit, Stream
 
 Entry = tuple[bytes, Siblings]
-_STATUSES: Final = STATUS.key
+_STATUSES: Final = path_key(STATUS)
 """These can read differently without a new version; see :attr:`RowEncoder.absent`."""
 
 
@@ -100,9 +101,8 @@ def send_rows(
     """
     parts: list[Any] = []
     size = 0
-    part_of, most = encoder.part, stream.credits
-    for key, siblings in rows:
-        row, row_bytes = part_of(key, siblings)
+    most = stream.credits
+    for row, row_bytes in encoder.parts(rows):
         parts.append(row)
         size += row_bytes
         if size >= FRAME_BYTES or len(parts) >= most:

@@ -12,8 +12,8 @@ from kvnode.codec.client import choose_protocol, framed
 from kvnode.core.effects import Notify
 from kvnode.core.messages import Event
 from kvnode.data.text.plural import counted
-from kvnode.node.diagnosis.house import HouseView
-from kvnode.node.diagnosis.metrics import reasons_not_ready
+from kvnode.node.application import Application
+from kvnode.node.diagnosis.metrics import Metric, metrics_of, reasons_not_ready
 from kvnode.node.driver import Driver
 from kvnode.node.membership import OPERATOR, Caller, Membership
 from kvnode.transport.base import Connection
@@ -27,24 +27,31 @@ from .streams import event_row
 
 
 class ClientServer(Shared):
-    """Serves clients from `driver`."""
+    """Serves clients from `driver`, with the checks of `application`."""
 
     def __init__(
         self,
         driver: Driver,
+        application: Application,
         *,
         limits: ClientLimits | None = None,
         inspector: Inspector | None = None,
         membership: Membership | None = None,
     ) -> None:
         membership = membership or Membership(None, driver.replica.name, None)
-        super().__init__(driver, limits or ClientLimits(), inspector or Inspector(driver), membership)
+        super().__init__(
+            driver,
+            application,
+            limits=limits or ClientLimits(),
+            inspector=inspector or Inspector(driver),
+            membership=membership,
+        )
         self._sessions: Final[dict[ClientSession, None]] = {}
-        self.house: Final = HouseView(driver)
+        self._health: Final = application.health
         self.membership.on_change(lambda news: self._rights_changed())
         self._remove: Final = (
             driver.on_notify(self._notify),
-            driver.on_system_notify(self._update_devices),
+            driver.on_system_notify(self._update_policy),
             driver.on_deliver(self._deliver),
         )
 
@@ -82,10 +89,10 @@ class ClientServer(Shared):
         for session in list(self._sessions):
             session.rights_changed()
 
-    def _update_devices(self, changes: Sequence[Notify]) -> None:
-        if self.devices.update(changes):
+    def _update_policy(self, changes: Sequence[Notify]) -> None:
+        if self.access.update(changes):
             for session in list(self._sessions):
-                session.devices_changed()
+                session.policy_changed()
 
     def close(self) -> None:
         """Unsubscribe from the driver."""
@@ -103,11 +110,15 @@ class ClientServer(Shared):
         }
         plain = sorted({session.label for session in sessions if session.is_plain})
         status = self.driver.status() | {"clients": clients} | ({"plain_clients": plain} if plain else {})
-        if (health := self.house.health()) is not None:
-            status["health"] = health
+        status |= self._health.status()
         if self.memory is not None:
             status["memory_full"] = self.memory.refusal()
         return status | {"ready": not reasons_not_ready(status)}
+
+    async def metrics(self) -> list[Metric]:
+        """Return the metrics of the node and of its application."""
+        status = self.status()
+        return [*metrics_of(status), *await self._health.metrics(status, self.encoder.absent)]
 
     def stale(self, key: bytes) -> None:
         """Handle an entry that has gone stale without changing."""
@@ -123,13 +134,8 @@ class ClientServer(Shared):
     def _notify(self, changes: Sequence[Notify]) -> None:
         if self.memory is not None:
             self.memory.note_change()
-        watches = self.watches
-        if len(watches):
-            for change in changes:
-                key, siblings = change.key, change.siblings
-                for watch in watches.of(key, siblings):
-                    watch.notify(key, siblings)
-                    (watch.hold or watch.wake)()
+        if len(self.watches):
+            self.watches.notify(changes)
         if len(self.followers):
             self.followers.notify(changes)
 

@@ -29,7 +29,6 @@ from kvnode.transport.frame_reader import Frames
 
 from .calls import ClientCalls
 from .gate import Gate
-from .guests import with_rooms
 from .open_streams import OpenStreams
 from .outside_view import check_read
 from .shared import Shared
@@ -61,10 +60,10 @@ class ClientSession:
         self.label: Final = f"{hello.author or 'a program'} at {connection.peer.rpartition(':')[0]}"
         self._caller: Final = caller
         self._author: Final = hello.author
-        self._signed: Final = lru_cache(AUTHORS_KEPT)(partial(shared.membership.signed, caller))
-        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.devices)
+        self._signed: Final = lru_cache(AUTHORS_KEPT)(partial(shared.signed, caller))
+        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.access)
         self._encoder: Final = shared.encoder_for(self._gate)
-        self._trust: Final = TrustCalls(shared.membership, caller, shared.devices)
+        self._trust: Final = TrustCalls(shared.membership, caller, shared.access)
         self._shared: Final = shared
         self._driver: Final = shared.driver
         self._node_view: Final = shared.driver.replica.state.view
@@ -154,14 +153,14 @@ class ClientSession:
         if rights.operator != before.operator or rights.visit != before.visit:
             self._connection.close("the user's rights have changed")  # a session is set up for these when it begins
             return
-        self._gate.rights = with_rooms(rights, self._shared.devices)
+        self._gate.rights = self._shared.access.effective_rights(rights)
         if rights.rules != before.rules:
             self._streams.begin_anew()
 
-    def devices_changed(self) -> None:
-        """Restart a guest's streams, since a device may have entered or left their rooms."""
+    def policy_changed(self) -> None:
+        """Restart a visitor's streams, since the access policy may now allow other paths."""
         if self._gate.rights.visit is not None:
-            self._gate.rights = with_rooms(self._gate.rights, self._shared.devices)
+            self._gate.rights = self._shared.access.effective_rights(self._gate.rights)
             self._streams.begin_anew()
 
     # -- tasks -----------------------------------------------------------------------------------------------

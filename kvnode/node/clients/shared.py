@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from kvnode.core.effects import Change
+from kvnode.node.application import Application
 from kvnode.node.driver import Driver
-from kvnode.node.membership import Membership
+from kvnode.node.membership import Caller, Membership
 
 from .admin import Inspector
-from .device_index import DeviceIndex
 from .follow import Followers, Sender
 from .gate import Gate
 from .limits import ClientLimits
@@ -19,17 +17,25 @@ from .memory_limit import MemoryLimit
 from .recent_events import RecentEvents
 from .rows import RowEncoder
 from .scan_budget import ScanBudget
-from .status_excerpts import ExcerptEncoder
 from .streams import EventStream
-from .type_guard import TypeGuard
 from .watch import WatchIndex
 
 
 class Shared(ABC):
     """The part of the server that its sessions use."""
 
-    def __init__(self, driver: Driver, limits: ClientLimits, inspector: Inspector, membership: Membership) -> None:
+    def __init__(
+        self,
+        driver: Driver,
+        application: Application,
+        *,
+        limits: ClientLimits,
+        inspector: Inspector,
+        membership: Membership,
+    ) -> None:
         self.driver: Final = driver
+        self.access: Final = application.access
+        self.write_check: Final = application.writes
         self.limits: Final = limits
         self.inspector: Final = inspector
         self.membership: Final = membership
@@ -43,16 +49,17 @@ class Shared(ABC):
         self.recent: Final = RecentEvents()
         self.senders: Final[dict[int, Sender]] = {}
         """The local senders of undelivered events, by sequence number."""
-        self.types: Final = TypeGuard(driver.replica.state)
-        self.devices: Final = DeviceIndex(driver.replica.tree)
-        self.fenced: frozenset[str] = frozenset()
-        """The agents that are active on another host."""
-        self.keeps_back: Callable[[Sequence[Change], int], bool] = lambda changes, mono: False
-        """Gets each batch with its time of arrival. Returns True if it has taken it, because this host has hung."""
 
     def encoder_for(self, gate: Gate) -> RowEncoder:
         """Return the encoder of the rows that the user of `gate` gets."""
-        return self.encoder if gate.rights.operator else ExcerptEncoder(self.driver, self.encoder, gate)
+        return self.encoder if gate.rights.operator else self.access.encoder_for(lambda: gate.rights, self.encoder)
+
+    def signed(self, caller: Caller, author: str) -> str:
+        """Return the author to record for a caller that claims to be `author`."""
+        identity = self.membership.identity
+        if identity is None or caller.user is None or caller.node:
+            return author
+        return self.access.signed(author, caller.user, self.membership.rights(caller), identity.trust)
 
     @abstractmethod
     def status(self) -> dict[str, Any]:

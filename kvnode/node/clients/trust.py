@@ -11,7 +11,7 @@ import anyio
 from kvnode.codec import greeting as g
 from kvnode.codec import trust_messages as t
 from kvnode.codec.client_messages import Message
-from kvnode.data._effects import INBOX
+from kvnode.node.application import AccessPolicy
 from kvnode.node.membership import Caller, Membership
 from kvnode.security.greeting import Knock, raw_statements, read_statements
 from kvnode.security.identity import set_of
@@ -20,9 +20,6 @@ from kvnode.security.rights import WRITE, Rights, rights_of
 from kvnode.security.statements import GRANT, LOGIN, NODE, USER, Statement, StatementError
 from kvnode.security.trustset import TrustSet
 
-from .device_guard import forbidden
-from .device_index import DeviceIndex
-from .guests import with_rooms
 from .validation import RequestError
 
 POLL_S: Final = 20.0
@@ -36,8 +33,8 @@ Answer = Callable[[Any], Awaitable[Any]]
 class TrustCalls:
     """Handlers for `caller`'s requests to `membership`. `answers` supplies the result for each request type."""
 
-    def __init__(self, membership: Membership, caller: Caller, devices: DeviceIndex) -> None:
-        self._devices: Final = devices
+    def __init__(self, membership: Membership, caller: Caller, policy: AccessPolicy) -> None:
+        self._policy: Final = policy
         self._membership: Final = membership
         self._caller: Final = caller
         self._knocks: Final[deque[tuple[int, Knock]]] = deque(maxlen=64)
@@ -119,16 +116,13 @@ class TrustCalls:
         identity = self._membership.identity
         if identity is None or _is_node(identity.trust, request.user):
             return [True] * len(request.paths)
-        rights = with_rooms(rights_of(identity.trust, request.user), self._devices)
+        rights = self._policy.effective_rights(rights_of(identity.trust, request.user))
         if request.write:
             return [self._may_write(rights, path) for path in request.paths]
         return [rights.reads_whole(path) for path in request.paths]
 
     def _may_write(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
-        if not rights.may(path, WRITE):
-            return False
-        is_guarded = rights.depends_on_devices and (path[:1] != ("@",) or path[:2] == INBOX)
-        return not is_guarded or forbidden(self._devices, rights, {path: None}) is None
+        return rights.may(path, WRITE) and self._policy.may_write(rights, path)
 
     async def _secure(self, request: t.Secure) -> Any:
         if not self._caller.is_local:

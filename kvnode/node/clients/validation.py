@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.client import WireError, known_of
@@ -16,6 +16,9 @@ from kvnode.node.acks import AckLevel, parse_ack
 from kvnode.node.errors import AckTimeout, NodeError, RefusedError, StoreUnavailable
 
 from .rows import Scope, View
+
+_new_path: Final = tuple.__new__
+"""Builds a Path from elements whose key has been checked, at half the cost of the constructor."""
 
 
 class RequestError(NodeError):
@@ -76,16 +79,11 @@ def failure(id: int, err: NodeError) -> p.Fail:
 
 def checked_path(elements: p.Elements) -> Path:
     """Validate a path from the wire. Raises RequestError."""
-    return _checked(elements)[0]
-
-
-def _checked(elements: p.Elements) -> tuple[Path, bytes]:
-    """Return a path and its key, at half the cost of the validating path constructor."""
     try:
-        key = checked_key(elements)
+        checked_key(elements)
     except PathError as err:
         raise RequestError("bad_path", str(err)) from None
-    return tuple.__new__(Path, elements), key
+    return _new_path(Path, elements)
 
 
 def checked_scope(request: p.Tree | p.Watch | p.Events, view: View | None = None) -> Scope:
@@ -139,14 +137,20 @@ def checked_changes(
     Raises RequestError.
     """
     changes: list[Change] = []
-    for op in ops:
-        value = op.value
-        if value is not None:
-            check_value(value)
-        expect = None if op.expect is None else frozenset([Dot(*dot) for dot in op.expect])
-        path, key = _checked(op.path)
-        is_lazy = lazy and value is not None
-        changes.append(
-            Change(path, value, author, expect, op.expiry, principal, op.ttl_ms, op.if_changed, key, is_lazy)
-        )
+    try:
+        for op in ops:
+            value = op.value
+            if value is not None:
+                unpack(value)
+            expect = None if op.expect is None else frozenset([Dot(*dot) for dot in op.expect])
+            key = checked_key(op.path)
+            path = _new_path(Path, op.path)
+            is_lazy = lazy and value is not None
+            changes.append(
+                Change(path, value, author, expect, op.expiry, principal, op.ttl_ms, op.if_changed, key, is_lazy)
+            )
+    except ValueCodecError as err:
+        raise RequestError("bad_value", str(err)) from None
+    except PathError as err:
+        raise RequestError("bad_path", str(err)) from None
     return changes

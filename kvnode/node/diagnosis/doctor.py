@@ -17,7 +17,8 @@ import anyio.to_thread
 from kvnode.data.clock import system_time_source
 from kvnode.data.schemas import read_schema
 from kvnode.data.system.redact import Redactor, is_secret_name, secret_keys
-from kvnode.data.system.versions import installed_version, is_compiled, version_on_disk
+from kvnode.data.system.versions import installed_version, is_compiled
+from kvnode.node.application import HealthContributor
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.driver import Driver, system_wall_ms
@@ -40,7 +41,7 @@ class Doctor:
     """Examines a running node.
 
     `address` is its actual listening address. `status` returns its status including clients, `compare_clocks` queries
-    the peers' clocks, and `log` returns its most recent log lines.
+    the peers' clocks, and `log` returns its most recent log lines. `health` adds the application's findings.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class Doctor:
         driver: Driver,
         address: Address,
         *,
+        health: HealthContributor,
         status: Callable[[], dict[str, Any]],
         compare_clocks: Callable[[], Any],
         log: Callable[[], list[str]] = list,
@@ -56,6 +58,7 @@ class Doctor:
         self._config: Final = config
         self._driver: Final = driver
         self._address: Final = address
+        self._health: Final = health
         self._status: Final = status
         self._compare_clocks: Final = compare_clocks
         self._log: Final = log
@@ -71,8 +74,7 @@ class Doctor:
         if self._config.data_dir is not None and not self._driver.store.hangs:
             found += findings.of_disk(await anyio.to_thread.run_sync(facts.disk_facts, self._config.data_dir))
         found += findings.of_versions(status["software"], _versions(status))
-        found += findings.of_witnesses(status)
-        found += findings.of_installation(status, version_on_disk())
+        found += self._health.findings(status)
         found += findings.of_deletes(deletes, status["tombstones"])
         cleaner = cleaner_of(self._config)
         answer: dict[str, Any] = {"findings": cleaner.data([asdict(finding) for finding in found])}

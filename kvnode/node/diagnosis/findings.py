@@ -11,8 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Literal, NamedTuple
 
 from kvnode.core.handshake import ITSELF
-from kvnode.data._catching_up import catching_up
-from kvnode.data._health import HostHealth
+from kvnode.data.catching_up import catching_up
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.system.time_source import TimeSource
 from kvnode.data.text.plural import counted
@@ -136,14 +135,6 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
         yield Finding("error", "programs", problem, "see the messages of kv up, or journalctl -u 'kv*'")
 
 
-def of_witnesses(status: Mapping[str, Any]) -> Iterator[Finding]:
-    """Warn of each host that could take over, but cannot tell a dead lead from its own pulled cable."""
-    way = "give it a default route, or let the router answer ping or TCP port 9"
-    for name, host in status.get("hosts", {}).items():
-        if host["role"] in ("lead", "standby") and not host["witnesses"]:
-            yield Finding("warning", "failover", f"{name} has no witness, so it takes 30 s to take over", way)
-
-
 def _of_view(status: Mapping[str, Any]) -> Iterator[Finding]:
     name = status["node"]
     if name in status["members"]:
@@ -259,17 +250,6 @@ def of_versions(own: str | None, peers: Mapping[str, str | None]) -> Iterator[Fi
         yield Finding(
             "warning", "versions", what, "normal during an upgrade; otherwise bring all nodes to the same version"
         )
-
-
-def of_installation(status: Mapping[str, Any], installed: str) -> Iterator[Finding]:
-    """Check that the node and the other programs of its host run the release that is `installed` there."""
-    health = HostHealth.from_value(status.get("health"))
-    running = {name: one.version for name, one in health.programs.items()} if health else {}
-    running["node"] = status["software"]
-    way = "restart kv up, or repeat kv up --install; without a house, run kv cluster upgrade"
-    for version in sorted(set(running.values()) - {installed, "", None}):
-        names = ", ".join(name for name, own in running.items() if own == version)
-        yield Finding("warning", "upgrade", f"{installed} is installed, but {version} still runs in: {names}", way)
 
 
 def of_deletes(reasons: Counter[str], tombstones: int) -> Iterator[Finding]:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import anyio
 import anyio.to_thread
 
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 from kvnode.node.errors import StartError
 from kvnode.node.peers.discovery import own_addresses
 from kvnode.transport.address import Address, parse_address

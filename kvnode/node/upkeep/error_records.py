@@ -18,9 +18,7 @@ from kvnode.core.effects import Change, Notify, Now, Report
 from kvnode.core.path import Path, key_range_end
 from kvnode.core.policy import read
 from kvnode.core.replica import Replica
-from kvnode.data._lead import BAD_LINK
 from kvnode.data.errors import ErrorBook, Severity
-from kvnode.data.hosts import CATCHING_UP, HOST_DOWN
 from kvnode.node import acks
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError, Stopping
@@ -37,9 +35,6 @@ SHOWN: Final[Mapping[str, Severity]] = {
     STORE_DOUBT: Severity.WARNING,
     CLOCK: Severity.WARNING,
     LOW_MEMORY: Severity.WARNING,
-    HOST_DOWN: Severity.ERROR,
-    CATCHING_UP: Severity.WARNING,
-    BAD_LINK: Severity.WARNING,
 }
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0
@@ -49,12 +44,13 @@ _log: Final = logging.getLogger(__name__)
 
 
 class Troubles:
-    """Maintains the error records of `driver`'s node.
+    """Maintains the error records of `driver`'s node. The application adds `more_kinds` to :data:`SHOWN`.
 
     Create it before the driver runs, because it adopts the records of an earlier process.
     """
 
-    def __init__(self, driver: Driver, clock: Callable[[], Now]) -> None:
+    def __init__(self, driver: Driver, clock: Callable[[], Now], more_kinds: Mapping[str, Severity]) -> None:
+        self._shown: Final = {**SHOWN, **more_kinds}
         self._driver: Final = driver
         self._clock: Final = clock
         self.book: Final = ErrorBook(Path(("node", driver.replica.name)))
@@ -107,7 +103,7 @@ class Troubles:
                 self.book.works(record.path, self._now())
 
     def _take(self, report: Report, news: bool) -> None:
-        severity = SHOWN.get(report.kind)
+        severity = self._shown.get(report.kind)
         if severity is None:
             return
         path = Path((report.kind,))

@@ -141,7 +141,7 @@ async def _until(condition: Callable[[], bool]) -> None:
 
 
 async def _version_on_disk() -> str:
-    code = "import kvnode.node.service, importlib.metadata as m; print(m.version('kvnode'))"
+    code = "import kvnode.building.service, importlib.metadata as m; print(m.version('kvnode'))"
     return await _trial([sys.executable, "-P", "-c", code])
 
 

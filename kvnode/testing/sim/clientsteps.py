@@ -118,6 +118,11 @@ def _batch(world: World, label: str, level: str, *paths: str) -> None:
     propose(world, label, changes, level)
 
 
+def _fill(world: World, label: str, level: str, *paths: str) -> None:
+    """Write new values to several paths atomically."""
+    propose(world, label, [Change(Path.parse(path), _value(world), "batch") for path in paths], level)
+
+
 def _expire(world: World, label: str, path: str, level: str, ttl_ms: int) -> None:
     """Write a value that expires after `ttl_ms`."""
     process = world.process(label)
@@ -186,6 +191,7 @@ STEPS: Final[dict[str, Callable[..., None]]] = {
     "write": _write,
     "delete": _delete,
     "batch": _batch,
+    "fill": _fill,
     "expire": _expire,
     "cas": _cas,
     "event": _event,

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Final
 
+from kvnode.core.series import SHORTEST
 from kvnode.core.view import SYSTEM_PATTERNS
 
 from .draw import Draw
@@ -27,7 +28,7 @@ class Config:
 
     If `nodes` is None, clusters usually have 2 to 6 nodes, and rarely up to 30. `only` restricts the kinds of faults.
     `partial` is the percentage chance that a node after the first two is a partial replica, and `lazy` that a
-    node also makes a series of lazy writes.
+    node also makes a series of lazy writes. `fills` is the chance that a plan has large batches.
     """
 
     nodes: Span | None = None
@@ -38,6 +39,7 @@ class Config:
     only: frozenset[str] | None = None
     partial: int = 8
     lazy: int = 25
+    fills: int = 35
 
 
 def generate(seed: int, config: Config | None = None) -> Plan:
@@ -57,6 +59,7 @@ def generate(seed: int, config: Config | None = None) -> Plan:
     for kind in kinds:
         steps += FAULTS[kind](draw)
     steps += _readings(replace(draw, rng=Random(f"kvnode readings {seed}")), config)
+    steps += _fills(replace(draw, rng=Random(f"kvnode fills {seed}")), config)
     order = sorted(range(len(steps)), key=lambda i: (steps[i].at, i))
     limits = rng.choice(("tiny", "tiny", "small", "default"))
     return Plan(seed, hosts, edges, tuple(steps[i] for i in order), limits, config.codec, kinds)
@@ -183,6 +186,27 @@ def _readings(draw: Draw, config: Config) -> list[SimStep]:
             steps.append(SimStep(at + 100, "crash", (name, 50)))
             steps.append(SimStep(at + 151, kind, (name, steps[-2].args[1], level)))
             at += 200
+    return steps
+
+
+def _fills(draw: Draw, config: Config) -> list[SimStep]:
+    """Return the large batches of some plans, which travel as series. Some of their values are deleted again."""
+    rng = draw.rng
+    steps: list[SimStep] = []
+    if rng.random() >= config.fills / 100:
+        return steps
+    paths = [f"{'pq'[number // 12]}.f{number}" for number in range(24)]
+    usual_writer = draw.name()
+    for _ in range(rng.randint(3, 8)):
+        writer = usual_writer if rng.random() < 0.8 else draw.name()
+        at = draw.at()
+        first = rng.randrange(len(paths) - SHORTEST)
+        batch = paths[first : first + rng.randint(SHORTEST, 12)]
+        if rng.random() < 0.2:
+            batch.append(draw.path())
+        steps.append(SimStep(at, "fill", (writer, rng.choice((*_LEVELS, "lazy")), *batch)))
+        if rng.random() < 0.5:
+            steps.append(SimStep(at + rng.choice((1, 40, 900)), "delete", (draw.name(), rng.choice(batch), "disk")))
     return steps
 
 

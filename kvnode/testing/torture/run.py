@@ -15,7 +15,7 @@ from typing import Any, Final
 import anyio
 from anyio.to_thread import run_sync
 
-from kvnode.data._counters import node_of_run
+from kvnode.data.counters import node_of_run
 from kvnode.testing.console import Say
 
 from .checker import Violation, check, different_words

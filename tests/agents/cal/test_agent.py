@@ -221,9 +221,11 @@ async def test_a_start_with_an_old_clock_waits_and_a_lasting_step_is_followed(tr
     step_s = -86_400
     async with running_by(Clock(lambda: wall().timestamp() + step_s), tree):
         assert "behind" in tree.error("cal.house.family.clock")
+        assert [row["quality"] for row in tree.at("@.status.agent.cal.house")["down"]] == ["unknown"]
         for step_s, seconds, mode in ((0, 100, "manual"), (86_400, 3_500, "manual"), (86_400, 200, "auto")):
             await anyio.sleep(seconds)
             assert tree.at("mode") == mode, step_s
+            assert tree.at("@.status.agent.cal.house")["down"] == []
 
 
 async def test_a_series_beyond_the_limit_does_not_displace_other_events(tree, monkeypatch):

@@ -42,6 +42,9 @@ class Gx(ExitStack):
     def update(self, device, values):
         self._portal.call(self.drivers[device].update, values)
 
+    def lose_device(self, device):
+        self._portal.call(self.drivers[device].lose_device)
+
     def start_broker(self, folder, port, settings=""):
         self.enter_context(mosquitto(folder, port, settings))
         self._enter(bridge(self.bus, port))

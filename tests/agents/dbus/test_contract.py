@@ -45,8 +45,7 @@ class DbusBench(AgentBench):
         self.restore_bus()
 
     def fall_silent(self):
-        """A driver invalidates the items of a device that no longer answers."""
-        self.gx.update("battery", {"/Soc": None})
+        self.gx.lose_device("battery")
 
     def override(self, command):
         self.gx.update("vebus", {SETPOINT: command})

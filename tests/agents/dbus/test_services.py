@@ -81,6 +81,17 @@ async def test_systemd(node):
 
 
 @pytest.mark.needs("deb:python3-dbusmock")
+async def test_the_state_of_a_property_follows_another_program(node, monkeypatch):
+    monkeypatch.setattr("kvagents.dbus.members.READ_BACK_S", 0.1)
+    wwan = {"property": "WwanEnabled", "src": "wwan.set", "state": "wwan"}
+    entries = {"": {"bus": "system", "service": NM}, "wwan": wwan}
+    async with mocked("networkmanager", NM) as mock, live_agent(Dbus(), node, entries, {"allow": NM}) as agent:
+        for is_on in (True, False):
+            await mock("UpdateProperties", "sa{sv}", NM, {"WwanEnabled": is_on})
+            await agent.until("wwan", is_on)
+
+
+@pytest.mark.needs("deb:python3-dbusmock")
 async def test_network_manager(node):
     entries = {
         "": {"bus": "system", "service": NM, "dest": "net"},

@@ -65,6 +65,32 @@ async def test_items_follow_the_devices(gx, bus):
         await eventually(lambda: "tank/20/Level" not in venus.items)
 
 
+async def test_a_driver_that_has_lost_its_device_has_no_readings(gx, bus):
+    async with open_venus(Address.parse(bus)) as venus:
+        seen = []
+        with venus.listening(lambda _, value: seen.append(value), "tank/20/Level"):
+            async with tank(gx, {"/Connected": 0, "/ProductName": "Tank", "/Level": 40}) as driver:
+                await eventually(lambda: seen and venus.items.get("tank/20/ProductName") == "Tank")
+                driver.update({"/Level": 41})
+                driver.update({"/Connected": 1})
+                await eventually(lambda: seen[-1] == 41)
+                driver.update({"/Connected": 0})
+                await eventually(lambda: seen[-1] is None)
+                seen.clear()
+            await eventually(lambda: "tank/20/Level" not in venus.items)
+        assert set(seen) == {None}
+
+
+async def test_the_state_of_an_output_follows_another_master(node, gx):
+    entries = {"": {"bus": gx.bus}, "mode": {"item": "vebus/276/Mode", "src": "three.set", "state": "three.mode"}}
+    async with live_agent(Dbus(), node, entries, name="state") as agent:
+        await agent.until("three.mode", 3)
+        gx.update("vebus", {"/Mode": 1})
+        await agent.until("three.mode", 1)
+        gx.lose_device("vebus")
+        await agent.until("@.status.agent.dbus.state", lambda status: status["down"])
+
+
 async def test_writes_use_the_type_of_the_item_and_refusals_are_errors(gx, bus, monkeypatch):
     async with open_venus(Address.parse(bus)) as venus:
         for _ in range(2):  # the second write changes nothing, so no signal confirms it

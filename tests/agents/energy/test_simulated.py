@@ -5,7 +5,7 @@ import pytest
 
 from kvagents.energy.ems.agent import Ems
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.energy.world import open_world
 
 SITE = {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import math
 import socket
 import struct
 import threading
@@ -93,6 +94,8 @@ class FakeBoard:
     def __init__(self, name: str = "porch", key: str | None = None, *, mac: str = "", more: Sequence[Any] = ()) -> None:
         self.name, self.key, self.port, self.level = name, key, free_port(), 1
         self.mac = mac
+        self.is_booting = False
+        """If set, the next client first hears that there is no state yet, and then a failed measurement."""
         self.more = more
         self.requests: list[Any] = []
         self._lock = threading.RLock()
@@ -162,6 +165,10 @@ class FakeBoard:
                 yield pb.ListEntitiesDoneResponse()
             case pb.SubscribeStatesRequest():
                 self._subscribers.append(client)
+                if self.is_booting:
+                    self.is_booting = False
+                    yield pb.NumberStateResponse(key=7, state=-1, missing_state=True)
+                    yield pb.NumberStateResponse(key=7, state=math.nan)
                 yield pb.NumberStateResponse(key=7, state=self.level)
                 yield pb.GetTimeRequest()
             case pb.NumberCommandRequest():

@@ -37,6 +37,7 @@ class EsphomeBench(AgentBench):
         """A number that is not restored starts at its initial value."""
         self._board.stop()
         self._board.level = 0
+        self._board.is_booting = True
         self._board.start()
 
     def fall_silent(self) -> None:

@@ -18,7 +18,7 @@ from kvagents.framework import Config, Failed
 from kvagents.framework.running.survey import planned
 from kvagents.framework.toolbox.adoption import offers_for
 from kvnode.core.path import Path
-from kvnode.data.sources import PartOf
+from kvnode.model.sources import PartOf
 
 P = Path.parse
 ROOT = P("agent.esphome.house")

@@ -296,3 +296,45 @@ async def test_a_lost_edge_is_made_up_for(chip: SimulatedChip):
         chip.is_silent = False
         await anyio.sleep(5)
         assert kv.at("open") is True
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        {"mode": "count", "dest": "is"},
+        {"mode": "button", "dest": "is"},
+        {"mode": "oneshot", "src": "set", "state": "is"},
+        {"mode": "pwm", "src": "set", "state": "is"},
+    ],
+    ids=lambda line: line["mode"],
+)
+async def test_a_line_is_lost_for_as_long_as_its_expander_is_silent(chip: SimulatedChip, line: dict[str, Any]):
+    kv = tree(line=METER, **line)
+
+    def is_lost() -> bool:
+        return [row["quality"] for row in kv.at("@.status.agent.gpio.t")["down"]] == ["lost"]
+
+    async with running(kv):
+        await anyio.sleep(10)
+        assert not is_lost()
+        chip.is_silent = True
+        await anyio.sleep(6)
+        for _ in range(80):
+            assert is_lost()
+            await anyio.sleep(0.5)
+        chip.is_silent = False
+        await anyio.sleep(70)
+        assert not is_lost()
+
+
+async def test_a_timed_output_that_another_program_has_set_is_put_back(chip: SimulatedChip):
+    kv = tree(line=RELAY, mode="oneshot", t_on=60, src="set", state="is")
+    async with running(kv):
+        chip.override(RELAY, True)
+        await anyio.sleep(6)
+        assert (chip.level(RELAY), kv.at("is")) == (False, False)
+        kv.put("set", True)
+        await anyio.sleep(1)
+        chip.override(RELAY, False)
+        await anyio.sleep(6)
+        assert (chip.level(RELAY), kv.at("is")) == (True, True)

@@ -7,8 +7,8 @@ from typing import Any
 from kvagents.hass.devices import HassDevice, devices_of
 from kvagents.hass.values import read_values
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import About
-from kvnode.data.sources import Source
+from kvnode.model.about import About
+from kvnode.model.sources import Source
 
 P = Path.parse
 

@@ -24,8 +24,9 @@ from kvagents.hass.values import read_values
 from kvagents.rules.home_assistant.entities import TreeFacts
 from kvnode.client import Client, Outcome, Put, Quality, connect
 from kvnode.core.path import Path, Pattern
-from kvnode.data.holds import SafetyHold
-from kvnode.data.sources import STATUS, Source
+from kvnode.model.holds import SafetyHold
+from kvnode.model.sources import STATUS, Source
+from kvnode.model.trial import TRIAL, HandOver
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.hass.house import P
@@ -344,3 +345,21 @@ async def test_a_held_member_of_a_group_is_left_out(node: NodeProcess, tmp_path:
         await kv.set("group.upstairs.set", True)
         await eventually(lambda: any(service == "light.turn_on" for service, _ in api.calls))
         assert {data["entity_id"] for service, data in api.calls if service == "light.turn_on"} == {"light.hall"}
+
+
+@pytest.mark.anyio
+@pytest.mark.integration
+async def test_a_replaced_automation_is_kept_off_also_after_the_trial(node: NodeProcess, tmp_path: FilePath):
+    api = FakeApi()
+    api.add("automation.hall", "on")
+    api.add("automation.stairs", "on")
+    rule, errors = P("agent.rules.house.hall"), P("@.errors.hass.kept.adopted.services.automations") / "automation.hall"
+    async with following(api, node, "kept", tmp_path, TOKEN) as kv:
+        await kv.set(TRIAL / rule, HandOver(rule, (), "automation.hall").value())
+        await api.until_called("automation.turn_off")
+        await api.change("automation.hall", "off")
+        await api.change("automation.hall", "on")
+        await until(kv, errors, lambda error: "its rule acts too" in str(error))
+        assert {data["entity_id"] for _, data in api.calls} == {"automation.hall"}
+        await kv.delete(TRIAL / rule)
+        await until(kv, errors, lambda error: error is None or "resolved" in error)

@@ -62,7 +62,7 @@ class AdoptedBench(AgentBench):
 
     def truth(self):
         state = self._api.states[ENTITY]["s"]
-        return None if state == "unavailable" else float(state)
+        return None if state in ("unavailable", "unknown") else float(state)
 
     obeyed = truth
 
@@ -75,7 +75,9 @@ class AdoptedBench(AgentBench):
         return self._level
 
     def power_on(self):
+        """An entity returns without a state, until its device has answered."""
         self.fall_silent()
+        self.override("unknown")
         self.override(0)
 
     def fall_silent(self):

@@ -16,7 +16,7 @@ from kvagents.framework.testing.contract import QUICK, until
 from kvagents.framework.toolbox.topics import message_path
 from kvagents.hass.agent import Hass
 from kvnode.client import Client, Refused, connect
-from kvnode.data.sources import STATUS, source_of
+from kvnode.model.sources import STATUS, Computed, source_of
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.house import P, source
 
@@ -108,6 +108,19 @@ async def test_the_agents_fare_as_their_topics_say(node: NodeProcess):
         await kv.delete(source_of(P("three.lamp")))
         await kv.delete(STATUS / ("gpio", "three"))
         await until(kv, place, lambda payload: payload is None)
+
+
+async def test_a_computed_value_is_available_with_its_rules(node: NodeProcess):
+    if not node.is_running:
+        node.start()
+    async with running(node, "sums") as kv:
+        await kv.set(source_of(P("sums.a.spare")), Computed("rules/sums", P("agent.rules.sums.x.spare")).value())
+        await kv.set("@.about.sums.a.spare", {"kind": "power"})
+        place = P("mqtt.kvnode.rules.sums")
+        await until(kv, place, lambda payload: payload == "offline")
+        await until(kv, topic("sums", "sums_a"), lambda text: "kvnode/rules/sums" in (text or ""))
+        await kv.set(STATUS / ("rules", "sums"), status("running"))
+        await until(kv, place, lambda payload: payload == "online")
 
 
 async def test_home_assistant_is_told_what_it_missed(node: NodeProcess):

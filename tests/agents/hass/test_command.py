@@ -9,8 +9,8 @@ import pytest
 from kvagents.hass.moving import moved
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
-from kvnode.data.sources import source_of
+from kvnode.model.about import ABOUT
+from kvnode.model.sources import source_of
 from tests.agents.hass.house import P, source
 from tests.cli.fake import FakeClient, reading
 

@@ -11,8 +11,8 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from kvagents.hass.messages import DEVICE, messages_of
-from kvnode.data.kinds import kinds
-from kvnode.data.sources import PartOf, Source
+from kvnode.model.kinds import kinds
+from kvnode.model.sources import PartOf, Source
 from tests.agents.hass.house import P, entities, show, source
 
 SCHEMA = json.loads((File(__file__).parent / "discovery.schema.json").read_text(encoding="utf-8"))

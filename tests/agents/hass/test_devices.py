@@ -16,7 +16,7 @@ from kvagents.hass.values import read_values
 from kvagents.mqtt.tree.paths import topic_of
 from kvnode.core.limits import Limits
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import About
+from kvnode.model.about import About
 from tests.agents.hass.house import P, entities, show, source
 
 TEMP = source("temperature", stale_after=660)

@@ -8,7 +8,7 @@ from kvagents.framework import Failed
 from kvagents.homekit.tile import Tile
 from kvagents.homekit.writes import ANSWER_S, NO_RESPONSE, write
 from kvnode.client import Quality
-from kvnode.data.outcomes import Outcome, Result
+from kvnode.model.outcomes import Outcome, Result
 from tests.agents.homekit.test_accessories import DRIVER, LINK, out, show, things
 
 ON = 0x43025

@@ -7,6 +7,15 @@ from kvagents.http.agent import Http
 from kvnode.core.path import Path
 from tests.support.agents import AgentBench, AgentContract
 
+BOOTING = (
+    None,
+    Response(b"<h1>502 Bad Gateway</h1>", 502),
+    Response(b"<html>Please wait</html>"),
+    Response(b'{"power": 9', headers={"Content-Length": "15"}),
+    Response({"power": None}),
+)
+"""The replies of a device while it starts, the fourth of them cut off."""
+
 
 class HttpBench(AgentBench):
     bad_key = "url"
@@ -15,6 +24,7 @@ class HttpBench(AgentBench):
         self._power = 0
         self._is_up = True
         self._is_silent = False
+        self._booting = []
         server = stack.enter_context(LocalServer(self._answer))
         self.kind, self.reading, self.options = Http(), Path(("home", self.name)), {"allow": server.host}
         self.good = {"url": server.url, "field": "power", "interval": 0.1, "dest": str(self.reading)}
@@ -24,6 +34,8 @@ class HttpBench(AgentBench):
         """A gateway goes on answering when the device behind it is gone."""
         if not self._is_up:
             return None
+        if self._booting:
+            return self._booting.pop(0)
         return Response({"power": None if self._is_silent else self._power})
 
     def truth(self):
@@ -31,6 +43,7 @@ class HttpBench(AgentBench):
 
     def power_on(self):
         self.change()
+        self._booting = list(BOOTING)
         self._is_silent = False
 
     def fall_silent(self):

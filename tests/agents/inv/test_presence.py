@@ -17,8 +17,8 @@ from kvagents.inv.presence.phones import Look, Neighbour
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.points import Points
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.points import Points
 from tests.support.virtual_node import VirtualNode, anyio_backend, running, wall
 
 __all__ = ["anyio_backend"]

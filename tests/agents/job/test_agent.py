@@ -18,7 +18,7 @@ from kvagents.job import runner
 from kvagents.job.agent import Job
 from kvagents.job.record import Record, RunEnd
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from xknx.dpt.dpt import DPTBase, DPTNumeric
 
 from kvagents.knx.datapoints import Datapoint, address_number, address_text, kind_of, type_number
-from kvnode.data.kinds import kinds
+from kvnode.model.kinds import kinds
 
 NUMERIC = [
     found

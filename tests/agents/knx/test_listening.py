@@ -9,7 +9,7 @@ import pytest
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse
 
 from kvnode.core.path import Path
-from kvnode.data.holds import SafetyHold
+from kvnode.model.holds import SafetyHold
 from tests.agents.knx.test_points import Wire, running, wire, write
 from tests.agents.knx.test_special_points import DOWN, STOP, UP, commands
 from tests.support.virtual_node import VirtualNode, anyio_backend

@@ -13,7 +13,7 @@ from xknx.telegram import Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse
 
 from kvnode.core.path import Path
-from kvnode.data.points import Points
+from kvnode.model.points import Points
 from tests.agents.knx import test_points
 from tests.agents.knx.test_points import ERROR, Wire, command, running, wire, write
 from tests.support.virtual_node import VirtualNode, anyio_backend, wall

@@ -5,7 +5,7 @@ from anyio.from_thread import start_blocking_portal
 from kvagents.framework.testing.contract import CONTRACT
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT
 from kvagents.meter.agent import Meter
-from kvagents.meter.simulated import dsmr_frame, serve
+from kvagents.meter.simulated import dsmr_frame, serve, with_noise
 from kvnode.core.path import Path
 from tests.support.agents import AgentBench, AgentContract
 
@@ -51,7 +51,7 @@ class MeterBench(AgentBench):
         self._task.cancel()
 
     def restore_bus(self):
-        self._task, self.port = self._portal.start_task(serve, "127.0.0.1", self.port, self._frame, 0.05)
+        self._task, self.port = self._portal.start_task(serve, "127.0.0.1", self.port, with_noise(self._frame), 0.05)
 
 
 class TestContract(AgentContract):

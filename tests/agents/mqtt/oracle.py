@@ -28,7 +28,7 @@ from kvagents.mqtt.fields import NOTHING
 from kvagents.mqtt.platforms import AnnouncedPart, Context
 from kvagents.mqtt.session.topics import fits
 from kvagents.mqtt.templates.renderer import Renderer
-from kvnode.data.device_classes import meaning_of
+from kvnode.model.device_classes import meaning_of
 from tests.agents.hass.proof.install import RELEASES
 from tests.agents.hass.proof.server import HomeAssistant
 from tests.agents.mqtt.announcements import ENTITIES, announcement, text_of

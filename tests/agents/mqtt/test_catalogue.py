@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from kvagents.mqtt.adoption.gateways import triggers
-from kvnode.data.device_model import find_devices
+from kvnode.model.device_model import find_devices
 from tests.support.adopted import adopted_entries, declarations, points_of
 from tests.support.zigbee2mqtt import NEEDS, RADIO
 

@@ -75,9 +75,11 @@ class DeviceBench(AgentBench):
         self._say("value", json.dumps({"n": command}))
 
     def power_on(self) -> None:
-        """Its will, its birth, and its first state."""
+        """Its will, its birth, a state before its sensor is ready, one that is cut off, and its first real one."""
         self.lose_bus()
         self.restore_bus()
+        self._say("value", json.dumps({"n": None}))
+        self._say("value", '{"n": 9')
         self.override(0)
 
     def fall_silent(self) -> None:

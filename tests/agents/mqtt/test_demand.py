@@ -8,7 +8,7 @@ import pytest
 from kvagents.mqtt.codec import Publish
 from kvagents.mqtt.io.serve import Options, Parts
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.mqtt.peer import Peer
 from tests.support.virtual_node import VirtualNode, anyio_backend
 

@@ -29,6 +29,7 @@ from kvagents.mqtt.tree.large import split
 from kvagents.mqtt.tree.paths import path_of
 from kvnode.client import ABSENT, Client, connect
 from kvnode.core.path import Path
+from kvnode.model.trial import TRIAL, HandOver
 from kvnode.testing.processes import NodeProcess
 from tests.agents.mqtt.test_adoption import HOME, ROOT, House, planned, renderer
 from tests.agents.mqtt.test_contract import error_is, until, value_is
@@ -267,3 +268,28 @@ async def test_units_gaps_and_withdrawal(node: NodeProcess, anyio_backend: str) 
             await until(lambda: error_is(kv, ERRORS / "window", None))
             assert await value_is(kv, "home.meter.energy", 502.7)
         assert await value_at(kv, Path.parse("mqtt.homeassistant.status")) is None
+
+
+@pytest.mark.integration
+@pytest.mark.anyio
+@pytest.mark.parametrize("anyio_backend", ["asyncio"])
+async def test_a_trial_asks_a_plug_but_sends_no_birth_message_before_a_hand_over(
+    node: NodeProcess, anyio_backend: str
+) -> None:
+    node = await anyio.to_thread.run_sync(emptied, node)
+    devices = said("0x2", "window", "open", "binary_sensor")
+    devices |= said("0x3", "plug", "on", "binary_sensor", refresh=[{"topic": "z/plug/get", "payload": "?"}])
+    async with connect(node.address) as kv:
+        await announce(kv, devices)
+        for path, entry in entries_for(devices).items():
+            await kv.set(path, entry)
+        await kv.set("home.window.open", False)
+        await kv.set("home.plug.on", False)
+        await kv.set(TRIAL, True)
+        async with kv.events("mqtt") as sent, running(node):
+            assert (await anext(sent)).path == ("mqtt", "z", "plug", "get")
+            await kv.send("mqtt.mark", "nothing was sent before this")
+            assert (await anext(sent)).path == ("mqtt", "mark")
+            await kv.set(TRIAL / "lamp", HandOver(Path.parse("home.lamp"), (Path.parse("home.lamp"),)).value())
+            assert (await anext(sent)).value == "online"
+        await kv.delete(TRIAL)

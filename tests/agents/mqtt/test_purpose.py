@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kvnode.core.path import Path
-from kvnode.data.device_model import Devices, find_devices
+from kvnode.model.device_model import Devices, find_devices
 from tests.support.adopted import announce, declarations, points_of
 
 P = Path.parse

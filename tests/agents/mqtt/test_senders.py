@@ -9,7 +9,7 @@ import pytest
 
 from kvagents.mqtt.adoption.devices import devices_in
 from kvagents.mqtt.adoption.senders import Senders, Signature
-from kvnode.security.agent_rights import agent_rules
+from kvnode.building.access.agent_rights import agent_rules
 from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 from tests.agents.mqtt.test_adoption import ROOT, SHELLY

@@ -46,10 +46,13 @@ class Garage:
     def __init__(self, house, kv, tasks, box, port):
         self.house, self.kv, self._tasks, self._box, self._port = house, kv, tasks, box, port
 
-    async def dial(self):
-        """Cut the box's connection, if it has one, and let it dial."""
+    def cut(self):
         if hasattr(self, "_line"):
             self._line.cancel()
+
+    async def dial(self):
+        """Cut the box's connection, if it has one, and let it dial."""
+        self.cut()
         self._line = anyio.CancelScope()
         self._tasks.start_soon(self._run, self._line)
         await anyio.sleep(3)
@@ -315,6 +318,34 @@ async def test_queued_readings_are_not_present_ones(house):
             await anyio.sleep(0.5)
             assert await garage.get("power") == 4000
         assert await garage.errors() == {}
+
+
+@pytest.mark.parametrize("habits", [(), ("ignores-triggers",)], ids=str)
+@in_a_house
+async def test_a_total_from_before_an_outage_is_not_fresh(house, habits):
+    box = Box(*habits)
+    async with garage_with(house, box) as garage:
+        await anyio.sleep(30)
+        garage.cut()
+        await anyio.sleep(60)
+        box.energy_wh = 20_000
+        box.state = "Finishing"
+        await garage.dial()
+        await anyio.sleep(30)
+        energy = await garage.kv.point("car.energy")
+        assert energy.verdict.is_fresh == (not habits)
+        assert habits or energy.reading.value == 20
+
+
+@in_a_house
+async def test_the_total_is_read_once_more_when_the_car_stops(house):
+    box = Box()
+    async with garage_with(house, box) as garage:
+        await anyio.sleep(30)
+        box.energy_wh = 20_000
+        box.state = "Finishing"
+        await anyio.sleep(30)
+        assert await garage.get("energy") == 20
 
 
 @in_a_house

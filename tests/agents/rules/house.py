@@ -12,7 +12,7 @@ from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
-from kvnode.data.sources import Source, source_of
+from kvnode.model.sources import Source, source_of
 
 BERLIN = ZoneInfo("Europe/Berlin")
 HOUSE = {"zone": "Europe/Berlin", "place": [52.5, 13.4]}

@@ -19,7 +19,7 @@ from kvagents.rules.home_assistant.entities import EntityPoint, TreeFacts
 from kvagents.rules.home_assistant.syntax import is_number, listed
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.hass.proof.install import Release, enter, environment, install
 from tests.agents.rules.house import ROOT, at, plan
 

@@ -16,7 +16,7 @@ from kvagents.rules.home_assistant import Entities, translate
 from kvagents.rules.runtime import cleanup
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]

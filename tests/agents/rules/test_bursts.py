@@ -12,7 +12,7 @@ from kvagents.rules.agent import Rules
 from kvagents.rules.engine.engine import Engine
 from kvagents.rules.engine.facts import Fact
 from kvnode.core.path import Path
-from kvnode.data.sources import ACTION, Source
+from kvnode.model.sources import ACTION, Source
 from tests.agents.rules.house import at, plan
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 

@@ -14,8 +14,8 @@ import pytest
 from kvagents.rules.engine.state import State, TracedRun
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
-from kvnode.data.sources import Source
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.sources import Source
 from tests.cli.fake import FakeClient, reading
 
 Kv = Callable[..., Any]

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.rules.house import House, at, plan, problems
 
 ROOMS = {

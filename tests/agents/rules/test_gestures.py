@@ -10,7 +10,7 @@ import pytest
 from kvagents.rules.engine.facts import Fact
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
-from kvnode.data.sources import PartOf, Source
+from kvnode.model.sources import PartOf, Source
 from tests.agents.rules.house import at, plan
 
 P = Path.parse

@@ -15,7 +15,7 @@ from kvagents.rules.home_assistant import Entities, translate
 from kvagents.rules.home_assistant.entities import EntityPoint, TreeFacts
 from kvagents.rules.parsing.files import read_document
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.rules.house import ROOT, House, plan
 from tests.cli.fake import FakeClient, reading
 

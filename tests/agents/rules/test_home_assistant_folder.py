@@ -8,7 +8,7 @@ from kvagents.rules.home_assistant.entities import EntityPoint
 from kvagents.rules.home_assistant.folder import load_folder
 from kvagents.rules.home_assistant.house import house_of
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.rules.house import ROOT, House
 
 CONFIG = """

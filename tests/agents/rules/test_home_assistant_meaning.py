@@ -10,7 +10,7 @@ import pytest
 
 from kvagents.rules.home_assistant.loading import load_data
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.rules.house import ROOT, House
 from tests.agents.rules.test_home_assistant import ON, SIMPLE, Kv, adopt, imported, rule
 from tests.cli.fake import FakeClient, reading

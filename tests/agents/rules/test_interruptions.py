@@ -70,6 +70,16 @@ def test_a_step_that_is_too_late_after_a_restart_is_reported():
     assert (home.log(), trouble(home)) == (["00:00:00 home.beep = True"], "missed")
 
 
+def test_a_run_that_is_too_late_switches_off_only_what_it_would_have_left_off():
+    steps = ["10 min", {"lamp": False, "fan": False, "heater": True, "pump": False}, "5 min", {"pump": True}]
+    steps += ["6 h", {"fridge": False}]
+    on = dict.fromkeys(("lamp", "heater", "pump", "fridge"), True)
+    home = House({"leave": {"in": "home", "when": "key", "do": steps}}, key=0, fan=False, **on)
+    home.set("00:01", "home.key", 1)
+    home.restart(at("05:00"))
+    assert home.log() == ["05:00:00 home.lamp = False"]
+
+
 def test_the_state_of_an_earlier_version_starts_nothing():
     home = House({"alarm": ALARM}, open=True)
     path = P("agent.rules.house.alarm")
@@ -158,6 +168,55 @@ def test_a_heater_that_went_off_with_its_sensor_comes_back():
     home.set("00:10", "home.temp", 21, trouble="lost")
     home.set("00:20", "home.temp", 21)
     assert [done.value for done in home.done] == [True, False, True]
+
+
+def test_a_new_run_drops_the_value_that_the_last_one_has_not_got_through():
+    rules = {
+        "stairs": {"in": "home", "when": "key", "do": ["3 min", {"lamp": False}]},
+        "alarm": {"in": "home", "while": "smoke", "level": "safety", "do": {"lamp": True}},
+    }
+    home = House(rules, key=0, smoke=False, lamp=True)
+    home.set("00:01", "home.key", 1)
+    home.set("00:02", "home.smoke", True)
+    home.set("00:10", "home.key", 2)
+    home.log()
+    home.set("00:11", "home.smoke", False)
+    home.until("00:20")
+    assert home.log() == ["00:13:00 home.lamp = False"]
+
+
+def test_a_contact_that_chatters_suspends_no_state_rule():
+    home = House({"hall": {"in": "home", "while": "open", "do": {"lamp": True}, "else": {"lamp": False}}}, open=False)
+    for number in range(701):
+        home.advance(home.now + timedelta(milliseconds=50))
+        home.tell(P("home.open"), number % 2 == 0)
+    assert (home.value(P("home.lamp")), trouble(home)) == (True, None)
+
+
+def test_the_trace_says_who_has_set_an_input_and_when():
+    home = House({"hall": {"in": "home", "while": "dark", "do": {"lamp": True}}}, dark=False)
+    home.set("21:00", "home.dark", True, author="eva")
+    inputs = home.engine.state(P("agent.rules.house.hall")).runs[0].inputs
+    assert inputs == {"dark": {"of": "home.dark", "value": True, "time": at("21:00"), "author": "eva"}}
+
+
+def test_the_trace_shows_a_press_that_was_skipped():
+    home = House({"hall": {"in": "home", "when": "key", "if": "dark", "do": {"lamp": True}}}, key=0, dark=False)
+    home.set("12:00", "home.key", 1)
+    skipped = home.engine.explain(P("agent.rules.house.hall"), home.now)["skipped"]
+    assert (skipped["time"], skipped["did"]) == (at("12:00"), "skipped")
+    assert "dark" in skipped["why"]
+
+
+def test_the_trace_names_the_lost_sensor_that_has_ended_a_rule():
+    rule = {"in": "home", "while": "temp < 20", "do": {"heater": True}, "else": {"heater": False}}
+    home = House({"bath": rule}, temp=19)
+    home.set("00:10", "home.temp", 19, trouble="lost")
+    home.until("00:20")
+    last = home.engine.state(P("agent.rules.house.bath")).runs[0]
+    assert last.did == "else"
+    assert "temp" in last.why
+    assert "lost" in last.why
 
 
 @pytest.mark.parametrize(

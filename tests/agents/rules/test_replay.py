@@ -17,7 +17,7 @@ from kvagents.rules.page import calls
 from kvagents.rules.simulation.replay import Replay, changes_per_day
 from kvnode.client import connect, sync
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from kvnode.testing.processes import NodeProcess
 from tests.agents.rules.house import House, at, plan
 

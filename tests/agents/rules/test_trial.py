@@ -103,3 +103,15 @@ def test_the_page_shows_the_report_and_a_hand_over_outlasts_a_restart_and_a_rena
         bus.house.telegrams.clear()
         with house.up("--compact"):
             presses_until(lambda: (lamp, DPTBinary(1)) in writes())
+
+
+@pytest.mark.slow
+def test_kv_up_obeys_a_new_trial_line_and_mentions_other_edits(real_house: RealHouse) -> None:
+    house, helpers = real_house, "values:\n  home.away: {kind: switch}\n"
+    house.write(helpers)
+    with house.up("--compact"):
+        assert "trial" not in house.kv("status")
+    house.write(f"trial: true\n{helpers}  home.guests: {{kind: switch}}\n")
+    with house.up("--compact"):
+        assert house.kv("status").startswith("this is a trial")
+        assert "kv up applies no edits" in house.log

@@ -13,9 +13,9 @@ from kvagents.rules.engine.state import State
 from kvagents.rules.simulation.replay import Replay
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
-from kvnode.data.kinds import kind
-from kvnode.data.literals import Domain, Misfit
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.kinds import kind
+from kvnode.model.literals import Domain, Misfit
 from tests.agents.rules.house import BERLIN, ROOT, House, at, plan, problems
 
 FIXTURE = FilePath(__file__).parents[2] / "fixtures/house-entries/week.jsonl"
@@ -205,3 +205,10 @@ def test_a_week_of_unknown_words_does_not_keep_a_state_rule_active() -> None:
     about = {"home.heating": {"kind": "week", "initial": "Mo-Fr 6:00 an, 22:00 aus"}}
     (problem,) = problems({"it": {"in": "home", "while": "heating", "do": {"goal": True}}}, about=about)
     assert 'expected on or off, not "an"' in problem
+
+
+def test_a_rule_can_compare_a_new_slot_with_the_one_before() -> None:
+    rule = {"in": "home", "when": "heating", "if": "old == 17 and value > 17", "do": {"boost": True}}
+    home = House({"it": rule}, "05:00", ABOUT, heating="mon-sun 06:00 21, 12:00 22, 22:00 17")
+    home.until("23:00")
+    assert home.log() == ["06:00:00 home.boost = True"]

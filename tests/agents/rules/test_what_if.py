@@ -11,7 +11,7 @@ from kvagents.rules.engine.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE
 from kvagents.rules.engine.state import SUSPENSION
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.rules.house import ROOT, House, at, plan, problems
 
 HALL = {"in": "home.hall", "while": "motion", "linger": "5 min", "do": {"lamp": True}, "else": {"lamp": False}}

@@ -28,6 +28,7 @@ class SatelliteBench(AgentBench):
         folder = FilePath(stack.enter_context(tempfile.TemporaryDirectory()))
         self._board = SimulatedBoard(folder, folder / "tty")
         self._board.flash(self.name)
+        self._board.garbles_every = 9
         (folder / "config.a").write_bytes(encode([Wiring.of("input", {}, 1)], [], 0))  # saves a restart
         stack.enter_context(self._board)
         self.reading = Path(("home", self.name))
@@ -45,7 +46,7 @@ class SatelliteBench(AgentBench):
     def power_on(self) -> None:
         self._board.unplug()
         self._board.cut = False
-        self._board[2] = 0
+        self._board[2] = 0  # without waiting for its start
         self.change()
         self._board.plug()
 

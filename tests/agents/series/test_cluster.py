@@ -21,7 +21,7 @@ from kvagents.series.store import Store
 from kvagents.series.tables import NEVER
 from kvnode.client import Client, KvError, connect
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from kvnode.testing.inprocess import running_node
 from kvnode.testing.processes import NodeProcess
 from kvnode.testing.served import ServedNode, served_client

@@ -25,7 +25,7 @@ from kvagents.series.tables import NEVER
 from kvagents.series.union import union
 from kvnode.cli.commands.why_agents import logbook_of
 from kvnode.core.path import ROOT, Path, Pattern
-from kvnode.data.sources import PartOf, Source
+from kvnode.model.sources import PartOf, Source
 from tests.agents.series.support import T0, running, served, track, until
 
 LAMP, LEVEL, BELL, TEMP = map(Path.parse, ("home.lamp", "home.lamp.brightness", "home.bell", "home.temp"))

@@ -16,7 +16,7 @@ from kvagents.series.sampling import TimedValue
 from kvagents.series.union import observed
 from kvnode.client import ABSENT, Change
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.agents.series.support import T0
 
 ROOT = Path.parse("agent.series.house")

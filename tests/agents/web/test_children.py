@@ -161,7 +161,7 @@ def test_a_guest_sees_the_past_of_her_room_and_starts_no_oven(house, owner):
     for value in (True, False):
         owner.command(LAMP, value)
     house.page("POST", "session", dict(zip(("user", "password"), login, strict=True)))
-    assert house.page("GET", f"series/{LAMP}")["mean"][-2:] == [1, 0]
+    wait_for(lambda: house.page("GET", f"series/{LAMP}")["mean"][-2:] == [1, 0], "the lamp's past")
     with sync.connect(house.address, login=login) as guest, pytest.raises(Refused, match="adults only"):
         guest.set("home.bake", True)
 

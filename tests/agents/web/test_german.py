@@ -6,11 +6,11 @@ from collections.abc import Iterator
 import pytest
 
 from kvagents.web.assets import STATIC, installed_pages
-from kvnode.data._wording import ADVICE, ADVICE_BY_CODE, Headline
 from kvnode.data.errors import Severity
-from kvnode.data.kinds import catalogue, device_types
-from kvnode.data.outcomes import Outcome
-from kvnode.data.sources import Quality
+from kvnode.model.kinds import catalogue, device_types
+from kvnode.model.outcomes import Outcome
+from kvnode.model.sources import Quality
+from kvnode.model.wording import ADVICE, ADVICE_BY_CODE, Headline
 
 MODULES = sorted({*STATIC.glob("*.js"), *STATIC.glob("pages/*.js"), *STATIC.parents[1].glob("**/page/*.js")})
 PAIRS = re.findall(r'"([^"]+)": "([^"]+)"', (STATIC / "german.js").read_text(encoding="utf-8"))

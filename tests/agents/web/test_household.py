@@ -7,7 +7,7 @@ from pathlib import Path as FilePath
 import pytest
 
 from kvnode.core.path import Path
-from kvnode.data.applied import record_of
+from kvnode.model.applied import record_of
 from tests.agents.web.adopted import ADOPTED, device
 from tests.agents.web.house import MARKUP, THEN, button
 from tests.support.browser import PHONE, expect, new_tab

@@ -7,8 +7,8 @@ from pathlib import Path as FilePath
 import pytest
 
 from kvnode.core.path import Path, Pattern
-from kvnode.data.sources import PartOf, Source
 from kvnode.data.text.value_text import to_data
+from kvnode.model.sources import PartOf, Source
 from kvnode.security.rights import Rights, Rule
 from kvnode.testing.processes import NodeProcess
 from tests.agents.web.house import HOUSE, MARKUP, button, fill

@@ -169,6 +169,11 @@ def test_a_guest_reads_nothing_of_other_rooms_doors_or_people(people):
         assert hidden not in everything
 
 
+def test_a_guest_reads_no_other_system_entries(people):
+    for entry in ("@.nodes", "@.rules.house.hall", "@.history.home", "@.trial.home"):
+        assert people.ask("guest", "GET", f"entries/{entry}").status == 403
+
+
 @pytest.mark.anyio
 async def test_a_guest_cannot_list_the_other_users(people, node):
     async with connect(node.address, login=people.login("guest")) as guest:

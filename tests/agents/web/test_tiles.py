@@ -14,9 +14,9 @@ from kvagents.web.descriptions import device_row
 from kvagents.web.icons import OFFERED, icon_names, icon_of, picture
 from kvagents.web.outline import Outline
 from kvnode.core.path import Path
-from kvnode.data.device_model import find_devices
-from kvnode.data.points import Points
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.device_model import find_devices
+from kvnode.model.points import Points
 from kvnode.security.rights import Visit, visit_of
 from tests.agents.rules.house import ROOT, plan
 

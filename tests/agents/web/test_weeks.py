@@ -8,10 +8,10 @@ from kvagents.rules.runtime.outline import scratch_of, weeks_of
 from kvagents.web.outline import Outline
 from kvagents.web.week_rows import week_row
 from kvnode.core.path import Path
-from kvnode.data.device_model import find_devices
-from kvnode.data.points import Points
 from kvnode.data.text.times import aware_time
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.device_model import find_devices
+from kvnode.model.points import Points
 from tests.agents.rules.house import at, plan
 
 FIXTURE = FilePath(__file__).parents[2] / "fixtures/house-entries/week-away.jsonl"

@@ -53,7 +53,7 @@ def choose(tab: Tab, title: str) -> None:
     page = tab.open("#/setup")
     with page.expect_event("load"):
         page.get_by_label("Language and units", exact=True).select_option(label=title)
-    page.wait_for_function("window.kvnode?.kv.locale === 'en-US' && localStorage.locale")
+    page.wait_for_function("() => window.kvnode?.kv.locale === 'en-US' && localStorage.locale")
     expect(page.get_by_label("Language and units", exact=True)).to_have_value("en-US")
     tab.check("locale")
 

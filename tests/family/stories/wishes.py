@@ -10,8 +10,8 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 from kvnode.client import sync
-from kvnode.data.sources import state_of
 from kvnode.data.text.yaml_text import documents
+from kvnode.model.sources import state_of
 from tests.failover.lan import until
 from tests.family import clock, models
 from tests.family.devices import BLIND, CONTACT, LIGHT, MOTION, RADIATOR, SWITCH, THERMOMETER

@@ -38,7 +38,10 @@ const all = bytes(frames.map((vector) => vector.bytes).join(""));
 for (const chunks of [[all], [...all].map((byte) => Buffer.of(byte))]) {
   const messages = [];
   for await (const payload of payloads(chunks)) messages.push(decode(payload));
-  assert.deepEqual(messages, frames.map(({ message }) => message));
+  assert.deepEqual(
+    messages,
+    frames.map(({ message }) => message),
+  );
 }
 const isSentByClients = ({ message: [tag] }) => tag < 96 && tag !== 65;
 for (const vector of frames.filter(isSentByClients)) assert.equal(hex(frame(vector.message)), vector.bytes);
@@ -73,4 +76,7 @@ for (const { fingerprint } of [one, empty]) {
   assert.equal(mirror.mirrored, fingerprint === one.fingerprint);
 }
 mirror.begin(Pass.full);
-assert.deepEqual(mirror.marker({}, true).map((entry) => [entry.path, entry.dots]), [[path, []]]);
+assert.deepEqual(
+  mirror.marker({}, true).map((entry) => [entry.path, entry.dots]),
+  [[path, []]],
+);

@@ -10,8 +10,8 @@ import pytest
 
 from kvnode.client import Refused, sync
 from kvnode.core.path import Path
-from kvnode.data.sources import PartOf, Source
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.sources import PartOf, Source
 from tests.support.commands import kv_here as kv_here
 from tests.support.secured_agents import SecuredHouse
 from tests.support.secured_agents import secured as secured

@@ -1,21 +1,22 @@
-"""Agents and readers of commit a67adb14 beside today's. It is built from the history, so it needs a full clone."""
+"""Agents and readers of commit a67adb14 beside today's."""
 
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
 from kvnode.client import Outcome, Quality, Refused, sync
 from kvnode.testing.processes import NodeProcess, environment
 from tests.integration.points.lamps import spawn, until
+from tests.support.history import built_wheel
 from tests.support.releases import environment_of
 
-pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.proof, pytest.mark.integration, pytest.mark.timeout(600), pytest.mark.needs("git:history")]
 
 ENTRIES = {
     "agent.knx.house.lamp": {
@@ -32,12 +33,8 @@ ENTRIES = {
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    source, place = tmp_path_factory.mktemp("source"), tmp_path_factory.mktemp("a67adb14")
-    archive = subprocess.run(
-        ["git", "archive", "a67adb14"], cwd=Path(__file__).parents[3], stdout=subprocess.PIPE, check=True
-    )
-    subprocess.run(["tar", "-xC", source], input=archive.stdout, check=True)
-    subprocess.run([sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--target", place, source], check=True)
+    place = tmp_path_factory.mktemp("a67adb14")
+    shutil.unpack_archive(built_wheel("a67adb14"), place, "zip")
     return environment_of(place)
 
 

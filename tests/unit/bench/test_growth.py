@@ -175,5 +175,5 @@ def test_pictures_and_data_are_in_step() -> None:
     """After new results: ``python -m bench.growth thousand``, then ``plot``."""
     drawn = {f"{chart.name}.svg": draw(chart) for chart in charts()}
     assert {file.name: file.read_text() for file in PICTURES.glob("*.svg")} == drawn
-    page = PICTURES.with_suffix(".md").read_text()
+    page = PICTURES.with_name("performance.md").read_text()
     assert [name for name in drawn if f"growth/{name}" not in page] == []

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from kvnode.client import ABSENT, Change, Client, Gap, Put, Refused, Unavailable, Uptodate, connect, sync
+from kvnode.store.memory import MemoryDisk
 from kvnode.testing.inprocess import eventually, running_node
 from kvnode.testing.served import ServedNode, served_client
 from kvnode.transport.memory import MemoryTransport
@@ -81,6 +82,28 @@ async def test_a_value_that_was_replaced_does_not_come_back(tmp_path: Path, is_d
         await news(kv, tmp_path / "state")
         with pytest.raises(Unavailable, match="lacks changes"):
             await news(restored, tmp_path / "state", wait_s=0.01)
+
+
+@pytest.mark.anyio
+async def test_a_restored_node_does_not_show_a_deleted_value_while_it_catches_up(tmp_path: Path) -> None:
+    network, file = MemoryTransport(), tmp_path / "state"
+    async with served_client(network=network) as (node, kv), running_node(ServedNode("b"), network, seeds=["a"]) as b:
+        await b.set("home.x", 1)
+        await node.until("home.x", 1)
+        await kv.set("garden.y", 1, ack="all")
+        backup = node.disk.snapshot()
+        await kv.set("garden.y", 2, ack="all")
+        assert await news(kv, file) == {"home.x": 1}
+        await b.set("home.x", None)
+        await eventually(lambda: node.get("home.x") is None and not b.replica.state.tombstones)
+        assert await news(kv, file) == {"home.x": ABSENT}
+    restored = ServedNode("a", disk=MemoryDisk(backup), seed=1)
+    async with running_node(restored, network), connect("memory:a", transport=network) as kv:
+        await kv.set("garden.z", 1)  # this closes its earlier run, the rest of which it then refuses at first
+        async with kv.resume_watch(file, "home", wait_s=60) as watch:
+            await kv.status()  # now the watch is waiting
+            async with running_node(ServedNode("b", disk=b.disk, seed=1), network, seeds=["a"]):
+                assert await anext(watch) == Uptodate()
 
 
 @pytest.mark.anyio

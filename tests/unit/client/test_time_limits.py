@@ -7,9 +7,11 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack
 
 import anyio
 import pytest
+import trio
 from trio.testing import MockClock
 
 from kvnode.client import Client, LiveMirror, Options, Put, Unavailable, connect
+from kvnode.client.calls import Call, Calls
 from kvnode.client.inspection import Inspection
 from kvnode.codec import client_messages as p
 from kvnode.testing.served import scripted
@@ -41,7 +43,7 @@ async def call(method):
 
 
 def in_virtual_time(story):
-    anyio.run(story, backend="trio", backend_options={"clock": MockClock(autojump_threshold=0)})
+    trio.run(story, clock=MockClock(autojump_threshold=0))  # anyio.run() of release 4.11 would drop the clock
 
 
 async def freeze(node):
@@ -83,6 +85,13 @@ def test_a_call_keeps_its_limit(owner, name, is_down):
             assert anyio.current_time() - began >= LIMIT_S - 0.01
 
     in_virtual_time(story)
+
+
+def test_an_earlier_suspension_does_not_round_a_limit_away():
+    """Otherwise a session whose clock is virtual would look at the call again and again."""
+    calls = Calls(grace_s=0)
+    late = calls.by_id[1] = Call(p.Status(1), b"", 4.0, None, read=True, again=True, suspended_s=0.1)
+    assert calls.overdue(4.0, suspended_s=0.1) == [late]
 
 
 @pytest.mark.parametrize("name", ["counter", "point", "holds"])

@@ -35,7 +35,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Tree(7, ("a",), "a.+", 2, 10, b"k", True), [68, 7, ["a"], "a.+", 2, 10, b"k", True, False, False]),
     (
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
-        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0],
+        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False],
     ),
     (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False, []]),
     (p.Events(7, ("a",), None, None, 10, 9), [71, 7, ["a"], None, None, 10, 9]),

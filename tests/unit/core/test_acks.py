@@ -621,3 +621,17 @@ def test_what_others_relay_of_a_peer_says_nothing_of_what_it_needs() -> None:
     net.release("A", peer_.label)
     net.run(1_000)
     assert {v.dot for m in peer_.took(Versions) for v in m.versions} >= set(dots)
+
+
+def test_a_report_that_a_new_digest_has_voided_is_sent_again() -> None:
+    net = Net("A", "B")
+    net.link("A", "B")
+    net.run()
+    (link,) = net["A"].links.values()
+    net.hold("B", "A")
+    net["A"].sync.digests.send_digest(link, net.now)
+    net["A"].sync.digests.send_digest(link, net.now)
+    net.log.clear()
+    net.run(net.limits.beat_ms + 1_000)
+    full_reports = [state for ack in net.sent(Ack, "A") for state in ack.states if state.born_ms is not None]
+    assert [state.name for state in full_reports] == ["A"]

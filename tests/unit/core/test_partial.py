@@ -74,6 +74,17 @@ def test_a_wider_view_fills_up(view: tuple[str, ...] | None) -> None:
     assert [net.read("P", path) for path in ("p.x", "q.x", "q.y")] == ["p.x", "q.x", None]
 
 
+@pytest.mark.parametrize(("view", "is_doubted"), [(("p.#",), False), (None, True)])
+def test_a_store_knows_that_it_is_partial_by_the_name_that_all_releases_use(
+    view: tuple[str, ...] | None, is_doubted: bool
+) -> None:
+    net = partial("p.#")
+    store = net.crash("P")
+    assert b"p.#" in store.meta["view"]
+    net.start("P", store=store, view=view)
+    assert net["P"].state.doubted is is_doubted
+
+
 def test_what_a_partial_replica_drops_from_its_view_is_no_verdict() -> None:
     net = partial("p.#")
     dot = net.write("A", "q", 1)

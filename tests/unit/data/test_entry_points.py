@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from kvnode.cli.main import HOUSE_COMMANDS
-from kvnode.data.system._extras import install_command
 from kvnode.data.system.entry_points import AGENTS, COMMANDS, DEMOS, PAGES, complaint, installed
+from kvnode.data.system.extras import install_command
 
 ROOT = Path(__file__).parents[3]
 

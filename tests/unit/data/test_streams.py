@@ -8,7 +8,7 @@ import struct
 import anyio
 import pytest
 
-from kvnode.data.system._streams import send_eof
+from kvnode.data.system.streams import send_eof
 
 
 @pytest.mark.anyio

@@ -19,7 +19,7 @@ from kvnode.security.statements import GRANT, LOGIN, USER
 from kvnode.security.trustset import TrustSet
 from kvnode.testing.inprocess import WAIT_S
 from tests.integration.test_secured_cluster import ADMIN_KEY, cluster
-from tests.unit.node.test_service import config, running
+from tests.unit.building.test_service import config, running
 
 pytestmark = pytest.mark.anyio
 

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kvnode.security.keys import PrivateKey
-from kvnode.security.statements import ADMIN, NODE, USER, Statement, StatementError, decode_all, encode_all
+from kvnode.security.statements import ADMIN, LOGIN, NODE, USER, Statement, StatementError, decode_all, encode_all
 from kvnode.security.trustset import TrustSet, add_admin, new_set
 from tests.unit.security.histories import QuickKey, run
 
@@ -44,6 +44,16 @@ def test_a_removal_wins_against_a_late_edit_that_did_not_know_of_it():
     assert attic.value(NODE, "shed") is None
     cellar.sign(TOM, NODE, "shed", {"key": b"new"}, 30)
     assert cellar.value(NODE, "shed") == {"key": b"new"}, "who knows of the removal may admit it again"
+
+
+def test_the_copy_for_a_new_host_has_everything_but_the_logins():
+    trust = cluster()
+    trust.sign(EVA, NODE, "shed", {"key": b"k"}, 10)
+    trust.sign(EVA, USER, "tom", {}, 11)
+    without_logins = trust.hash
+    trust.sign(EVA, LOGIN, "tom", {"hash": b"secret"}, 12)
+    assert trust.copy(without=LOGIN).hash == without_logins
+    assert trust.copy().hash == trust.hash != without_logins
 
 
 def test_who_may_say_what():

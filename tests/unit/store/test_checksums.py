@@ -35,7 +35,7 @@ def test_a_tally_does_not_depend_on_the_order(of: list[tuple[str, bytes, bytes]]
         backward.add(row[0], row_sum(*row))
     assert forward == backward == Tally.decode(forward.encode())
     for row in of:
-        forward.remove(row[0], row_sum(*row))
+        forward.exchange(row[0], [row_sum(*row)], [])
     assert forward == left
 
 

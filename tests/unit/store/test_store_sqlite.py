@@ -378,3 +378,19 @@ def test_numbers_of_damaged_files_go_on(tmp_path: Path) -> None:
         (tmp_path / f"{FILE_NAME}.{name}").write_text("")
     assert files.next_number(path, files.SALVAGED) == 12
     assert files.next_number(path, files.RESTORED) == 1
+
+
+def test_a_store_too_large_to_keep_is_read_twice_and_named_if_that_fails(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sqlite, "KEPT_BYTES", 100)
+    rows = {b"%03d" % number: b"value" for number in range(100)}
+    with closing(opened(tmp_path)) as store:
+        store.commit([persist(1, rows)])
+    with closing(SqliteStore(tmp_path)) as store:
+        assert read_all(store.load()).rows == rows
+        unread = store.load().rows
+        store._db.set_progress_handler(lambda: 1, 1)
+        with pytest.raises(StoreError, match=FILE_NAME):
+            list(unread)
+        store._db.set_progress_handler(None, 1)

@@ -144,7 +144,8 @@ def test_a_frame_is_found_again() -> None:
     frame, data = encode(EPOCH, 5, 128, batch)
     assert read(data, 0, base=128) == frame
     assert (frame.seq, frame.start, frame.end) == (5, 128, 128 + len(data))
-    assert {key: span_of(place) for key, place in frame.places(7) if place >= 0} == {b"a": (7, 8), b"": (8, 8)}
+    places = zip(frame.head.keys, frame.places(7), strict=True)
+    assert {key: span_of(place) for key, place in places if place >= 0} == {b"a": (7, 8), b"": (8, 8)}
     records = records_in(data, base=128)
     assert records is not None
     assert bytes(records) == b"1"
@@ -157,6 +158,13 @@ def test_a_frame_that_was_moved_is_none() -> None:
     _, data = encode(EPOCH, 5, 128, Batch([persist(1, {b"a": b"1"})]))
     assert read(data, 0, base=129) is None
     assert list(scan(data, EPOCH)) == []
+
+
+def test_a_log_that_ends_anywhere_in_a_frame_gives_the_frames_before_it() -> None:
+    _, first = encode(EPOCH, 0, 0, Batch([persist(1, {b"a": b"1"})]))
+    _, second = encode(EPOCH, 1, len(first), Batch([persist(2, {b"a": b"2"})]))
+    for size in range(len(second)):
+        assert [frame.seq for frame in scan(first + second[:size], EPOCH)] == [0]
 
 
 def test_sound_frames_behind_a_damaged_one_are_found() -> None:
@@ -250,7 +258,7 @@ def test_a_frame_of_schema_4_reads() -> None:
     )
     (frame,) = scan(bytes(100) + data, EPOCH)
     assert (frame.seq, frame.start, frame.end, frame.size) == (7, 100, 100 + len(data), len(data))
-    assert dict(frame.places(0)) == {b"a": 5, b"b": -1, b"c": 5 << 32}
+    assert dict(zip(frame.head.keys, frame.places(0), strict=True)) == {b"a": 5, b"b": -1, b"c": 5 << 32}
     records = records_in(data, base=100)
     assert records is not None
     assert bytes(records) == b"first"
@@ -781,6 +789,7 @@ def test_commits_go_on_while_a_segment_goes_to_the_snapshot(gated: tuple[WalStor
     assert not is_brief(store)
     gate.open.set()
     store._drain.join()
+    assert not store._drain.failed, "or the next commit would do all of it, and stall"
     assert not is_brief(store), "the next one waits for what it has done"
     assert held(copied(tmp_path / "a", tmp_path / "c")) == change(number), "it is in the snapshot, and still in the log"
     for _ in range(30):

@@ -54,3 +54,20 @@ async def test_one_direction_is_frozen_by_itself() -> None:
             await eventually(lambda: link.passed_bytes == 2)
             link.heal()
             assert await far.receive() == b"ab"
+
+
+async def test_a_cut_also_breaks_a_connection_that_is_still_being_made(monkeypatch: pytest.MonkeyPatch) -> None:
+    connect_tcp = anyio.connect_tcp
+    with anyio.fail_after(WAIT_S):
+        async with (
+            await anyio.create_tcp_listener(local_host="127.0.0.1") as listener,
+            proxy(listener.extra(SocketAttribute.local_port)) as link,
+        ):
+
+            async def connect_during_a_cut(host: str, port: int) -> SocketStream:
+                link.cut()
+                return await connect_tcp(host, port)
+
+            monkeypatch.setattr(anyio, "connect_tcp", connect_during_a_cut)
+            async with await connect_tcp("127.0.0.1", link.port) as near:
+                assert await read_to_the_end(near) == b""

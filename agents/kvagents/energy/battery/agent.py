@@ -16,7 +16,7 @@ from kvagents.energy.outputs import Conditions, Leases
 from kvagents.framework import READS, WRITES, Config, Inputs, Link, Plan, Use, checker_for, plan_bindings
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
-from kvnode.data.kinds import kind as find_kind
+from kvnode.model.kinds import kind as find_kind
 
 EXAMPLE: Final = '{"at": "home.battery", "sensors": "home.pack", "cells": 16, "amp_hours": 200}'
 CYCLE_S: Final = 0.25

@@ -25,7 +25,7 @@ from kvagents.framework.toolbox.binding_state import BindingState
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
-from kvnode.data.sources import Source, source_of
+from kvnode.model.sources import Source, source_of
 
 QUARTER_STALE_S: Final = QUARTER_S + 120
 
@@ -59,14 +59,20 @@ class Ems(EnergyKind[Site]):
                     yield Use(path, READS, target, unit={"power": "W", "soc": "%"}.get(signal))
 
     async def run(self, path: Path, spec: Site, link: Link) -> None:
-        """Control the site until cancelled, then release its devices."""
+        """Control the site until cancelled, then release its devices. A hand-over starts it afresh."""
+        while True:
+            await self._control(spec, link)
+
+    async def _control(self, spec: Site, link: Link) -> None:
         outputs = _Outputs(spec, link)
         max_ages = self.max_ages(spec.max_ages())
         units = spec.units()
         async with link.inputs(spec.inputs()) as inputs, anyio.create_task_group() as tasks:
             link.up()
             link.outputs.declare_manual(spec.dest / "mode")
-            controller = SiteController(spec, inputs.image(max_ages, units), link.wall().timestamp())
+            controller = SiteController(
+                spec, inputs.image(max_ages, units), link.wall().timestamp(), _on_trial(spec, link)
+            )
             ledger = Ledger(spec, controller.accounts, link)
             tasks.start_soon(ledger.run)
             with link.explaining(outputs.reasons.get), ExitStack() as stack:
@@ -76,12 +82,18 @@ class Ems(EnergyKind[Site]):
                     state = BindingState(link, spec.dest / ("need", part.name), stored, NEED)
                     state.on_facts = partial(_take_need, controller, part.name, link)
                     outputs.needs[part.name] = stack.enter_context(state.merging())
-                while True:
+                while controller.on_trial == _on_trial(spec, link):
                     next_cycle = anyio.current_time() + spec.cycle_s
                     image = inputs.image(max_ages, units)
                     await outputs.write(controller.step(image, SYSTEM.steady(), link.wall().timestamp()), image)
                     ledger.write_transitions()
                     await anyio.sleep_until(next_cycle)
+            tasks.cancel_scope.cancel()
+
+
+def _on_trial(site: Site, link: Link) -> frozenset[str]:
+    held = (part for part in site.parts if any(link.is_held_back(part.paths[signal]) for signal in part.writes))
+    return frozenset(part.name for part in held)
 
 
 def _take_need(controller: SiteController, name: str, link: Link, merged: object) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Final, NamedTuple
 
@@ -51,13 +52,17 @@ class Decision(NamedTuple):
 
 
 class SiteController:
-    """Controls a site. `image` is its first process image, which has the needs of an earlier run."""
+    """Controls a site. `image` is its first process image, which has the needs of an earlier run.
 
-    def __init__(self, site: Site, image: Image, wall: float) -> None:
+    The parts that are `on_trial` follow the old controller, so their behaviour raises no error.
+    """
+
+    def __init__(self, site: Site, image: Image, wall: float, on_trial: frozenset[str] = frozenset()) -> None:
         def need(part: Car | Load) -> Need | None:
             return Need.from_value(image.value(part.key("need")), wall)
 
         self._site: Final = site
+        self.on_trial: Final = on_trial
         self._losses: Final = site.losses
         self._arrays: Final = site.all(Pv)
         self._batteries: Final = [StorageControl(part, site.grid) for part in site.all(Storage)]
@@ -109,6 +114,7 @@ class SiteController:
         orders = list(self._drive_batteries(situation))
         if situation.mode != "off":
             orders += [*self._drive_consumers(situation), *self._curtail(situation)]
+        orders = [_held_back(order) if order.part.name in self.on_trial else order for order in orders]
         flows = self._flows(situation)
         self.accounts.add(situation, {car.part.name: (car.power(image), car.is_connected) for car in self._cars})
         for order in orders:
@@ -196,6 +202,7 @@ class SiteController:
             buy=self._price(image, "buy", priced.buy if priced else None),
             sell=self._price(image, "sell", priced.sell if priced else None),
             is_dimmed=self._is_dimmed,
+            on_trial=self.on_trial,
             jump_s=jump_s if has_jumped else 0.0,
             battery_keeps_car=not blind and any(soc >= part.buffer_soc for part, soc in levels),
             battery_starts_car=not blind and any(soc >= part.start_soc for part, soc in levels),
@@ -410,3 +417,7 @@ def _draw(cars: Sequence[CarControl]) -> tuple[DrawSpan, DrawSpan]:
     """The total draw of these cars, in W and in A per phase."""
     amps = (car.vehicle.span.times(1 / car.watts_per_amp) for car in cars)
     return DrawSpan.total(car.vehicle.span for car in cars), DrawSpan.total(amps)
+
+
+def _held_back(order: Order) -> Order:
+    return replace(order, reason="on trial, so left to the old controller", problem=False)

@@ -114,6 +114,8 @@ class LoadControl:
         return "planned" if now.slot.loads.get(part.name, 0) > 0 else ""
 
     def _obstacle(self, now: Situation, budget: Budget, is_another_starting: bool) -> str:
+        if self.part.name in now.on_trial:
+            return "on trial"
         if blind := now.blind or budget.blind:
             return blind
         most, limit = budget.most(VOLTAGE)

@@ -23,7 +23,7 @@ from kvagents.energy.times import DAY_S, QUARTER_S, QUARTERS_A_DAY
 from kvagents.framework import Config, checker_for, plan_bindings
 from kvagents.framework.cli.console import Console, failures_as, usage_errors
 from kvagents.framework.past import Past
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:

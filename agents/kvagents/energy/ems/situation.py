@@ -56,6 +56,8 @@ class Situation:
     battery_keeps_car: bool = False
     battery_starts_car: bool = False
     hidden: HiddenSun = field(default_factory=HiddenSun)
+    on_trial: frozenset[str] = frozenset()
+    """The parts whose commands a trial holds back."""
 
 
 @dataclass(frozen=True, slots=True)

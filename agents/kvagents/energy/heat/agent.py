@@ -139,6 +139,8 @@ class _Cycle:
         controller = self._controller
         wall = self._link.wall().timestamp()
         inputs = self._wiring.read(image, wall)
+        held = (part for part in plant.parts if any(map(self._link.is_held_back, part.writes.values())))
+        inputs.on_trial = frozenset(part.name for part in held)
         lacks_time = inputs.mode == "auto" and not SYSTEM.is_set()
         if lacks_time:
             inputs.mode = "day"

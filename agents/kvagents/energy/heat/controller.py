@@ -27,7 +27,10 @@ PLAN_LIFT: Final = 4
 DIRECT_BAND: Final = 8
 
 JOBS: Final = frozenset(("test", "frost", "hygiene", "water", "rooms", "fill", "blind"))
-"""The reasons for which a source runs. The others are ``manual``, ``unknown``, ``hot``, ``standby`` and ``idle``."""
+"""The reasons for which a source runs.
+
+The others are ``trial``, ``manual``, ``unknown``, ``hot``, ``standby`` and ``idle``.
+"""
 
 
 class HeatController:
@@ -60,6 +63,8 @@ class HeatController:
     def step(self, inputs: Inputs, now: float, local: float) -> dict[str, Setpoints]:
         """Advance to `now` and return the setpoints of each part."""
         dt = self._tick(now, local)
+        for name in inputs.on_trial:
+            self.interrupt(name, now)
         self._follow_weather(inputs, dt)
         self._step_rooms(inputs, dt)
         self._step_tanks(inputs, dt)
@@ -73,7 +78,8 @@ class HeatController:
             must_flow = any(one["pump"] and not one.get("water") for one in setpoints.values())
         for one in self.circuits:
             is_sink = must_flow and (one.is_on or self.supply is None)
-            setpoints[one.circuit.name] = one.setpoints(inputs.parts[one.circuit.name], hot, is_sink, dt)
+            name = one.circuit.name
+            setpoints[name] = one.setpoints(inputs.parts[name], hot, is_sink, 0 if name in inputs.on_trial else dt)
         for name, pump in self.sg_ready.items():
             setpoints[name] = pump.step(inputs.planned, self._is_comfortable(), now)
         return setpoints
@@ -133,7 +139,10 @@ class HeatController:
         for one in self.circuits:
             readings = inputs.parts[one.circuit.name]
             one.manual.step(readings.get("pump"), self.now)
+            learned = one.integral, one.slope
             one.step(readings.get("room"), self.outside, inputs.mode, reserve, self.local, dt)
+            if inputs.on_trial:
+                one.integral, one.slope = learned
             if one.is_on:
                 self.supply = max(self.supply or 0, one.demand)
                 self._deficit = max(self._deficit, 0.3 if one.deficit is None else one.deficit)
@@ -141,7 +150,8 @@ class HeatController:
 
     def _step_tanks(self, inputs: Inputs, dt: float) -> None:
         if self.buffer is not None:
-            self.layers = self.sensors.step(inputs.parts[self.buffer], 0 if self.supply is None else dt)
+            is_heating = self.supply is not None and not inputs.on_trial
+            self.layers = self.sensors.step(inputs.parts[self.buffer], dt if is_heating else 0)
         if water := self.water:
             top = self.layers[TOP] if self.layers else None
             water.step(inputs.parts[water.water.name].get("temp", top), inputs.mode, self.local, dt)
@@ -172,12 +182,14 @@ class HeatController:
         elif lead is not None:
             hot = inputs.parts[lead.source.name].get("out")
         is_short = self.supply is not None and hot is not None and hot < self.supply - 2.5 and self._deficit > 0.25
-        self._short_s = self._short_s + dt if is_short or (self.water and self.water.is_short) else 0
+        is_short |= self.water is not None and self.water.is_short
+        self._short_s = self._short_s + dt if is_short and not inputs.on_trial else 0
         self.needs_help = self._short_s >= SHORT_S
 
     def _first_available(self, sources: list[Sequencer], inputs: Inputs) -> Sequencer | None:
         for one in sources:
-            if one.is_available(inputs.parts[one.source.name], self.now):
+            name = one.source.name
+            if name not in inputs.on_trial and one.is_available(inputs.parts[name], self.now):
                 return one
         return None
 
@@ -190,7 +202,8 @@ class HeatController:
         source = one.source
         readings = inputs.parts[one.source.name]
         reason = self._job(one, readings, inputs)
-        self.reasons[source.name] = reason = self._obstacle(one, readings, reason) or reason
+        obstacle = "trial" if source.name in inputs.on_trial else self._obstacle(one, readings, reason)
+        self.reasons[source.name] = reason = obstacle or reason
         if reason in JOBS or one.state in IDLE:
             one.to_water = reason in ("water", "hygiene") and one.state not in IDLE
             if reason == "blind":

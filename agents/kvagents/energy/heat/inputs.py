@@ -40,6 +40,8 @@ class Inputs:
     mode: str = "auto"
     test: str | None = None
     has_spare_sun: bool = False
+    on_trial: frozenset[str] = frozenset()
+    """The parts whose commands a trial holds back. What they do is the old controller's doing, and teaches nothing."""
 
 
 def plausible(signal: str, value: object) -> float | None:

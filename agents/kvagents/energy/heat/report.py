@@ -64,7 +64,7 @@ def verdict(row: Row, errors_before: int) -> str | None:
         if readings.get("power") is not None or readings.get("in") is not None or readings["out"] >= began_at + 2:
             return "good"
         return "failed, the outlet did not warm up" if row["time"] - row["since"] >= WARM_UP else None
-    return f"cannot start, {row['reason']}" if row["job"] in ("manual", "unknown", "hot") else None
+    return f"cannot start, {row['reason']}" if row["job"] in ("trial", "manual", "unknown", "hot") else None
 
 
 def _degrees(value: float | None) -> str:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final, Self
 
 from kvagents.energy.times import DAY_S
-from kvnode.data._times_of_day import read_days, read_range
+from kvnode.model.times_of_day import read_days, read_range
 
 WEEK_S: Final = 7 * DAY_S
 _FIRST_MONDAY: Final = 4 * DAY_S

@@ -27,7 +27,12 @@ _DOING: Final = {
     "ice": "defrosts",
     "down": "cools down",
 }
-_PLAIN_REASONS: Final = {"test": "test run", "manual": "switched by hand", "unknown": "outlet temperature unknown"}
+_PLAIN_REASONS: Final = {
+    "test": "test run",
+    "trial": "on trial, so left to the old controller",
+    "manual": "switched by hand",
+    "unknown": "outlet temperature unknown",
+}
 _SG_READY: Final = {
     BLOCKED: ("blocked", "heat is planned for later"),
     NORMAL: ("normal", "under its own control"),
@@ -65,6 +70,8 @@ def explain(
         parts[controller.buffer] = {"problem": stuck and f"no change in 4 h of heating, so ignored: {stuck}"}
     if controller.water:
         parts[controller.water.water.name] = _water(controller.water, controller.local)
+        if inputs.on_trial:
+            parts[controller.water.water.name]["problem"] = ""
     for circuit in controller.circuits:
         parts[circuit.circuit.name] = _circuit(controller, circuit)
     for part in controller.plant.parts:

@@ -42,8 +42,14 @@ function daysOfMonth(day) {
 function added(all) {
   const known = all.filter((amounts) => amounts !== undefined);
   if (!known.length) return undefined;
-  const sum = (/** @type {"energy" | "cost" | "unpriced"} */ key) => known.reduce((total, amounts) => total + amounts[key], 0);
-  return { energy: sum("energy"), cost: sum("cost"), unpriced: sum("unpriced"), is_partial: known.some((amounts) => amounts.is_partial) };
+  const sum = (/** @type {"energy" | "cost" | "unpriced"} */ key) =>
+    known.reduce((total, amounts) => total + amounts[key], 0);
+  return {
+    energy: sum("energy"),
+    cost: sum("cost"),
+    unpriced: sum("unpriced"),
+    is_partial: known.some((amounts) => amounts.is_partial),
+  };
 }
 
 /** @param {Kv} kv */
@@ -67,7 +73,12 @@ export function deviceCosts(kv) {
     const mine = { ...(key === loaded.key && loaded), key, at: live.now() };
     loaded = mine;
     const asked = api.ask("calls/energy.costs", { method: "POST", body });
-    asked.then(({ devices }) => Object.assign(mine, { devices, problem: "" }), (error) => (mine.problem = error.message)).finally(changed);
+    asked
+      .then(
+        ({ devices }) => Object.assign(mine, { devices, problem: "" }),
+        (error) => (mine.problem = error.message),
+      )
+      .finally(changed);
   }
 
   /** @type {(day: string, month?: boolean) => void} */
@@ -81,11 +92,15 @@ export function deviceCosts(kv) {
   /** @param {string} day */
   function period(day) {
     const step = (/** @type {number} */ by) => show(isMonth ? moved(day, by, 0) : moved(day, 0, by));
-    const title = isMonth ? written(day, { month: "long", year: "numeric" }) : written(day, { weekday: "short", day: "numeric", month: "long" });
+    const title = isMonth
+      ? written(day, { month: "long", year: "numeric" })
+      : written(day, { weekday: "short", day: "numeric", month: "long" });
     return html`<div class="period">
       <button class="icon-only back" aria-label=${t("Earlier")} @click=${() => step(-1)}>${parts.icon("right")}</button>
       <b aria-live="polite">${title}</b>
-      <button class="icon-only" aria-label=${t("Later")} ?disabled=${!chosen} @click=${() => step(1)}>${parts.icon("right")}</button>
+      <button class="icon-only" aria-label=${t("Later")} ?disabled=${!chosen} @click=${() => step(1)}>
+        ${parts.icon("right")}
+      </button>
     </div>`;
   }
 
@@ -93,22 +108,37 @@ export function deviceCosts(kv) {
   function figures(amounts, currency) {
     if (!amounts) return html`<td class="number quiet" colspan="2">${loaded.devices ? t("not recorded") : "…"}</td>`;
     const hasPrice = amounts.cost !== 0 || amounts.unpriced === 0;
-    return html`<td class="number">${values.number(amounts.energy, 2)} kWh${amounts.is_partial ? html`<br /><span class="quiet small">${t("partly recorded")}</span>` : nothing}</td>
-      <td class="number"><b>${hasPrice && currency !== undefined ? money(kv, amounts.cost, currency) : "–"}</b>
-        ${hasPrice && amounts.unpriced ? html`<br /><span class="quiet small">${t("partly without a price")}</span>` : nothing}</td>`;
+    const energy = `${values.number(amounts.energy, 2)} kWh`;
+    return html`<td class="number">
+        ${energy}${amounts.is_partial ? html`<br /><span class="quiet small">${t("partly recorded")}</span>` : nothing}
+      </td>
+      <td class="number">
+        <b>${hasPrice && currency !== undefined ? money(kv, amounts.cost, currency) : "–"}</b>
+        ${hasPrice && amounts.unpriced ? html`<br /><span class="quiet small">${t("partly without a price")}</span>` : nothing}
+      </td>`;
   }
 
   /** All devices together, with a bar for each day of the month. @type {(day: string, days: Record<string, Amounts>[]) => unknown} */
   function bars(day, days) {
-    const columns = daysOfMonth(day).map((date) => ({ date, energy: Math.max(0, added(days.map((own) => own[date]))?.energy ?? 0) }));
+    const columns = daysOfMonth(day).map((date) => ({
+      date,
+      energy: Math.max(0, added(days.map((own) => own[date]))?.energy ?? 0),
+    }));
     const highest = Math.max(...columns.map(({ energy }) => energy));
     if (!highest) return nothing;
     const bar = (/** @type {{date: string, energy: number}} */ { date, energy }) =>
-      html`<i data-colour="violet" class=${isMonth || date === day ? "" : "other"} title="${written(date, { day: "numeric", month: "short" })}: ${values.number(energy, 2)} kWh"
-        .style=${`height: ${(100 * energy) / highest}%`} @click=${() => show(date, false)}></i>`;
+      html`<i
+        data-colour="violet"
+        class=${isMonth || date === day ? "" : "other"}
+        title="${written(date, { day: "numeric", month: "short" })}: ${values.number(energy, 2)} kWh"
+        .style=${`height: ${(100 * energy) / highest}%`}
+        @click=${() => show(date, false)}
+      ></i>`;
     const scale = t("up to {energy} kWh", { energy: values.number(highest, 1) });
     return html`<div class="month" role="img" aria-label="${t("By day")}: ${scale}">${columns.map(bar)}</div>
-      <div class="ends quiet small"><span>1</span><span>${t("By day")}: ${scale}</span><span>${columns.length}</span></div>`;
+      <div class="ends quiet small">
+        <span>1</span><span>${t("By day")}: ${scale}</span><span>${columns.length}</span>
+      </div>`;
   }
 
   /** @type {(meters: Meter[], tariff: Tariff) => unknown} */
@@ -125,16 +155,45 @@ export function deviceCosts(kv) {
     const row = (/** @type {(typeof rows)[0]} */ { device, path, amounts }) => {
       const watts = wattsAt(kv, path);
       const note = [device.room, watts === null ? "" : power(kv, watts)].filter(Boolean).join(", ");
-      return html`<tr><td><a href=${parts.href(counterOf(device) ?? path)}>${device.name}</a><br /><span class="quiet small">${note}</span></td>${figures(amounts, tariff.currency)}</tr>`;
+      return html`<tr>
+        <td>
+          <a href=${parts.href(counterOf(device) ?? path)}>${device.name}</a><br /><span class="quiet small"
+            >${note}</span
+          >
+        </td>
+        ${figures(amounts, tariff.currency)}
+      </tr>`;
     };
     const together = added(rows.map(({ amounts }) => amounts));
-    const choice = (/** @type {boolean} */ month) => html`<button aria-pressed=${isMonth === month} @click=${() => show(day, month)}>${month ? t("Month") : t("Day")}</button>`;
+    const choice = (/** @type {boolean} */ month) =>
+      html`<button aria-pressed=${isMonth === month} @click=${() => show(day, month)}>
+        ${month ? t("Month") : t("Day")}
+      </button>`;
     return html`<section class="card costs" aria-label=${t("Devices")}>
-      <h2>${t("Devices")}<span class="fill"></span><span class="actions modes">${choice(false)}${choice(true)}</span></h2>
-      ${period(day)} ${bars(day, rows.map(({ days }) => days))}
+      <h2>
+        ${t("Devices")}<span class="fill"></span><span class="actions modes">${choice(false)}${choice(true)}</span>
+      </h2>
+      ${period(day)}
+      ${bars(
+        day,
+        rows.map(({ days }) => days),
+      )}
       ${loaded.problem ? html`<p class="notice">${loaded.problem}</p>` : nothing}
-      <table><tbody>${rows.map(row)}</tbody>
-        ${rows.length > 1 && together ? html`<tfoot><tr><th>${t("Together")}</th>${figures(together, tariff.currency)}</tr></tfoot>` : nothing}</table>
+      <table>
+        <tbody>
+          ${rows.map(row)}
+        </tbody>
+        ${
+          rows.length > 1 && together
+            ? html`<tfoot>
+                <tr>
+                  <th>${t("Together")}</th>
+                  ${figures(together, tariff.currency)}
+                </tr>
+              </tfoot>`
+            : nothing
+        }
+      </table>
       ${tariff.site ? html`<p class="quiet small">${t("At the price of power from the grid, also while the sun shines.")}</p>` : nothing}
     </section>`;
   };

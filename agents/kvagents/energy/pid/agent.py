@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from copy import deepcopy
 from functools import partial
 from typing import Any, ClassVar, Final
 
@@ -104,8 +105,10 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
         image = inputs.image(max_ages, _units(inputs))
         dt_s = min(now - stepped_at, lease_s)
         stepped_at = now
+        # What follows a command that is held back is not its effect, so a copy takes that step.
+        stepped = deepcopy(controller) if link.is_held_back(loop.output) else controller
         try:
-            output = round(controller.step(image, dt_s), loop.digits or None)
+            output = round(stepped.step(image, dt_s), loop.digits or None)
         except Failed as error:
             link.lacks(link.path / "input", error.code, error.message)
             if is_driving:

@@ -32,7 +32,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final, Literal, Self
 
-from kvnode.data.hosts import CLAIMS as CLAIMS
+from kvnode.model.hosts import CLAIMS as CLAIMS
 
 WRITE_TIMEOUT_S: Final = 5.0
 CONTENDED_S: Final = 0.1

@@ -20,9 +20,9 @@ from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Client, EventItem, KvError
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.data.hosts import CLAIMS, SILENCE_S
-from kvnode.data.system._bounded_queue import BoundedQueue, value_bytes
+from kvnode.data.system.bounded_queue import BoundedQueue, value_bytes
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.hosts import CLAIMS, SILENCE_S
 
 log = logging.getLogger(__name__)
 

@@ -1,8 +1,8 @@
 """Reports to an instance whether its host is the one to run the agent.
 
 The instance announces itself to its node, and follows that node's entry below ``@.hosts``. If other hosts have
-instances too, the agent *roams*, and the nodes elect its host (``kvnode.node.lead``). Otherwise, and on a node that
-holds no elections, the claim alone decides.
+instances too, the agent *roams*, and the nodes elect its host (``kvnode.building.election``). Otherwise, and on a node
+that holds no elections, the claim alone decides.
 
 The entry can be out of date, so an elected instance also stands by if it has lost its node, or has just hung. For
 example, attic freezes for 10 s and cellar takes over. When attic wakes up, its entry still says that it is elected. But
@@ -25,8 +25,8 @@ from kvagents.framework.claims.claim import Claim
 from kvagents.framework.claims.stalls import TICK_S, StallDetector
 from kvnode.client import Change, Client, KvError, Refused, Unavailable, Uptodate
 from kvnode.data.clock import SYSTEM, until_next
-from kvnode.data.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOSTS, INSTANCE, SILENCE_S, Standing
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.hosts import ANNOUNCE_EVERY_S, CLAIMS, HOSTS, INSTANCE, SILENCE_S, Standing
 
 log = logging.getLogger(__name__)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from kvnode.data.hosts import SILENCE_S
+from kvnode.model.hosts import SILENCE_S
 
 TICK_S: Final = 1.0
 EARLY_EVENT_S: Final = 0.1

@@ -12,7 +12,7 @@ from kvagents.framework.claims.claim import WRITE_TIMEOUT_S
 from kvnode.client import Client, KvError, Put, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
-from kvnode.data.hosts import CLAIMS, HOSTS, Standing
+from kvnode.model.hosts import CLAIMS, HOSTS, Standing
 
 log: Final = logging.getLogger(__name__)
 

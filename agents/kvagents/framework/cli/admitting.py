@@ -25,6 +25,7 @@ from kvagents.framework.running.config_watch import override
 from kvagents.framework.running.rights import Rules, mode_of, rights_from, sample_of
 from kvagents.framework.running.start_options import apply_options
 from kvagents.framework.tree.reads import reading_at
+from kvnode.building.access.agent_rights import agent_rules
 from kvnode.cli import agent_keys
 from kvnode.cli.address import answers, node_address, sockets_here
 from kvnode.cli.admin import Admin, administering, can_sign_unattended, held_by, is_admin, is_admin_of, load_admin
@@ -34,9 +35,8 @@ from kvnode.cli.session import CommandSession, open_client
 from kvnode.client import Client, Unavailable
 from kvnode.client.points import visible
 from kvnode.core.path import Pattern
-from kvnode.data.applied import RECORD
-from kvnode.data.sources import STATUS
-from kvnode.security.agent_rights import agent_rules
+from kvnode.model.applied import RECORD
+from kvnode.model.sources import STATUS
 from kvnode.security.rights import READ, WRITE, rights_of
 from kvnode.security.statements import GRANT, SETTING, USER
 from kvnode.security.trustset import TrustSet

@@ -35,10 +35,10 @@ from kvagents.framework.running.run import agent_launch, machine_of, options_of
 from kvagents.framework.tree.reads import entries_below, values_below
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import ABOUT
-from kvnode.data.sources import SOURCES
 from kvnode.data.system.after_loop import AfterLoop
 from kvnode.data.text.plural import counted
+from kvnode.model.about import ABOUT
+from kvnode.model.sources import SOURCES
 
 
 def _run_command(kind: AgentKind[Any]) -> click.Command:

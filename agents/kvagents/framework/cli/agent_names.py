@@ -8,8 +8,8 @@ import asyncclick as click
 
 from kvnode.client import Client
 from kvnode.core.path import Path
-from kvnode.data.sources import STATUS
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.sources import STATUS
 
 
 async def check_agent_name(client: Client, kind: str, name: str) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kvnode.client import Address, Client, parse_address
 from kvnode.core.path import Path, Pattern
-from kvnode.data._dialling import BROKERS, house_address
+from kvnode.model.dialling import BROKERS, house_address
 
 if TYPE_CHECKING:
     from kvnode.cli.admin import Admin

@@ -17,9 +17,9 @@ from kvagents.framework.tree.reads import oldest_first, values_below
 from kvnode.client import Client, Reading
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import ABOUT
-from kvnode.data.holds import HOLDS
-from kvnode.data.outcomes import unmarked
+from kvnode.model.about import ABOUT
+from kvnode.model.holds import HOLDS
+from kvnode.model.outcomes import unmarked
 from kvnode.security.rights import rights_of
 from kvnode.security.statements import USER
 from kvnode.security.trustset import TrustSet

@@ -18,8 +18,8 @@ import anyio
 import asyncclick as click
 
 from kvagents.framework.cli.demo import KV, Node, Process, Stage, until_value
-from kvnode.data.applied import RECORD
 from kvnode.data.text.yaml_text import documents
+from kvnode.model.applied import RECORD
 
 _SERVERS: Final = {"broker": ("mqtt", "serve"), "web": ("web",)}
 

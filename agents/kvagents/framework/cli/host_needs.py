@@ -19,8 +19,8 @@ from kvagents.framework.tree.reads import entries_below
 from kvnode.client import Client, parse_address
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data.applied import RECORD
-from kvnode.data.sources import STATUS
+from kvnode.model.applied import RECORD
+from kvnode.model.sources import STATUS
 from kvnode.service.needs import (
     DeviceFile,
     InstalledUnit,

@@ -15,9 +15,9 @@ from kvnode.client import Client, Reading
 from kvnode.client.points import load_points_below, visible
 from kvnode.core.path import ROOT, Path
 from kvnode.data.errors import ERRORS, ErrorRecord
-from kvnode.data.points import Points
-from kvnode.data.quality import AgentStatus, judge
-from kvnode.data.sources import STATUS, Source, is_device_status, state_of
+from kvnode.model.points import Points
+from kvnode.model.quality import AgentStatus, judge
+from kvnode.model.sources import STATUS, Source, is_device_status, state_of
 
 
 @dataclass(frozen=True, slots=True)

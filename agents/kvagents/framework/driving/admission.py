@@ -21,10 +21,10 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import STOP
-from kvnode.data._fencing import DEPOSED
-from kvnode.data._trial import HELD_BACK
-from kvnode.data.holds import ENDED, Intent, SafetyHold
-from kvnode.data.outcomes import Last, Outcome, Result
+from kvnode.model.fencing import DEPOSED
+from kvnode.model.holds import ENDED, Intent, SafetyHold
+from kvnode.model.outcomes import Last, Outcome, Result
+from kvnode.model.trial import HELD_BACK
 
 
 def commanded(device: DeviceState, part: PartState, command: Command) -> None:
@@ -38,8 +38,9 @@ def commanded(device: DeviceState, part: PartState, command: Command) -> None:
     if ENDED in command.mark.after:
         wishes.end(device, part, command)
         return
-    if intent is Intent.WISH and part.result(command) == HELD_BACK:
-        return  # its rule has been on trial since, and wishes anew if it still has a cause
+    is_control_loops = command.lease_s is not None and command.is_automatic
+    if part.result(command) == HELD_BACK and not is_control_loops and _is_answered(part, command):
+        return  # a trial has refused it. A rule wishes anew if it still has a cause
     if intent is Intent.WISH and part.traits.takes_wishes:
         wishes.take(device, part, command)
         return
@@ -54,6 +55,11 @@ def commanded(device: DeviceState, part: PartState, command: Command) -> None:
         end_lease(device, part, command)
     elif command != part.taken:  # a binding that restarts gets its command again
         _take_command(device, part, command)
+
+
+def _is_answered(part: PartState, command: Command) -> bool:
+    """Return False for a lease that only shares the outcome of an earlier one by its holder."""
+    return command.lease_s is None or (part.record.last is not None and part.record.last.dot == command.dot)
 
 
 def fenced(_: DeviceState, part: PartState, command: Command, why: str = DEPOSED.message) -> None:

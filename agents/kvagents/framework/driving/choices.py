@@ -16,7 +16,7 @@ from kvagents.framework.driving.parts import PartState
 from kvagents.framework.planning.stored_times import FIRST_DATE, StoredTimes
 from kvnode.core.path import Path
 from kvnode.data.clock import STEP_S
-from kvnode.data.holds import DEVICE, Decision
+from kvnode.model.holds import DEVICE, Decision
 
 SAVE_HOLD_S: Final = 300.0
 """The interval at which the time that is left of a hand hold is recorded."""

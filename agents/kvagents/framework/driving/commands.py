@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from kvnode.data.holds import Decision, Mark
-from kvnode.data.outcomes import Last, unmarked
+from kvnode.model.holds import Decision, Mark
+from kvnode.model.outcomes import Last, unmarked
 
 ONE_STEP: Final = timedelta(milliseconds=5)
 """Writes by one author within this interval count as one step."""

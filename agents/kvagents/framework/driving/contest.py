@@ -6,7 +6,7 @@ from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
 from kvagents.framework.driving.parts import PartState
 from kvagents.framework.planning.habits import TILT
-from kvnode.data.outcomes import unmarked
+from kvnode.model.outcomes import unmarked
 
 
 def contest(part: PartState, command: Command, sender: Sender) -> bool:

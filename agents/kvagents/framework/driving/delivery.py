@@ -32,9 +32,9 @@ from kvagents.framework.planning.habits import STOP, TILT, TRAVEL_S, difference
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvnode.data.errors import Severity
-from kvnode.data.holds import LAPSE
-from kvnode.data.outcomes import ON_ITS_WAY, Outcome, Result
 from kvnode.data.system.backoff import backoff_s
+from kvnode.model.holds import LAPSE
+from kvnode.model.outcomes import ON_ITS_WAY, Outcome, Result
 
 INPUTS_S: Final = 10.0
 """After an outage, a wish that may be outdated waits this long for its rule's inputs, which may replace it."""
@@ -399,7 +399,8 @@ class Sender:
 
     def _time_out(self, part: PartState, delivery: Delivery) -> None:
         known = part.result(delivery.command)
-        if known is None or (known is ON_ITS_WAY and not delivery.attempts):
+        is_untried = known is None or (known is ON_ITS_WAY and not delivery.attempts)
+        if is_untried or _would_vanish(part, delivery, known):
             age_s = part.traits.rules.command_age_s
             self.expire(
                 part, delivery.command, f"the command could not be carried out within {age_s:g} s: send it again"
@@ -503,6 +504,16 @@ def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
         has_gone_the_wrong_way = (wanted - before) * (reported - before) < 0
         is_adjusted = not has_gone_the_wrong_way
     return result if is_adjusted else replace(result, outcome=Outcome.FAILED)
+
+
+def _would_vanish(part: PartState, delivery: Delivery, known: Result | None) -> bool:
+    """Return True for a rule's command to an absent device, of which no error would be left at its return.
+
+    A person has seen the outcome, and the rules report a door themselves.
+    """
+    is_by_rule = delivery.command is not None and delivery.command.is_by_rule
+    is_unsent = known is not None and known.is_retried and part.error is None
+    return is_by_rule and is_unsent and not part.traits.habits.is_door
 
 
 def _fails_for_good(part: PartState, delivery: Delivery) -> bool:

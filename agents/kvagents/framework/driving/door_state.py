@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
-from kvnode.data.device_classes import HALF_OPEN
+from kvnode.model.device_classes import HALF_OPEN
 
 CLOSED: Final = 0
 OPEN: Final = 100

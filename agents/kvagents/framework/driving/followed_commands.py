@@ -15,7 +15,7 @@ from kvagents.framework.driving.turns import answers_a_turn
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
-from kvnode.data.holds import HOLDS, Mark, SafetyHold, is_automatic
+from kvnode.model.holds import HOLDS, Mark, SafetyHold, is_automatic
 
 if TYPE_CHECKING:
     from kvagents.framework.driving.driver_interface import DriverInterface

@@ -9,7 +9,7 @@ from kvagents.framework.tree.follower import Hear
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.holds import SafetyHold, SafetyHolds
+from kvnode.model.holds import SafetyHold, SafetyHolds
 
 Tell = Callable[[SafetyHold | None], None]
 

@@ -9,7 +9,7 @@ from typing import Final
 import anyio
 
 from kvnode.core.path import Path
-from kvnode.data._trial import HouseTrial
+from kvnode.model.trial import HouseTrial
 
 
 class FollowedTrial:
@@ -18,6 +18,7 @@ class FollowedTrial:
     def __init__(self) -> None:
         self.current = HouseTrial()
         self._scopes: Final[dict[anyio.CancelScope, tuple[Path | None, ...]]] = {}
+        self._changed: anyio.Event | None = None
 
     def update(self, trial: HouseTrial) -> None:
         """Take a new state."""
@@ -26,6 +27,20 @@ class FollowedTrial:
         for scope, paths in self._scopes.items():
             if trial.holds_back(*paths) != before.holds_back(*paths):
                 scope.cancel()
+        if self._changed is not None:
+            self._changed.set()
+            self._changed = None
+
+    @property
+    def is_guest(self) -> bool:
+        """True in a trial in which nothing has been handed over."""
+        return self.current.is_on and not self.current.live
+
+    async def until_no_guest(self) -> None:
+        """Wait for the first hand-over, or the end of the trial."""
+        while self.is_guest:
+            self._changed = self._changed or anyio.Event()
+            await self._changed.wait()
 
     @contextmanager
     def until_changed(self, *paths: Path | None) -> Iterator[bool]:

@@ -15,7 +15,7 @@ from kvagents.framework.driving import classification, groups, request_slot, wis
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Delivery, Loss, PartState, SharedWrite
 from kvagents.framework.driving.target import Cause, Target
-from kvnode.data.outcomes import Result, unmarked
+from kvnode.model.outcomes import Result, unmarked
 
 
 def resists(device: DeviceState, write: SharedWrite) -> bool:

@@ -14,8 +14,8 @@ from kvagents.framework.driving.followed_devices import GroupWiring
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.readings.feed import Feed
 from kvnode.core.path import Path
-from kvnode.data.quality import Verdict
-from kvnode.data.sources import Quality
+from kvnode.model.quality import Verdict
+from kvnode.model.sources import Quality
 
 if TYPE_CHECKING:
     from kvagents.framework.link import Link

@@ -11,7 +11,7 @@ from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import SharedWrite
 from kvagents.framework.errors import Failed
 from kvnode.core.path import Path
-from kvnode.data.outcomes import Outcome, Result
+from kvnode.model.outcomes import Outcome, Result
 
 Driver = TypeVar("Driver", bound=DriverInterface)
 

@@ -13,9 +13,9 @@ from kvagents.framework.driving.group_reading import follow_members
 from kvagents.framework.driving.relay_door import RelayDoor
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.attributes import Output
-from kvnode.data._trial import HELD_BACK
-from kvnode.data.device_model.model import DoorWiring
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.device_model.model import DoorWiring
+from kvnode.model.trial import HELD_BACK
 
 if TYPE_CHECKING:
     from kvagents.framework.link import Link

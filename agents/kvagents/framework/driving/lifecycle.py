@@ -23,8 +23,8 @@ from kvagents.framework.driving.repetition import resume_repeat
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.planning.habits import MAIN
 from kvnode.core.path import Path
-from kvnode.data.holds import DEVICE, Decision
-from kvnode.data.outcomes import Outcome
+from kvnode.model.holds import DEVICE, Decision
+from kvnode.model.outcomes import Outcome
 
 BOOT_S: Final = 300.0
 """After a power cut, a device that cannot announce its return gets this long for its first report."""

@@ -19,8 +19,8 @@ from kvagents.framework.driving.delivery import DONE
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
-from kvnode.data.holds import DEVICE, MAX_HOLD_S
-from kvnode.data.outcomes import Outcome, Result, unmarked
+from kvnode.model.holds import DEVICE, MAX_HOLD_S
+from kvnode.model.outcomes import Outcome, Result, unmarked
 
 
 def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) -> None:

@@ -4,7 +4,7 @@ A command that either host has executed is not repeated, and the later decision 
 
 For example, a person holds a lamp on through host A. Host B is cut off from A, sees the lamp come on, and records a
 wall switch. When they meet, B finds that A's hold explains what it has seen, and adopts the hold although its own
-choice is later. docs/internals/meetings.md has the other cases.
+choice is later. docs/internals/election.md has the other cases.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.delivery import predates_power_cut
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Loss, PartState
-from kvnode.data.holds import Decision
-from kvnode.data.outcomes import Outcome
+from kvnode.model.holds import Decision
+from kvnode.model.outcomes import Outcome
 
 
 def merge(device: DeviceState, part: PartState, record: Record) -> None:

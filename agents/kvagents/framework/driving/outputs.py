@@ -29,10 +29,10 @@ from kvagents.framework.tree.volatile import Volatile
 from kvagents.framework.tree.writer import Writer, write_all
 from kvnode.client import ABSENT, Client, KvError, NotFound, Refused, Sibling
 from kvnode.core.path import Path
-from kvnode.data.device_model.doors import POSITION
-from kvnode.data.device_model.model import DoorWiring
-from kvnode.data.holds import MANUAL, Decision
-from kvnode.data.outcomes import COMMANDS, Last
+from kvnode.model.device_model.doors import POSITION
+from kvnode.model.device_model.model import DoorWiring
+from kvnode.model.holds import MANUAL, Decision
+from kvnode.model.outcomes import COMMANDS, Last
 
 AGAIN_S: Final = 1.0
 

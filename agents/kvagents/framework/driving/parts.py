@@ -16,8 +16,8 @@ from kvagents.framework.planning.habits import Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
-from kvnode.data.holds import Decision, SafetyHold
-from kvnode.data.outcomes import Last, Outcome, Result
+from kvnode.model.holds import Decision, SafetyHold
+from kvnode.model.outcomes import Last, Outcome, Result
 
 SETTLE_S: Final = 5.0
 """For this long after a write or a return, a change at the device is not taken for a person's."""

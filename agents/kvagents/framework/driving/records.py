@@ -8,7 +8,7 @@ from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.parts import Loss, PartState, Phase, Traits
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
-from kvnode.data.holds import Decision, SafetyHold
+from kvnode.model.holds import Decision, SafetyHold
 
 
 def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:

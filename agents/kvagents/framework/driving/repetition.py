@@ -9,7 +9,7 @@ from __future__ import annotations
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
-from kvnode.data.outcomes import Outcome
+from kvnode.model.outcomes import Outcome
 
 
 def resume_repeat(device: DeviceState, part: PartState) -> None:

@@ -10,7 +10,7 @@ from kvagents.framework.driving.parts import Delivery, Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import STOP
 from kvnode.core.path import Path
-from kvnode.data.holds import SafetyHold
+from kvnode.model.holds import SafetyHold
 
 
 class Safety:

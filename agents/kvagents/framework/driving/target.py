@@ -13,7 +13,7 @@ from enum import Enum, auto
 from typing import Any, Final
 
 from kvagents.framework.driving.commands import Command
-from kvnode.data.holds import SafetyHold
+from kvnode.model.holds import SafetyHold
 
 
 class Cause(Enum):

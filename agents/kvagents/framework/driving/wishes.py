@@ -22,8 +22,8 @@ from kvagents.framework.driving.delivery import SENT
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Loss, PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
-from kvnode.data.holds import DEVICE
-from kvnode.data.outcomes import Outcome, Result
+from kvnode.model.holds import DEVICE
+from kvnode.model.outcomes import Outcome, Result
 
 BRIEF_READ_S: Final = 0.5
 """After a start, an urgent wish waits this long for the device's state. Other wishes wait for ``parts.SETTLE_S``."""

@@ -18,7 +18,7 @@ from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Delivery, PartState, Rollback
 from kvagents.framework.driving.target import Cause
 from kvagents.framework.errors import Failed
-from kvnode.data.outcomes import Outcome, Result
+from kvnode.model.outcomes import Outcome, Result
 
 
 def accepted(device: DeviceState, part: PartState, answer: Any) -> None:

@@ -19,8 +19,8 @@ from kvagents.framework.tree.questions import ask
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
-from kvnode.data.kinds import COUNTER, GAUGE, kinds
-from kvnode.data.sources import STATUS, state_of
+from kvnode.model.kinds import COUNTER, GAUGE, kinds
+from kvnode.model.sources import STATUS, state_of
 
 KIND: Final = "series"
 KINDS: Final = (KIND, "akumuli")

@@ -31,7 +31,7 @@ class Points:
     gaps: Sequence[tuple[float, float]] = ()
     """The start and end of each interval without data."""
     kind: str | None = None
-    """The meaning of the value, a name from :mod:`kvnode.data.kinds`."""
+    """The meaning of the value, a name from :mod:`kvnode.model.kinds`."""
     record: str = "gauge"
     """``gauge``, ``counter``, or ``state`` for booleans."""
 

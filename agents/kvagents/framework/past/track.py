@@ -16,7 +16,7 @@ from operator import sub
 from typing import Any, Final, Literal, NamedTuple
 
 from kvagents.framework.past.gains import TrackChange, increases
-from kvnode.data.kinds import weighted_mean
+from kvnode.model.kinds import weighted_mean
 
 SECOND: Final = 1_000_000
 HOUR: Final = 3_600 * SECOND

@@ -11,8 +11,8 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import Final
 
-from kvnode.data.kinds import kinds
-from kvnode.data.literals import WORDS, Domain, Misfit
+from kvnode.model.kinds import kinds
+from kvnode.model.literals import WORDS, Domain, Misfit
 
 QUANTITY: Final = "u"
 """The prefix of a text that stands for a number with a unit, which Python cannot parse."""

@@ -22,9 +22,9 @@ from typing import Any, Final
 
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.expression import Expression, ExpressionError
-from kvnode.data.kinds import kinds
-from kvnode.data.literals import Domain, Misfit, word_of
-from kvnode.data.units import unit_in_force
+from kvnode.model.kinds import kinds
+from kvnode.model.literals import Domain, Misfit, word_of
+from kvnode.model.units import unit_in_force
 
 _ATTRIBUTES: Final = frozenset({"table", "scale", "offset", "expr", "digits", "inverse"})
 """The attributes that this module reads."""

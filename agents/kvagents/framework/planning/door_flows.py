@@ -9,8 +9,8 @@ from kvagents.framework.planning.attributes import DEFAULT_FILTER, Details, Inpu
 from kvagents.framework.planning.convert import IDENTITY
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, OutputRules
 from kvnode.core.path import Path
-from kvnode.data.device_model.doors import DOOR, MOVEMENT, POSITION
-from kvnode.data.device_model.model import DoorWiring
+from kvnode.model.device_model.doors import DOOR, MOVEMENT, POSITION
+from kvnode.model.device_model.model import DoorWiring
 
 
 class DoorFlows(NamedTuple):

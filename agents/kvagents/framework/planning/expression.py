@@ -24,7 +24,7 @@ from simpleeval import NameNotDefined, SimpleEval
 
 from kvagents.framework.errors import shown
 from kvagents.framework.planning.comparisons import QUANTITY, fit_literals
-from kvnode.data.literals import Domain, Misfit, is_true, word_of
+from kvnode.model.literals import Domain, Misfit, is_true, word_of
 
 MAX_CHARS: Final = 1024
 MAX_NODES: Final = 100

@@ -12,11 +12,11 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.fade import FADE, Fade
 from kvagents.framework.planning.spellings import as_colour, spelled_like
 from kvnode.core.path import Path
-from kvnode.data.device_model.functions import coupled_type
-from kvnode.data.device_model.model import Device
-from kvnode.data.device_model.roles import PartRole
-from kvnode.data.outcomes import Outcome, Result
-from kvnode.data.sources import PartOf
+from kvnode.model.device_model.functions import coupled_type
+from kvnode.model.device_model.model import Device
+from kvnode.model.device_model.roles import PartRole
+from kvnode.model.outcomes import Outcome, Result
+from kvnode.model.sources import PartOf
 
 MAIN: Final = ""
 """The name of the part that stands for the whole device, such as a lamp's switch or a blind's position."""

@@ -16,10 +16,10 @@ from kvagents.framework.errors import shown
 from kvagents.framework.planning.config import Config, Problem
 from kvnode.core.path import Path
 from kvnode.data.checking.conforms import conforms, mistakes, without_annotations
-from kvnode.data.kinds import kind as find_kind
-from kvnode.data.literals import Domain, Misfit, word_of
 from kvnode.data.schemas import read_schema
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.kinds import kind as find_kind
+from kvnode.model.literals import Domain, Misfit, word_of
 
 _SCALARS: Final = frozenset({str, int, float, bool})
 _LENGTH_RULES: Final = frozenset({"type", "minLength", "maxLength"})

@@ -6,8 +6,8 @@ import re
 from typing import Any, Final
 
 from kvagents.framework.planning.deadband import is_number
-from kvnode.data.literals import word_of
 from kvnode.data.text.scalars import plain_scalar
+from kvnode.model.literals import word_of
 
 CHANNELS: Final = ("red", "green", "blue")
 _HEX_COLOUR: Final = re.compile("#[0-9a-fA-F]{6}")

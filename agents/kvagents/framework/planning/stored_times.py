@@ -55,7 +55,8 @@ class StoredTimes:
         """Return the time to go by. A clock that is behind must not make a delay last beyond `latest`."""
         time = stored if latest is None else min(stored, latest)
         if self._started is not None and stored >= FIRST_DATE:
-            self._stored[time] = stored
+            while self._stored.setdefault(time, stored) != stored:  # each needs a time of its own, to be found again
+                time -= timedelta.resolution
         return time
 
     def step(self, size: timedelta, now: datetime) -> ClockStep:

@@ -8,8 +8,8 @@ from zoneinfo import ZoneInfo
 
 from kvagents.framework.planning.convert import AttributeProblem, attribute_errors
 from kvagents.framework.planning.moments import Moment, Place, Span
-from kvnode.data._times_of_day import time_text
 from kvnode.data.text.times import parse_duration
+from kvnode.model.times_of_day import time_text
 
 MAX_DURATION_S: Final = 366 * 86_400
 

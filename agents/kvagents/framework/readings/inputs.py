@@ -13,15 +13,16 @@ from kvagents.framework.control import Image, Sample
 from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.liveness import Liveness
+from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import Change
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
 from kvnode.data.clock import STEP_S, SYSTEM
-from kvnode.data.points import Point
-from kvnode.data.quality import CARRIED_OVER, LONGEST_VERDICT, Verdict, covering
-from kvnode.data.sources import STATUS, Quality, Source, agent_path
 from kvnode.data.system.wakeup import Wakeup
-from kvnode.data.units import conversion
+from kvnode.model.about import ABOUT
+from kvnode.model.points import Point
+from kvnode.model.quality import CARRIED_OVER, FRESH, LONGEST_VERDICT, Verdict, covering
+from kvnode.model.sources import STATUS, Quality, Source, agent_path
+from kvnode.model.units import conversion
 
 _PAST_S: Final = 0.01
 """A quality changes just after its deadline."""
@@ -90,9 +91,9 @@ class Inputs:
         *,
         config: Path,
         wall: Callable[[], datetime],
-        liveness: Liveness | None = None,
+        reporter: Reporter | None = None,
     ) -> None:
-        self._liveness: Final = liveness
+        self._reporter: Final = reporter
         self._paths: Final = dict(paths)
         self._wall: Final = wall
         self._changed: Final = Wakeup()
@@ -219,10 +220,20 @@ class Inputs:
         if last is None or last.basis != basis or not last.since <= now < last.until:
             written = held and self._dated(held, now, stepped)
             verdict, until = points.judge(path, written, now), points.next_change(path, written, now)
-            if self._liveness is not None and self._liveness.booted_at is not None:
-                verdict = self._after_boot(path, verdict, self._liveness)
+            if self._reporter is not None and written is not None:
+                verdict = self._of_own_result(path, self._reporter) or verdict
+            if self._reporter is not None and self._reporter.liveness.booted_at is not None:
+                verdict = self._after_boot(path, verdict, self._reporter.liveness)
             last = self._judged[path] = _Judged(verdict, None if written is None else written.time, now, until, basis)
         return last
+
+    def _of_own_result(self, path: Path, reporter: Reporter) -> Verdict | None:
+        """Rate a value that this agent computes. Its status may still be that of the run before, so it is not asked."""
+        computed = self._followed.points.computed.get(path)
+        if computed is None or computed.agent != reporter.book.subsystem:
+            return None
+        cause = reporter.cause_at(computed.config)
+        return FRESH if cause is None or cause.quality is Quality.UNKNOWN else cause
 
     def _after_boot(self, path: Path, verdict: Verdict, liveness: Liveness) -> Verdict:
         """Call a value remembered if its agent or its writer has not been heard since this host has booted."""

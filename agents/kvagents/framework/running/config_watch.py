@@ -14,7 +14,7 @@ from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.reads import oldest_first, reading_at
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Unavailable, Uptodate
 from kvnode.core.path import ROOT, Path, Pattern
-from kvnode.data._trial import TRIAL, HouseTrial
+from kvnode.model.trial import TRIAL, HouseTrial
 
 QUIET_S: Final = 0.05
 """Changes within this time are applied together."""

@@ -26,11 +26,11 @@ from kvagents.framework.running.survey import by_agent, survey
 from kvagents.framework.toolbox.adoption import requested_places
 from kvnode.client import Client
 from kvnode.core.path import Path
-from kvnode.data._channels import channels_in
-from kvnode.data._wording import Wording, entry_name
-from kvnode.data.about import ABOUT
-from kvnode.data.points import Points
-from kvnode.data.sources import SOURCES, Source
+from kvnode.model.about import ABOUT
+from kvnode.model.channels import channels_in
+from kvnode.model.points import Points
+from kvnode.model.sources import SOURCES, Source
+from kvnode.model.wording import Wording, entry_name
 
 Entries = Mapping[Path, Any]
 

@@ -9,9 +9,9 @@ from typing import Any, Final, NamedTuple, Self
 from kvagents.framework.tree.reads import entries_below
 from kvnode.client import Client, Del, Put, Refused
 from kvnode.core.path import Path
-from kvnode.data._wording import listed
-from kvnode.data.about import ABOUT
-from kvnode.data.sources import SOURCES
+from kvnode.model.about import ABOUT
+from kvnode.model.sources import SOURCES
+from kvnode.model.wording import listed
 
 _USERS: Final = (Path(("agent",)), Path(("web", "board")))
 _ANNOUNCEMENTS: Final = (Path(("mqtt", "homeassistant")), Path(("mqtt", "tasmota", "discovery")))

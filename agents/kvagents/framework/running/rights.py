@@ -13,8 +13,8 @@ from typing import Any, Final
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.planning.use import WRITES, Role, Use
 from kvagents.framework.running.survey import Survey
+from kvnode.building.access.agent_rights import agent_rules
 from kvnode.core.path import Path, Pattern
-from kvnode.security.agent_rights import agent_rules
 from kvnode.security.rights import READ, WRITE, Rights, rules_in
 
 _CONFIGURATION: Final = ["agent.#"]

@@ -16,7 +16,7 @@ from kvagents.framework.running.config_watch import override
 from kvagents.framework.tree.reads import value_at
 from kvnode.client import AckTimeout, Client
 from kvnode.core.path import Path
-from kvnode.data.applied import digest
+from kvnode.model.applied import digest
 
 log: Final = logging.getLogger(__name__)
 

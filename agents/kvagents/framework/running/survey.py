@@ -25,8 +25,8 @@ from kvagents.framework.running.survey_devices import AnnotatedDevices
 from kvagents.framework.toolbox.adoption import USUAL_DEST, element_of, requested_places
 from kvagents.framework.toolbox.moved_in import device_names, namesakes
 from kvnode.core.path import Path, PathError, Pattern
-from kvnode.data.about import ABOUT, About
-from kvnode.data.sources import SOURCES, Source
+from kvnode.model.about import ABOUT, About
+from kvnode.model.sources import SOURCES, Source
 
 BOARDS: Final = Path(("web", "board"))
 

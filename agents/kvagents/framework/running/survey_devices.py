@@ -9,11 +9,11 @@ from kvagents.framework.planning.declare import sources_of
 from kvagents.framework.planning.door_flows import door_flows
 from kvagents.framework.planning.use import ADOPTS, READS, WRITES, Use
 from kvnode.core.path import Path, Pattern
-from kvnode.data.about import ABOUT, About
-from kvnode.data.device_model import find_devices
-from kvnode.data.device_model.doors import DOOR
-from kvnode.data.points import Points
-from kvnode.data.sources import Source
+from kvnode.model.about import ABOUT, About
+from kvnode.model.device_model import find_devices
+from kvnode.model.device_model.doors import DOOR
+from kvnode.model.points import Points
+from kvnode.model.sources import Source
 
 
 class AnnotatedDevices:

@@ -13,9 +13,10 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.use import WRITES, Role, uses_of
 from kvagents.framework.planning.withheld import Withheld
+from kvagents.framework.supervision.connection import Connection
 from kvnode.core.path import Path
-from kvnode.data._trial import HouseTrial
-from kvnode.data.sources import Quality
+from kvnode.model.sources import Quality
+from kvnode.model.trial import HouseTrial
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,7 @@ def split_for_trial(
     """Return the bindings that run, as they run, and those that are not started. Pure."""
     if not trial.is_on:
         return bindings, {}
-    live = {path for path, spec in bindings.items() if not trial.holds_back(path, *_points(kind, spec))}
+    live = _live(kind, bindings, trial)
     running: dict[Path, Spec] = {}
     not_started = {}
     for path, spec in bindings.items():
@@ -62,6 +63,18 @@ def split_for_trial(
             outputs = tuple(flow for flow in flows if isinstance(flow, Output))
             not_started[path] = NotStarted(answer.reason, tuple(flow.path for flow in flows), outputs)
     return running, not_started
+
+
+def guests_of(kind: AgentKind[Spec], bindings: Mapping[Path, Spec], trial: HouseTrial) -> frozenset[Connection]:
+    """Return the connections of which no binding has been handed over. Pure."""
+    if not trial.is_on:
+        return frozenset()
+    needed = {kind.connection(bindings[path]) for path in _live(kind, bindings, trial)}
+    return frozenset(filter(None, map(kind.connection, bindings.values()))) - needed
+
+
+def _live(kind: AgentKind[Spec], bindings: Mapping[Path, Spec], trial: HouseTrial) -> set[Path]:
+    return {path for path, spec in bindings.items() if not trial.holds_back(path, *_points(kind, spec))}
 
 
 def _points(kind: AgentKind[Spec], spec: Spec) -> Iterator[Path]:

@@ -4,12 +4,15 @@ An agent kind names a binding's connection in :meth:`~kvagents.framework.kind.Ag
 ``open``. The framework opens it for the first binding, closes it after the last, and reopens it after a failure.
 Meanwhile the bindings wait, and a single error is recorded at the entry that configures the connection. Changing a
 binding leaves the connection open.
+
+In a trial, a connection is a *guest* until one of its bindings is handed over. Many gateways take only one client, and
+a guest that kept trying would get in as soon as the old controller restarts. So one that is turned away stops.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Awaitable, Callable, Hashable, Iterator
+from collections.abc import Awaitable, Callable, Container, Hashable, Iterator
 from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from typing import Any, Final
@@ -24,6 +27,12 @@ from kvnode.core.path import Path
 
 LINGER_S: Final = 1.0
 """An unused connection stays open this long, so that it survives the restart of an edited binding."""
+RESTART_S: Final = 180.0
+"""A device that has served a guest may turn it away for this long: while it boots, or keeps the old tunnel."""
+GUEST_STOPS: Final = (
+    "the old controller may need the only connection, so the trial has stopped trying; "
+    "hand its devices over, or restart the agent to try again"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +48,10 @@ class Lost(Failed):
 
     The connection is reopened, and the error is recorded against it rather than the binding.
     """
+
+
+class TurnedAway(Lost):
+    """The device is there, but does not take this connection. Another client may have its only one."""
 
 
 Open = Callable[[Connection], AbstractAsyncContextManager[Any]]
@@ -61,6 +74,14 @@ class Connections:
         self._managed: dict[Connection, _Managed] = {}
         self._closing: dict[Connection, _Managed] = {}
         self._is_ending = False
+        self._guests: Container[Connection] = ()
+        self._guests_changed = anyio.Event()
+
+    def keep_guests(self, guests: Container[Connection]) -> None:
+        """Set the connections that only a trial uses."""
+        self._guests = guests
+        self._guests_changed.set()
+        self._guests_changed = anyio.Event()
 
     def close(self) -> None:
         """Close all connections. Call only after the bindings have ended, because their cleanup needs them."""
@@ -101,6 +122,7 @@ class Connections:
     async def _keep(self, connection: Connection, managed: _Managed) -> None:
         """Open a connection, and reopen it after failures while it is in use."""
         health = UNTRIED
+        served_until = -math.inf
         # Shielded, because cancelled bindings still need the connection to make their outputs safe.
         with anyio.CancelScope(shield=True) as managed.scope:
             if self._is_ending:
@@ -113,11 +135,23 @@ class Connections:
                     worked, error = await self._keep_open(connection, managed)
                     health = (UNTRIED if worked else health).failed()
                     code, message, severity = describe(error)
+                    is_turned_away = isinstance(error, TurnedAway)
+                    if worked and not is_turned_away:
+                        served_until = anyio.current_time()
+                    may_be_restarting = anyio.current_time() < served_until + RESTART_S
+                    if is_turned_away and not may_be_restarting and connection in self._guests:
+                        self._watcher.failed(connection.path, "trial", f"{message}; {GUEST_STOPS}", severity)
+                        await self._until_no_guest(connection)
+                        continue
                     self._watcher.failed(connection.path, code, message, severity)
                     await anyio.sleep(self._policy.after(code).delay_s(health.failures, self._random))
         managed.closed.set()
         if self._closing.get(connection) is managed:
             del self._closing[connection]
+
+    async def _until_no_guest(self, connection: Connection) -> None:
+        while connection in self._guests:
+            await self._guests_changed.wait()
 
     async def _end_when_unused(self, connection: Connection, managed: _Managed) -> None:
         """Close the connection after an idle period. Later users wait until it has closed."""
@@ -202,5 +236,5 @@ class _Managed:
             self._changed = anyio.Event()
             with anyio.move_on_after(math.inf if self._users else LINGER_S) as waited:
                 await self._changed.wait()
-            if waited.cancelled_caught:
+            if waited.cancelled_caught and not self._users:  # one may have come between the timeout and now
                 return

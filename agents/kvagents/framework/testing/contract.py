@@ -26,11 +26,11 @@ from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import Change, Client, Del, Outcome, Quality, Uptodate, Verdict, connect
 from kvnode.core.path import Path
-from kvnode.data._trial import HELD_BACK, TRIAL, HandOver
 from kvnode.data.errors import ERRORS
-from kvnode.data.holds import SafetyHold
-from kvnode.data.outcomes import COMMANDS, Last, unmarked
-from kvnode.data.sources import SOURCES, STATUS, Source, source_of
+from kvnode.model.holds import SafetyHold
+from kvnode.model.outcomes import COMMANDS, Last, unmarked
+from kvnode.model.sources import SOURCES, STATUS, Source, source_of
+from kvnode.model.trial import HELD_BACK, TRIAL, HandOver
 
 QUICK: Final = RetryPolicy(first_s=0.05, factor=1.2, longest_s=0.3, working_after_s=0.3)
 """The real backoff, scaled down for tests."""

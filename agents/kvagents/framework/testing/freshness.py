@@ -29,7 +29,7 @@ from kvnode.client import Client, Quality
 from kvnode.client.points import PointState
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.data.sources import STATUS
+from kvnode.model.sources import STATUS
 
 POLL_S: Final = 0.02
 SETTLE_S: Final = 2 * QUICK.working_after_s
@@ -107,10 +107,11 @@ async def reading_is_true_after_power_on(bench: DeviceBench) -> None:
 async def silent_device_is_not_fresh(bench: DeviceBench) -> None:
     """The value of a device that has fallen silent stops being fresh, and a restart of the agent does not renew it."""
     bench.start_node()
+    former = bench.truth()  # a device may have queued it, and then reports it first
     bench.change()
     async with _client(bench) as kv:
         async with _running(bench, **bench.prompt):
-            await _agrees(bench, kv, bench.reading, bench.truth)
+            await _agrees(bench, kv, bench.reading, bench.truth, former=former)
             former = bench.truth()
             bench.fall_silent()
             verdict = await _quality(bench, kv, Quality.LOST, Quality.STALE, Quality.FAULT, Quality.MISSING)

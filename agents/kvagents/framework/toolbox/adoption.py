@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.client import ABSENT, Change, Reading
 from kvnode.core.path import Path, PathError
-from kvnode.data.device_model.functions import FUNCTIONS
-from kvnode.data.outcomes import unmarked
-from kvnode.data.sources import PartOf
+from kvnode.model.device_model.functions import FUNCTIONS
+from kvnode.model.outcomes import unmarked
+from kvnode.model.sources import PartOf
 
 if TYPE_CHECKING:
     from kvagents.framework.link import Link

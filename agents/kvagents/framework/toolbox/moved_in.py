@@ -16,10 +16,10 @@ from kvagents.framework.toolbox.adoption import element_of
 from kvagents.framework.tree.reads import value_at, values_below
 from kvnode.client import Refused
 from kvnode.core.path import Path, PathError
-from kvnode.data.about import ABOUT
-from kvnode.data.kinds import kinds
-from kvnode.data.sources import SOURCES, Source
-from kvnode.data.units import conversion
+from kvnode.model.about import ABOUT
+from kvnode.model.kinds import kinds
+from kvnode.model.sources import SOURCES, Source
+from kvnode.model.units import conversion
 
 if TYPE_CHECKING:
     from kvnode.client import Client

@@ -10,7 +10,7 @@ import anyio
 
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change
-from kvnode.data.system._bounded_queue import MOST_BYTES, value_bytes
+from kvnode.data.system.bounded_queue import MOST_BYTES, value_bytes
 
 COALESCE_ABOVE: Final = 10_000
 """The number of items that may wait before older changes are dropped."""

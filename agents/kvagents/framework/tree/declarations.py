@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 
 
 def is_below_any(path: Path, tops: Container[Path]) -> bool:

@@ -16,8 +16,8 @@ from typing import Any, Final
 from kvagents.framework.tree.reads import reading_at
 from kvnode.client import Client, Refused
 from kvnode.core.path import Path
-from kvnode.data.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering
-from kvnode.data.sources import Quality, Source
+from kvnode.model.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering
+from kvnode.model.sources import Quality, Source
 
 MOST_LOOKUPS: Final = 100
 """The points that are looked up between two writes of the status."""

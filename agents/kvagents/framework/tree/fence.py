@@ -14,8 +14,8 @@ from __future__ import annotations
 from typing import Final
 
 from kvnode.client import Change, EventItem
-from kvnode.data._fencing import is_decision
-from kvnode.data.hosts import Meeting, Standing
+from kvnode.model.fencing import is_decision
+from kvnode.model.hosts import Meeting, Standing
 
 Item = Change | EventItem
 

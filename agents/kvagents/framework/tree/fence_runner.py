@@ -11,7 +11,7 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.tree.fence import Fence, Item
 from kvnode.client import KvError
-from kvnode.data.hosts import SILENCE_S, Meeting, Standing
+from kvnode.model.hosts import SILENCE_S, Meeting, Standing
 
 log = logging.getLogger(__name__)
 

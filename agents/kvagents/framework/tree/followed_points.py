@@ -11,8 +11,8 @@ from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.points import Points
-from kvnode.data.sources import STATUS
+from kvnode.model.points import Points
+from kvnode.model.sources import STATUS
 
 
 class FollowedPoints:

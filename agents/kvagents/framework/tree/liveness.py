@@ -18,9 +18,9 @@ from typing import Any, Final
 from kvagents.framework.tree.declarations import is_below_any
 from kvnode.client import Reading
 from kvnode.core.path import Path
-from kvnode.data.hosts import run_of
-from kvnode.data.quality import AgentStatus, Remembered, Verdict, can_be_remembered, covering
-from kvnode.data.sources import Quality, Source
+from kvnode.model.hosts import run_of
+from kvnode.model.quality import AgentStatus, Remembered, Verdict, can_be_remembered, covering
+from kvnode.model.sources import Quality, Source
 
 LONGEST_RESTART: Final = timedelta(seconds=75)
 """A status is renewed each minute. If the last one is older than this, the agent has been away for too long."""

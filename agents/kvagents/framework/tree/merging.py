@@ -19,8 +19,8 @@ from typing import Any, Final, Protocol
 from kvagents.framework.tree.declarations import Declarations
 from kvnode.client import CasFailed, Client, NotFound, Reading, Refused, Sibling
 from kvnode.core.path import Path
-from kvnode.data.hosts import Meeting, agent_of
-from kvnode.data.points import describe
+from kvnode.model.hosts import Meeting, agent_of
+from kvnode.model.points import describe
 
 ALARMS: Final = ("leak", "smoke")
 

@@ -35,7 +35,7 @@ from kvagents.framework.tree.follower import Follower
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import Client, EventItem, KvError, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.questions import ANSWER, ANYBODY, ASK, CAUSE
+from kvnode.model.questions import ANSWER, ANYBODY, ASK, CAUSE
 
 log = logging.getLogger(__name__)
 

@@ -36,9 +36,9 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, SYSTEM, loop_time
 from kvnode.data.errors import ErrorBook, Severity, acknowledgement_of
-from kvnode.data.hosts import CLAIMS
-from kvnode.data.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering, down_of, down_value, is_loss
-from kvnode.data.sources import SOURCES, STATUS, Quality, Source, state_of
+from kvnode.model.hosts import CLAIMS
+from kvnode.model.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, covering, down_of, down_value, is_loss
+from kvnode.model.sources import SOURCES, STATUS, Computed, Quality, Source, state_of
 
 log = logging.getLogger(__name__)
 
@@ -100,6 +100,10 @@ class Reporter(Watcher):
         """The path of the record that lists missing grants. It outlives changes to the bindings."""
         self.clock: Final = root / CLOCK
         """The same for the record that says what waits for the clock."""
+        self.harmless_codes: Container[str] = ()
+        """The codes of errors that leave the values of their entry as good as they were."""
+        self.still_set: Container[Path] = ()
+        """The paths that the bindings write. Such a value stays when it is no longer computed."""
         self.grantee = ""
         """The user or group that holds the agent's grants; empty without a login."""
         self.last_words: dict[Path, Any] = {}
@@ -363,6 +367,10 @@ class Reporter(Watcher):
             async for row in rows:
                 self.book.adopt(row.path, row.value)
         await load_sources(self._kv, self.book.subsystem, self.points)
+        for source in self.points.sources.values():
+            if isinstance(source, Computed):
+                reason = CARRIED_OVER if has_taken_over else f"the agent {source.agent} is starting"
+                self.doubt(source.config, Quality.UNKNOWN, reason)
         status = await visible(self._kv, self._status_path)
         state = None if status is None else state_of(status.value, self._wall())
         self.last_seen = None if status is None else status.time
@@ -454,8 +462,8 @@ class Reporter(Watcher):
                 writes[acknowledgement_of(place)] = ABSENT
         changed = self.points.take_changed()
         try:
-            writes |= await source_writes(kv, self.book.subsystem, changed, self._wall())
-            status = self._status(state)
+            status = self._status(state)  # before any wait, or it might omit a lost point that the tree still declares
+            writes |= await source_writes(kv, self.book.subsystem, changed, self._wall(), self.still_set)
             writes[self._status_path] = status
             report = {**status, "seen": None}
             is_only_a_heartbeat = len(writes) == 1 and report == self._reported
@@ -479,7 +487,8 @@ class Reporter(Watcher):
 
     def _causes(self) -> dict[Path, Verdict]:
         doubts = {entry: verdict for (entry, _), verdict in self._doubts.items()}
-        causes = doubts | self._unavailable | down_of(self.book.open())
+        errors = (record for record in self.book.open() if record.code not in self.harmless_codes)
+        causes = doubts | self._unavailable | down_of(errors)
         if self._carries_over:
             awaited = [entry for entry, cause in causes.items() if cause.reason == AWAITED]
             causes |= dict.fromkeys(awaited, Verdict(Quality.UNKNOWN, CARRIED_OVER))

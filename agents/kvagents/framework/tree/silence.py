@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from kvnode.core.path import Path
-from kvnode.data.quality import Verdict, covering
-from kvnode.data.sources import Quality, Source
+from kvnode.model.quality import Verdict, covering
+from kvnode.model.sources import Quality, Source
 
 
 def overdue_by_device(

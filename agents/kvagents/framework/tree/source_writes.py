@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from datetime import datetime
 from typing import Any
 
@@ -10,45 +10,51 @@ from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.reads import reading_at, value_at
 from kvnode.client import ABSENT, Client, Refused
 from kvnode.core.path import Path
-from kvnode.data.outcomes import unmarked
-from kvnode.data.sources import SOURCES, Source, Withdrawn, source_of
+from kvnode.model.about import ABOUT
+from kvnode.model.outcomes import unmarked
+from kvnode.model.sources import SOURCES, Computed, Source, Withdrawn, declaration_in, source_of
 
 
 async def load_sources(kv: Client, agent: str, declarations: Declarations) -> None:
     """Take over what an earlier run of `agent` declared or withdrew. Raises KvError."""
     async with kv.tree(SOURCES) as rows:
         async for row in rows:
-            declared = Source.from_value(row.value) or Withdrawn.from_value(row.value)
+            declared = declaration_in(row.value)
             if declared is not None and declared.agent == agent:
                 declarations.adopt(Path(row.path[len(SOURCES) :]), declared if isinstance(declared, Source) else None)
 
 
 async def source_writes(
-    kv: Client, agent: str, changed: Mapping[Path, Source | None], now: datetime
+    kv: Client, agent: str, changed: Mapping[Path, Source | None], now: datetime, still_set: Container[Path] = ()
 ) -> dict[Path, Any]:
-    """Return the writes for changed declarations. Raises KvError."""
+    """Return the writes for changed declarations. The agent's bindings write those in `still_set`. Raises KvError."""
     writes: dict[Path, Any] = {}
     for path, source in changed.items():
         if source is not None:
             writes[source_of(path)] = source.value()
             continue
         try:
-            writes |= await _withdrawal(kv, agent, path, now)
+            writes |= await _withdrawal(kv, agent, path, now, is_still_set=path in still_set)
         except Refused:  # it may write the value, but not read it
             writes[source_of(path)] = Withdrawn(agent, now).value()
     return writes
 
 
-async def _withdrawal(kv: Client, agent: str, path: Path, now: datetime) -> dict[Path, Any]:
+async def _withdrawal(kv: Client, agent: str, path: Path, now: datetime, *, is_still_set: bool) -> dict[Path, Any]:
     """Return the writes that withdraw a point.
 
     The value itself stays, since it may be a counter's total. A mark keeps it from being taken for a reading.
+    A computed value is deleted, as it is whenever it has no result, unless it has become a helper.
     """
     entry = await value_at(kv, source_of(path))
-    declared = Source.from_value(entry) or Withdrawn.from_value(entry)
+    declared = declaration_in(entry)
     if declared is None or declared.agent != agent:  # the binding may have moved to another agent
         return {}
     reading = await reading_at(kv, path)
+    if isinstance(declared, Computed) and reading is not None and reading.author.startswith(f"{agent}."):
+        about = await value_at(kv, ABOUT / path)
+        is_helper = is_still_set or (isinstance(about, dict) and "initial" in about)
+        return {source_of(path): ABSENT} if is_helper else {source_of(path): ABSENT, path: ABSENT}
     if reading is None or unmarked(reading.author) != agent or reading.lease is not None:
         return {source_of(path): ABSENT}
     return {} if isinstance(declared, Withdrawn) else {source_of(path): Withdrawn(agent, now).value()}

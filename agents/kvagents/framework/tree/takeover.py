@@ -7,7 +7,7 @@ from typing import Final
 
 from kvnode.client import EventItem
 from kvnode.core.path import Path
-from kvnode.data.system._bounded_queue import BoundedQueue, value_bytes
+from kvnode.data.system.bounded_queue import BoundedQueue, value_bytes
 
 STARTING_S: Final = 10.0
 """After a takeover, bindings that subscribe within this time get the missed events."""

@@ -14,7 +14,7 @@ import anyio
 from kvagents.framework import SECRETS, Failed, Lost, Machine, first_error
 from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.framework.toolbox.tls import client_context
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 
 if TYPE_CHECKING:
     import aiohttp

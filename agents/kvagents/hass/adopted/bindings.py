@@ -28,12 +28,13 @@ from kvagents.hass.adopted.parts import (
     to_unit,
     unit_of,
 )
+from kvagents.hass.adopted.replaced import ReplacedAutomations
 from kvagents.hass.adopted.states import EntityWatch, States
 from kvnode.client import EventItem, KvError
 from kvnode.core.path import Path
-from kvnode.data._trial import HELD_BACK
 from kvnode.data.errors import Severity
 from kvnode.data.text.value_text import to_data
+from kvnode.model.trial import HELD_BACK
 
 MAX_WAITING: Final = 100
 """The most service calls that may be in progress, and the most events that may wait for the node."""
@@ -192,6 +193,7 @@ class ServiceBridge:
                 for name, trigger in self._spec.triggers.items():
                     await self._forward_trigger(name, trigger, partial(self._enqueue, queue, TRIGGERS / (name,)))
                 tasks.start_soon(self._serve_trial, queue)
+                tasks.start_soon(ReplacedAutomations(self._link).run)
                 self._link.facts(allows=list(self._allowed))
                 self._link.up()
                 async for path, data in events:

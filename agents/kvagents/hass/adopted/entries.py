@@ -26,10 +26,10 @@ from kvagents.hass.adopted.parts import (
 )
 from kvagents.hass.adopted.states import is_exported
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
-from kvnode.data.device_classes import BINARY_KINDS, meaning_of
-from kvnode.data.device_model.functions import FUNCTIONS
-from kvnode.data.kinds import kind
+from kvnode.model.about import ABOUT
+from kvnode.model.device_classes import BINARY_KINDS, meaning_of
+from kvnode.model.device_model.functions import FUNCTIONS
+from kvnode.model.kinds import kind
 
 _RENEWED: Final = ("area_id", "device_id", "device_class", "members")
 """The attributes that go when Home Assistant no longer gives them."""

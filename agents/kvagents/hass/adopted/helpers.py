@@ -13,8 +13,8 @@ from kvagents.hass.adopted.parts import PARTS, STATE, UNAVAILABLE, UNKNOWN, Enti
 from kvagents.hass.adopted.states import EntityWatch, States
 from kvnode.client import ABSENT, Change, EventItem, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.hosts import agent_of
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.hosts import agent_of
 
 
 class MirroredHelper:

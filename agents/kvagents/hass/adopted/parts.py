@@ -13,9 +13,9 @@ from typing import Any, Final
 from kvagents.framework import Failed, shown
 from kvagents.framework.planning.fade import FADE, Fade
 from kvagents.framework.toolbox.checks import CHANNELS, rgb_of, truth, within
-from kvnode.data.device_classes import HALF_OPEN, spelled
 from kvnode.data.text.times import aware_time
-from kvnode.data.units import conversion
+from kvnode.model.device_classes import HALF_OPEN, spelled
+from kvnode.model.units import conversion
 
 STATE: Final = "state"
 UNAVAILABLE: Final = "unavailable"

@@ -10,9 +10,9 @@ from kvagents.framework import Failed, ask, value_at, values_below
 from kvagents.inv.fields import InventoryError, read_mac, slug
 from kvnode.client import Client, Put
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
 from kvnode.data.clock import SYSTEM
-from kvnode.data.sources import STATUS, state_of
+from kvnode.model.about import ABOUT
+from kvnode.model.sources import STATUS, state_of
 
 AGENTS: Final = Path(("agent", "inv"))
 HOUSE: Final = "house"

@@ -23,8 +23,8 @@ from kvagents.inv.presence.person import Person, Sign, at_home, decide
 from kvagents.inv.presence.phones import SWEPT_AT_ONCE, Found, Phone, Search
 from kvnode.client import Change, EventItem, KvError
 from kvnode.core.path import Path, PathError
-from kvnode.data.sources import Quality
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.sources import Quality
 
 STATES: Final = Path(("@", "presence"))
 ROUND_S: Final = 5.0

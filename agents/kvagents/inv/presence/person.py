@@ -29,7 +29,7 @@ from kvagents.framework.planning.time_attributes import read_seconds
 from kvagents.framework.toolbox.topics import message_path
 from kvagents.inv.fields import read_mac, read_name
 from kvnode.core.path import Path
-from kvnode.data.literals import word_of
+from kvnode.model.literals import word_of
 
 SOURCES: Final = ("phone", "owntracks", "value")
 GRACE_S: Final = 600.0

@@ -24,8 +24,8 @@ from kvagents.modbus.importing.draft import (
     require_valid,
 )
 from kvagents.modbus.registers import Register, Table
-from kvnode.data.kinds import kinds
-from kvnode.data.units import unit_in_force
+from kvnode.model.kinds import kinds
+from kvnode.model.units import unit_in_force
 
 DEFAULT_INTERVAL_S: Final = 15
 MAX_COPIES: Final = 500

@@ -15,6 +15,7 @@ from kvagents.framework import Config, Failed, Link, value_at, values_below
 from kvagents.framework.toolbox.adoption import MOST_LISTED, USUAL_DEST, element_of, tell_offers
 from kvagents.framework.toolbox.moved_in import Awaited, load_awaited
 from kvagents.mqtt.adopted import Shared
+from kvagents.mqtt.catch_up import send_questions
 from kvagents.mqtt.config import AdoptionRequest, Discovery, requests_in
 from kvagents.mqtt.discovery import is_meant, path_in
 from kvagents.mqtt.fields import message_of
@@ -38,6 +39,8 @@ SETTLE_S: Final = 1.0
 """A device announces its entities one by one. They are looked at this long after the first."""
 RETURN_S: Final = 3.0
 """The time that a deleted announcement gets to return. To rename a device, Zigbee2MQTT deletes them for two seconds."""
+BRIDGED_S: Final = 15.0
+"""The time in which a bridge brings the old broker's retained announcements. MQTT does not mark their end."""
 MOST_REACTIONS: Final = 10_000
 _Error = tuple[str, str, Severity]
 """A code, a message and a severity."""
@@ -99,6 +102,7 @@ class _Discoverer:
                 async with kv.follow(patterns) as stream, anyio.create_task_group() as tasks:
                     tasks.start_soon(self.react)
                     tasks.start_soon(self.work)
+                    tasks.start_soon(self.ask_for_announcements)
                     while True:
                         for item in await stream.take():
                             self.hear(item)
@@ -159,10 +163,22 @@ class _Discoverer:
                 except (KvError, Failed, ValueError) as error:
                     log.warning("cannot ask a device for its description: %s", error, extra={"topic": topic})
 
+    async def ask_for_announcements(self) -> None:
+        """Send the birth message for those that are not retained. A trial does so only for a request without result."""
+        await self._is_complete.wait()
+        if not self._link.outputs.trial.is_guest:
+            if requests_in(Config(self._spec.root, self._known)):
+                self._shared.catch_up.ask([gateways.BIRTH])
+            return
+        await anyio.sleep(BRIDGED_S)
+        adopted = adopted_devices(self._known)
+        for request in requests_in(Config(self._spec.root, self._known)):
+            if not adopted or (request.device is not None and request.device not in adopted):
+                await send_questions(self._link, self._shared.events, [gateways.BIRTH])
+                return
+
     async def work(self) -> None:
         await self._is_complete.wait()
-        if requests_in(Config(self._spec.root, self._known)):
-            self._shared.catch_up.ask([gateways.BIRTH])  # not all announcements are retained
         while True:
             self._has_changed = anyio.Event()
             await self._review()

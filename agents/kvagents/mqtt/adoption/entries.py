@@ -27,8 +27,8 @@ from kvagents.mqtt.discovery import (
 from kvagents.mqtt.platforms import STATE, AnnouncedPart, left_out
 from kvagents.mqtt.platforms.purpose import is_main_feature
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
-from kvnode.data.device_classes import spelled
+from kvnode.model.about import ABOUT
+from kvnode.model.device_classes import spelled
 
 from .devices import AnnouncedDevice
 from .gateways import is_address

@@ -18,7 +18,7 @@ from kvagents.mqtt.platforms.parts import EntitySettings
 from kvagents.mqtt.tree.paths import EXACT
 from kvagents.mqtt.tree.view import WILL
 from kvnode.core.path import Path
-from kvnode.data.outcomes import unmarked
+from kvnode.model.outcomes import unmarked
 from kvnode.security.rights import READ, WRITE, Rights, rights_of
 from kvnode.security.statements import NODE, USER
 from kvnode.security.trustset import TrustSet

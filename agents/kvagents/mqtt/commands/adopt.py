@@ -17,7 +17,7 @@ from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.toolbox.moved_in import Awaited, load_awaited
 from kvagents.framework.toolbox.text import one_line
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
+from kvnode.model.about import ABOUT
 
 if TYPE_CHECKING:
     from kvagents.mqtt.adoption.entries import ProposedEntry

@@ -38,7 +38,7 @@ from kvagents.mqtt.tree.records import AT_MOST_ONCE, event_message, event_value,
 from kvagents.mqtt.tree.view import RETAINED
 from kvnode.client import AckTimeout, Change, Del, EventItem, KvError, NotFound, Put, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.hosts import agent_of
+from kvnode.model.hosts import agent_of
 
 log: Final = logging.getLogger(__name__)
 

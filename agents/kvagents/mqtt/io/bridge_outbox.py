@@ -16,7 +16,7 @@ from kvagents.mqtt.codec import Property, Publish, Reason
 from kvagents.mqtt.io.client import ClientError, MessageRefused, MqttClient
 from kvagents.mqtt.shared_topics import SharedTopics
 from kvnode.client import Change
-from kvnode.data.system._bounded_queue import BoundedQueue
+from kvnode.data.system.bounded_queue import BoundedQueue
 
 MOST_WAITING: Final = 10_000
 """Maximum number of live messages queued for the remote broker. The oldest are dropped first."""

@@ -17,10 +17,10 @@ import anyio
 from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.tree.paths import STATUSES, TopicError, path_of
 from kvagents.mqtt.tree.wills import Problem
+from kvnode.building.access.household import Household, refusal
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
-from kvnode.data.points import Points
-from kvnode.security.household import Household, refusal
+from kvnode.model.points import Points
 from kvnode.security.identity import set_of
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.rights import READ, WRITE, Rights, rights_of

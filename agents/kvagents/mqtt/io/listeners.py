@@ -11,8 +11,8 @@ import anyio
 from anyio import to_thread
 
 from kvagents.framework import CannotServe
-from kvnode.data._dialling import host_in
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
+from kvnode.model.dialling import host_in
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, Listener, ListenFailed
 from kvnode.transport.tcp import TcpTransport

@@ -14,7 +14,7 @@ import msgspec
 
 from kvagents.mqtt.adoption.gateways import base_topic, gateway_of
 from kvagents.mqtt.session import Connection
-from kvnode.data._dialling import DIALLED, LOCAL_CLIENTS, LocalClient, host_in
+from kvnode.model.dialling import DIALLED, LOCAL_CLIENTS, LocalClient, host_in
 
 MAX_LISTED: Final = 50
 REMEMBER_S: Final = 600.0

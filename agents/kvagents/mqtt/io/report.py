@@ -19,10 +19,10 @@ from kvagents.mqtt.session import Broker, Connection, Session
 from kvnode.client import Client, KvError
 from kvnode.client.identity import Identity
 from kvnode.core.path import Path
-from kvnode.data._dialling import ADDRESS, NODES, host_in, hosts_by_address
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import Severity
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.dialling import ADDRESS, NODES, host_in, hosts_by_address
 
 from .origins import Origins, container_networks
 

@@ -23,10 +23,10 @@ from kvagents.mqtt.tree.paths import EXACT
 from kvnode.client import Address, Client, connect
 from kvnode.client import Options as ClientOptions
 from kvnode.client.identity import Identity, identity_in
-from kvnode.data._dialling import ADDRESS, UNCERTIFIED
 from kvnode.data.clock import SYSTEM, until_next
-from kvnode.data.kinds import kinds
 from kvnode.data.system.versions import software
+from kvnode.model.dialling import ADDRESS, UNCERTIFIED
+from kvnode.model.kinds import kinds
 
 from .acl_file import AclFile
 from .cluster_users import ClusterUsers

@@ -8,7 +8,7 @@ import anyio
 from anyio.abc import ObjectReceiveStream
 
 from kvagents.mqtt.codec import Publish
-from kvnode.data.system._bounded_queue import MOST_BYTES
+from kvnode.data.system.bounded_queue import MOST_BYTES
 from kvnode.data.system.wakeup import Wakeup
 
 

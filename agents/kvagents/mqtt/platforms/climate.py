@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from kvagents.framework.toolbox.checks import one_of, within
-from kvnode.data.device_classes import meaning_of
+from kvnode.model.device_classes import meaning_of
 
 from .covers import span_of
 from .parts import STATE, UNKNOWN, AnnouncedPart, EntitySettings, Keys, choice, control, either, numbers, words, writer

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework import Failed
 from kvagents.framework.toolbox.checks import truth, within
 from kvagents.mqtt.fields import NOTHING
-from kvnode.data.device_classes import HALF_OPEN
+from kvnode.model.device_classes import HALF_OPEN
 
 from .parts import (
     STATE,

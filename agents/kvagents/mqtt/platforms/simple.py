@@ -10,8 +10,8 @@ from typing import Any
 from kvagents.framework import Failed, shown
 from kvagents.framework.toolbox.checks import truth, within
 from kvagents.mqtt.fields import NOTHING
-from kvnode.data.device_classes import BINARY_KINDS, meaning_of
 from kvnode.data.text.times import aware_time
+from kvnode.model.device_classes import BINARY_KINDS, meaning_of
 
 from .parts import (
     STATE,

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from kvnode.data.about import ABOUT
-from kvnode.data.sources import SOURCES
+from kvnode.model.about import ABOUT
+from kvnode.model.sources import SOURCES
 
 from .large import PARTS
 from .paths import EXACT, STATUSES, TYPED

@@ -20,11 +20,11 @@ from kvagents.mqtt.tree.retained import RetainedIndex
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
-from kvnode.data.literals import Domain
-from kvnode.data.outcomes import COMMANDS
-from kvnode.data.points import Points
-from kvnode.data.quality import LONGEST_VERDICT
-from kvnode.data.sources import STATUS, Quality
+from kvnode.model.literals import Domain
+from kvnode.model.outcomes import COMMANDS
+from kvnode.model.points import Points
+from kvnode.model.quality import LONGEST_VERDICT
+from kvnode.model.sources import STATUS, Quality
 
 _SHOWN: Final = frozenset({Quality.FRESH, Quality.UNKNOWN})
 """A new subscriber gets only values of these qualities."""
@@ -73,7 +73,8 @@ class TypedValues:
         report = status and (status.entry["state"], status.entry.get("since"), status.down)
         if self._reports.get(agent) != report:
             self._reports[agent] = report
-            self._due.update(point for point, source in self._points.sources.items() if source.agent == agent)
+            origins = self._points.sources | self._points.computed
+            self._due.update(point for point, source in origins.items() if source.agent == agent)
 
     def _touch(self, command_path: Path) -> None:
         if command_path in self._commanded:
@@ -145,7 +146,7 @@ class TypedValues:
 
     def is_withheld(self, path: Path) -> bool:
         """Return True if a new subscriber must not get this value: it cannot be trusted, or it is an old press."""
-        if not self._points.is_declared(path):
+        if not self._points.is_rated(path):
             return False
         verdict = self._points.judge(path, self._written.get(path), self._wall())
         return verdict.quality not in _SHOWN or self._points.point(path).is_event
@@ -153,8 +154,9 @@ class TypedValues:
     def judge_all(self) -> None:
         """Have the next :meth:`news` look at all points, if time alone may have changed a quality."""
         now = self._wall()
-        if self._points.sources and not self._judged_at <= now < self._valid_until:
-            self._due.update(self._points.sources)
+        points = self._points
+        if (points.sources or points.computed) and not self._judged_at <= now < self._valid_until:
+            self._due.update(points.sources, points.computed)
             self._valid_until = now + LONGEST_VERDICT
         self._judged_at = now
 
@@ -177,7 +179,7 @@ class TypedValues:
             yield message, before in (Quality.LOST, Quality.FAULT) and not self.is_withheld(path)
 
     def _status(self, path: Path, now: datetime) -> bytes:
-        source = self._points.sources.get(path)
+        source = self._points.origin(path)
         if source is None:
             return b""
         verdict = self._points.judge(path, self._written.get(path), now)

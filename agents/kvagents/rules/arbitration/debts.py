@@ -36,9 +36,9 @@ from kvagents.rules.engine.running import ON_TIME_S, Running, Trouble
 from kvagents.rules.engine.state import Debt, Stage, Want
 from kvagents.rules.parsing.rule import AUTHOR, Write
 from kvnode.core.path import Path
-from kvnode.data._fencing import DEPOSED
-from kvnode.data.outcomes import Outcome, Result, unmarked
-from kvnode.data.sources import Quality
+from kvnode.model.fencing import DEPOSED
+from kvnode.model.outcomes import Outcome, Result, unmarked
+from kvnode.model.sources import Quality
 
 MISSED: Final = "missed"
 """The code of the error for something that was due, and has not been done."""

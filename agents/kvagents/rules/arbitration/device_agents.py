@@ -12,9 +12,9 @@ from kvagents.rules.engine.facts import Fact, Facts
 from kvagents.rules.engine.state import Want
 from kvagents.rules.parsing.rule import Write
 from kvnode.core.path import Path
-from kvnode.data._fencing import DEPOSED
-from kvnode.data.holds import DEVICE, Decision, Intent, Mark, is_automatic
-from kvnode.data.outcomes import COMMANDS, Last, Result
+from kvnode.model.fencing import DEPOSED
+from kvnode.model.holds import DEVICE, Decision, Intent, Mark, is_automatic
+from kvnode.model.outcomes import COMMANDS, Last, Outcome, Result
 
 
 class _Record(NamedTuple):
@@ -33,6 +33,7 @@ class DeviceAgents:
         self._hidden: Final[dict[Path, set[str]]] = {}
         self._carried_out: Final[dict[Path, str]] = {}
         """The ID of the last command that has reached each device. This covers actions too, which take no wishes."""
+        self._failed_actions: Final[dict[Path, Last]] = {}
 
     def take(self, path: Path, value: Any, *, is_fenced: bool = False) -> Path:
         """Note a record, or that it is gone. Returns its command path.
@@ -51,8 +52,11 @@ class DeviceAgents:
             if is_fenced and has_same_choice and not decision.choice:
                 return command
             records[agent] = _Record(decision, last, _time_of_choice(decision, known))
-        elif command in self._records:
-            self._records[command].pop(agent, None)
+            return command
+        self._records.get(command, {}).pop(agent, None)
+        self._failed_actions.pop(command, None)
+        if last is not None and last.result.outcome is Outcome.FAILED and not last.result.is_retried:
+            self._failed_actions[command] = last
         return command
 
     def take_hidden(self, path: Path, values: Iterable[Any]) -> None:
@@ -176,7 +180,8 @@ class DeviceAgents:
         for record in self._of(command):
             if record.last is not None and record.last.dot == self._facts[command].dot and not record.decision.busy:
                 return record.last.result
-        return None
+        failed = self._failed_actions.get(command)
+        return failed.result if failed is not None and failed.dot == self._facts[command].dot else None
 
     def have_received(self, command: Path) -> bool:
         """Return True if an agent has recorded an outcome for the write at `command`."""

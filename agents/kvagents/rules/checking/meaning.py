@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from kvagents.framework.planning.expression import Expression, with_names
 from kvagents.framework.planning.moments import Moment
 from kvagents.rules.parsing.rule import Earlier, Rule, Send, Step, Write
-from kvnode.data.literals import literal_text
+from kvnode.model.literals import literal_text
 
 
 def meaning_of(rule: Rule) -> Iterator[str]:

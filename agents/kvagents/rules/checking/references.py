@@ -17,9 +17,9 @@ from kvagents.rules.checking.unused import UNUSED, unused_in_message
 from kvagents.rules.parsing.catalogue import Catalogue
 from kvagents.rules.parsing.rule import Aggregate, Rule, Send, Step, Write
 from kvnode.core.path import Path
-from kvnode.data._channels import DEFAULT_EVENTS, channels_in
-from kvnode.data.about import HELPERS
-from kvnode.data.literals import UNMATCHED
+from kvnode.model.about import HELPERS
+from kvnode.model.channels import DEFAULT_EVENTS, channels_in
+from kvnode.model.literals import UNMATCHED
 
 NO_CHANNEL: Final = "no_channel"
 

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from kvagents.framework import Problem
 from kvagents.rules.parsing.rule import Rule
-from kvnode.data._channels import PRIORITIES, QUESTION_KEYS, ConfiguredChannel
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.channels import PRIORITIES, QUESTION_KEYS, ConfiguredChannel
 
 UNUSED: Final = "unused"
 

@@ -33,12 +33,12 @@ from kvagents.rules.parsing.files import MAX_BYTES, entries_of, merged, read_doc
 from kvnode.client import ABSENT, Client, Put, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError
-from kvnode.data.about import ABOUT
-from kvnode.data.literals import Misfit
-from kvnode.data.sources import SOURCES, STATUS, Source
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_yaml
+from kvnode.model.about import ABOUT
+from kvnode.model.literals import Misfit
+from kvnode.model.sources import SOURCES, STATUS, Source
 
 BATCH: Final = 10_000
 """The most entries of one import, which is written whole or not at all."""

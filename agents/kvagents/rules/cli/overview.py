@@ -12,10 +12,10 @@ from kvagents.framework.cli.named_entries import maps_below, nearest, open_error
 from kvagents.rules.engine.state import STATES, State
 from kvagents.rules.parsing.language import CAUSES, is_rule
 from kvnode.core.path import Path
-from kvnode.data.sources import STATUS, state_of
 from kvnode.data.text.times import aware_time
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yamlout import to_flow
+from kvnode.model.sources import STATUS, state_of
 
 RULES: Final = Path(("agent", "rules"))
 

@@ -26,11 +26,11 @@ from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.simulation.replay import Replay, ReplayLine, changes_per_day
 from kvagents.rules.simulation.replay_feed import feed_past
 from kvnode.client import Client
-from kvnode.client._house import house_zone
+from kvnode.client.house import house_zone
 from kvnode.core.path import Path
-from kvnode.data.literals import UNMATCHED
-from kvnode.data.sources import LEVEL, SOURCES, Source
 from kvnode.data.text.value_text import to_data
+from kvnode.model.literals import UNMATCHED
+from kvnode.model.sources import LEVEL, SOURCES, Source
 
 MAX_SINCE_S: Final = 3660 * 86_400
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Any
 
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine.facts import Explained, Facts, Undecided, Unknown
 from kvagents.rules.engine.gaps import Gaps
 from kvagents.rules.engine.running import Running, Trouble
+from kvagents.rules.parsing.rule import AUTHOR
 from kvnode.client import ABSENT
-from kvnode.data.literals import MISFIT, Misfit
+from kvnode.core.path import Path
+from kvnode.model.literals import MISFIT, Misfit
 
 
 def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: datetime) -> None:
@@ -18,11 +21,13 @@ def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: d
     running.trouble = None
     running.cause = "compute"
     running.reason = "its values are current"
+    running.undecided_results = set()
     for write in running.rule.writes:
         key = str(write.path)
         try:
             value = write.domain.fit(facts.evaluate(running.rule, write.value, now, {}))
         except Undecided:
+            running.undecided_results.add(write.path)
             gaps.doubts(running, key, now)
             continue
         except Unknown as error:
@@ -38,10 +43,9 @@ def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: d
                 facts.explained.add(write.path)
             else:
                 facts.explained.discard(write.path)
-        in_tree = facts[write.path].value
-        previous = running.computed.get(write.path, ABSENT if in_tree is None else in_tree)
+        previous = running.computed.get(write.path, _in_tree(facts, write.path))
+        running.computed[write.path] = value
         if value != previous:
-            running.computed[write.path] = value
             facts.own_writes.note_due(write.path, value, now - gaps.age(running, key, [write.value], now, {}), now)
             outputs.write(running, write.path, value, running.rule.author)
             outputs.chains.note(write.path, (*running.chain, running.rule.name), now)
@@ -49,3 +53,29 @@ def compute(running: Running, facts: Facts, gaps: Gaps, outputs: Outputs, now: d
             gaps.doubts(running, key, now)
         else:
             gaps.knows(running, key, now)
+
+
+def is_in_tree(running: Running, facts: Facts, path: Path) -> bool:
+    """Return True if the tree has the rule's last result for a value."""
+    return path in running.computed and running.computed[path] == _in_tree(facts, path)
+
+
+def forget_overwritten(running: Running, facts: Facts) -> bool:
+    """Forget the results that the tree no longer has, so that they are written again. Return True if there were any.
+
+    A value that another rule has set stays, or the two would take turns for ever.
+    """
+    overwritten = []
+    for path in running.computed:
+        author = facts[path].author
+        is_by_another_rule = author.startswith(AUTHOR) and author != running.rule.author
+        if not is_by_another_rule and not is_in_tree(running, facts, path):
+            overwritten.append(path)
+    for path in overwritten:
+        del running.computed[path]
+    return bool(overwritten)
+
+
+def _in_tree(facts: Facts, path: Path) -> Any:
+    value = facts[path].value
+    return ABSENT if value is None else value

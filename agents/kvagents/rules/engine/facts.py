@@ -17,11 +17,11 @@ from kvagents.rules.parsing.catalogue import label_of
 from kvagents.rules.parsing.rule import CAUSE, CONSTANTS, FIELD, TIME_NAMES, UNANSWERED, Aggregate, Rule
 from kvagents.rules.parsing.weeks import checked_week
 from kvnode.core.path import Path
-from kvnode.data._weeks import InForce, in_force
 from kvnode.data.clock import AWAITS_SERVER, SET_SINCE_S
-from kvnode.data.kinds import weighted_mean
-from kvnode.data.literals import ANYTHING, Domain, Misfit, is_true
-from kvnode.data.sources import Quality
+from kvnode.model.kinds import weighted_mean
+from kvnode.model.literals import ANYTHING, Domain, Misfit, is_true
+from kvnode.model.sources import Quality
+from kvnode.model.weeks import InForce, in_force
 
 NOT_SET: Final = "the clock has not been set"
 UNRECORDED: Final = "not recorded for the whole period yet"

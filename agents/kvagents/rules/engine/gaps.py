@@ -30,7 +30,7 @@ from kvagents.rules.engine.running import UNKNOWN_AGE, Look, Running, SeenChange
 from kvagents.rules.parsing.rule import AUTHOR, TIME_NAMES, Rule
 from kvnode.core.path import Path
 from kvnode.data.clock import SERVER_WAIT_S
-from kvnode.data.sources import Quality
+from kvnode.model.sources import Quality
 
 OLD_NEWS_FOR: Final = timedelta(minutes=10)
 """For this long after an outage, the first report of a device may be about something that happened during it."""

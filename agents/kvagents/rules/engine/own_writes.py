@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.rules.parsing.rule import Rule
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.hosts import agent_of
+from kvnode.model.hosts import agent_of
 
 KEPT_FOR: Final = timedelta(seconds=5)
 """By then, the node has reported the write or refused it."""

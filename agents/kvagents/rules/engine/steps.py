@@ -30,7 +30,7 @@ from kvagents.rules.engine.state import MAX_RUNS, STEP, PendingSteps
 from kvagents.rules.engine.tracing import trace
 from kvagents.rules.parsing.rule import ANSWER, Earlier, Step, Write, restored_by
 from kvnode.core.path import Path
-from kvnode.data.literals import MISFIT, Misfit
+from kvnode.model.literals import MISFIT, Misfit
 
 
 class Steps:

@@ -86,7 +86,7 @@ def translate(automations: Sequence[Any], entities: Entities) -> list[Translatio
     switched = set(_switched_off([*automations, entities.definitions.scripts]))
     for number, given in enumerate(automations, 1):
         block = given if isinstance(given, dict) else {}
-        title = " ".join(str(block.get("alias") or f"automation {block.get('id', number)}").split())
+        title = " ".join(str(block.get("alias") or f"automation {block.get('id', number - 1)}").split())
         name = _unique(slug(title)[:MAX_NAME] or "automation", names)
         scope = Scope(entities, Extras(), owner=name)
         entities.assumed.clear()

@@ -18,11 +18,11 @@ from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal, shown
 from kvagents.rules.parsing.rule import CAUSE, OWN_NAMES, UNANSWERED
 from kvnode.core.path import Path
-from kvnode.data.about import About
-from kvnode.data.kinds import kinds
-from kvnode.data.points import describe
-from kvnode.data.sources import Source
-from kvnode.data.units import conversion
+from kvnode.model.about import About
+from kvnode.model.kinds import kinds
+from kvnode.model.points import describe
+from kvnode.model.sources import Source
+from kvnode.model.units import conversion
 
 _ENTITY: Final = re.compile(r"[a-z_]+\.[a-z0-9_]+")
 _QUOTED: Final = re.compile(r"""'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*\"""")

@@ -11,7 +11,7 @@ import re
 from typing import Final
 
 from kvagents.rules.home_assistant.entities import Entities
-from kvnode.data.device_classes import BINARY_KINDS
+from kvnode.model.device_classes import BINARY_KINDS
 
 _ALARMS: Final = ("leak", "smoke", "problem")
 

@@ -16,9 +16,9 @@ from kvagents.rules.home_assistant.needs import Need, Usage, needs_of
 from kvagents.rules.home_assistant.syntax import Unsupported, is_number, listed, number, require_readable
 from kvagents.rules.parsing.rule import Write
 from kvnode.core.path import Path
-from kvnode.data.about import ABOUT
-from kvnode.data.literals import Domain, Misfit
-from kvnode.data.sources import SOURCES, Source
+from kvnode.model.about import ABOUT
+from kvnode.model.literals import Domain, Misfit
+from kvnode.model.sources import SOURCES, Source
 
 ROOT: Final = Path(("agent", "rules", "house"))
 _HELPER_KINDS: Final = {

@@ -14,7 +14,7 @@ from kvagents.rules.home_assistant.scope import CALLS, EVENTS, RELAYS, TRIGGERS
 from kvagents.rules.home_assistant.syntax import listed
 from kvagents.rules.parsing.rule import Rule, Send
 from kvnode.core.path import Path
-from kvnode.data._channels import channels_in
+from kvnode.model.channels import channels_in
 
 
 @dataclass(slots=True)

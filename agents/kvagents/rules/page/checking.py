@@ -20,7 +20,7 @@ from kvagents.rules.parsing.language import CAUSES
 from kvagents.rules.parsing.names import Names
 from kvagents.rules.parsing.rule import Rule
 from kvnode.client import Client
-from kvnode.client._house import house_zone
+from kvnode.client.house import house_zone
 from kvnode.core.path import Path, PathError
 from kvnode.data.text import yaml_text
 from kvnode.data.text.value_text import to_data

@@ -13,17 +13,17 @@ from kvagents.framework.toolbox.undoing import write_undoably
 from kvagents.rules.cli.overview import RULES
 from kvagents.rules.parsing.catalogue import declarations
 from kvnode.client import ABSENT, Client, Put
-from kvnode.client._house import house_zone
+from kvnode.client.house import house_zone
 from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
-from kvnode.data._weeks import WEEK, week_text
-from kvnode.data._with_groups import WithGroups
-from kvnode.data.about import ABOUT
-from kvnode.data.device_model import Device, Devices, Part
-from kvnode.data.kinds import kind
-from kvnode.data.literals import Domain, Misfit, week_of
-from kvnode.data.points import Points
-from kvnode.data.sources import ACTION, STATUS
+from kvnode.model.about import ABOUT
+from kvnode.model.device_model import Device, Devices, Part
+from kvnode.model.kinds import kind
+from kvnode.model.literals import Domain, Misfit, week_of
+from kvnode.model.points import Points
+from kvnode.model.sources import ACTION, STATUS
+from kvnode.model.weeks import WEEK, week_text
+from kvnode.model.with_groups import WithGroups
 
 _IN_A_SCENE: Final = {
     "light": ("switch", "brightness", "colour", "colour_temp"),

@@ -18,12 +18,12 @@ from kvagents.rules.page.shapes import Action, Change, Condition, Form, Test
 from kvagents.rules.parsing.catalogue import is_selection
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import CAUSE, OWN_NAMES
-from kvnode.data._times_of_day import time_text
-from kvnode.data._weeks import WEEK
-from kvnode.data.kinds import kind
-from kvnode.data.literals import WORDS, Domain, Misfit
-from kvnode.data.points import Point
 from kvnode.data.text.value_text import to_data
+from kvnode.model.kinds import kind
+from kvnode.model.literals import WORDS, Domain, Misfit
+from kvnode.model.points import Point
+from kvnode.model.times_of_day import time_text
+from kvnode.model.weeks import WEEK
 
 NAME: Final = r"[^\W\d]\w*(?:\.\w+)*"
 _QUOTED: Final = r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\""""

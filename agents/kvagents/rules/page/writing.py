@@ -16,8 +16,8 @@ from kvagents.rules.page import shapes
 from kvagents.rules.page.reading import NAME, UNTIL_ANSWERED, outer_words
 from kvagents.rules.page.shapes import Action, Change, Condition, Form
 from kvagents.rules.parsing.rule import CAUSE
-from kvnode.data._weeks import days_text
 from kvnode.data.text.value_text import parse_json
+from kvnode.model.weeks import days_text
 
 _SIGNS: Final[Mapping[str, Any]] = {"becomes": "==", "rises": ">", "falls": "<"}
 _UNITS: Final = (("h", 3600), ("min", 60))

@@ -19,11 +19,11 @@ from kvagents.rules.parsing.values import expressions_in, read_value, with_degre
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
-from kvnode.data._channels import DEFAULT_EVENTS
-from kvnode.data.device_model.doors import names_an_end
-from kvnode.data.literals import UNMATCHED, Domain, Misfit, word_of
-from kvnode.data.points import Point
-from kvnode.data.sources import ACTION
+from kvnode.model.channels import DEFAULT_EVENTS
+from kvnode.model.device_model.doors import names_an_end
+from kvnode.model.literals import UNMATCHED, Domain, Misfit, word_of
+from kvnode.model.points import Point
+from kvnode.model.sources import ACTION
 
 MAX_STEPS: Final = 500
 ENDLESS_S: Final = 3650 * 86_400.0

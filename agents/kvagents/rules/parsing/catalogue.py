@@ -16,21 +16,21 @@ from kvagents.framework.planning.hints import LIST_IT
 from kvagents.rules.parsing.rooms import Room, listed
 from kvagents.rules.parsing.rule import Lamp
 from kvnode.core.path import ROOT, Element, Path, Pattern
-from kvnode.data._channels import CHANNELS
-from kvnode.data._groups import Group
-from kvnode.data._locale import LOCALE, Locale
-from kvnode.data.about import ABOUT, HELPERS
-from kvnode.data.applied import RECORD, hashes_in, provided_in
-from kvnode.data.device_model import Device, Devices, find_devices
-from kvnode.data.device_model.doors import DOOR, TRIGGER
-from kvnode.data.device_model.functions import FUNCTIONS
-from kvnode.data.device_model.lookup import shown_part
-from kvnode.data.device_model.roles import role_of
-from kvnode.data.device_model.types import types_called, words_of
-from kvnode.data.kinds import device_types, kind, kinds
-from kvnode.data.points import Point, Points
-from kvnode.data.sources import ACTION, SOURCES
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.about import ABOUT, HELPERS
+from kvnode.model.applied import RECORD, hashes_in, provided_in
+from kvnode.model.channels import CHANNELS
+from kvnode.model.device_model import Device, Devices, find_devices
+from kvnode.model.device_model.doors import DOOR, TRIGGER
+from kvnode.model.device_model.functions import FUNCTIONS
+from kvnode.model.device_model.lookup import shown_part
+from kvnode.model.device_model.roles import role_of
+from kvnode.model.device_model.types import types_called, words_of
+from kvnode.model.groups import Group
+from kvnode.model.kinds import device_types, kind, kinds
+from kvnode.model.locale import LOCALE, Locale
+from kvnode.model.points import Point, Points
+from kvnode.model.sources import ACTION, SOURCES
 
 READS: Final = (f"{SOURCES}.#", f"{ABOUT}.#", str(RECORD), f"{CHANNELS}.#", str(LOCALE))
 """The entries against which rules are checked."""

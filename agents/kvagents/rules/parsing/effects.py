@@ -13,7 +13,7 @@ from kvagents.framework.planning.expression import Expression
 from kvagents.framework.toolbox.inbox import answer_path, asks
 from kvagents.rules.parsing.rule import ANSWER, ANSWERED, FIELD, Rule, Send, Step
 from kvnode.core.path import Path
-from kvnode.data._effects import Effect
+from kvnode.model.effects import Effect
 
 MAX_WORD: Final = 40
 """A longer text is a message, which no rule compares."""

@@ -11,7 +11,7 @@ from typing import Any, Final
 from kvagents.framework import AttributeProblem
 from kvagents.framework.planning.moments import Moment, Place
 from kvagents.framework.planning.time_attributes import read_seconds, read_times
-from kvnode.data._times_of_day import partition_days
+from kvnode.model.times_of_day import partition_days
 
 DAY_S: Final = 86_400
 HOUR_S: Final = 3_600

@@ -23,8 +23,8 @@ from kvagents.rules.parsing.rule import DEFAULT_LATE_S, SUN_NAMES, TIME_NAMES, A
 from kvagents.rules.parsing.rule import Send as Send
 from kvagents.rules.parsing.times import MAX_SPREAD_S, FromValue, scattered_moment, scattered_span
 from kvnode.core.path import Path
-from kvnode.data.literals import ANYTHING, Domain
 from kvnode.data.text.times import aware_time
+from kvnode.model.literals import ANYTHING, Domain
 
 FRESH_S: Final = 60.0
 """A change that is older than this when it arrives triggers nothing, unless the rule sets ``late``."""

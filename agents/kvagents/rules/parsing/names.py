@@ -29,13 +29,13 @@ from kvagents.rules.parsing.rule import (
     Rule,
 )
 from kvnode.core.path import Path
-from kvnode.data._times_of_day import time_text
-from kvnode.data._weeks import WEEK
-from kvnode.data.device_model import Device
-from kvnode.data.device_model.lookup import commanded_part
-from kvnode.data.kinds import COUNTER
-from kvnode.data.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
-from kvnode.data.points import Point
+from kvnode.model.device_model import Device
+from kvnode.model.device_model.lookup import commanded_part
+from kvnode.model.kinds import COUNTER
+from kvnode.model.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
+from kvnode.model.points import Point
+from kvnode.model.times_of_day import time_text
+from kvnode.model.weeks import WEEK
 
 _OWN_DOMAINS: Final = {
     "hour": Domain(unit="h"),

@@ -8,11 +8,11 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from kvnode.core.path import Path
-from kvnode.data.device_model import Device, Part
-from kvnode.data.device_model.lookup import shown_part
-from kvnode.data.device_model.types import opening_of, types_called
-from kvnode.data.kinds import kinds
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.model.device_model import Device, Part
+from kvnode.model.device_model.lookup import shown_part
+from kvnode.model.device_model.types import opening_of, types_called
+from kvnode.model.kinds import kinds
 
 HOME: Final = "home"
 _KINDS: Final = {

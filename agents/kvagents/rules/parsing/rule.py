@@ -18,7 +18,7 @@ from kvagents.rules.parsing.every import Every
 from kvagents.rules.parsing.times import FromValue
 from kvagents.rules.parsing.values import expressions_in
 from kvnode.core.path import Path, Pattern
-from kvnode.data.literals import ANYTHING, Domain
+from kvnode.model.literals import ANYTHING, Domain
 
 AUTHOR: Final = "rules/"
 """The prefix of the author of a rule's writes. The names of the agent and the rule follow it."""

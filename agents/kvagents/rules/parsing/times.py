@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from kvagents.framework.planning.moments import Clock, Moment, Place, Span
 from kvnode.core.path import Path
-from kvnode.data.literals import time_of_day
 from kvnode.data.text.times import aware_time
+from kvnode.model.literals import time_of_day
 
 MAX_SPREAD_S: Final = 6 * 3600
 

@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
-from kvnode.data.units import conversion
+from kvnode.model.units import conversion
 
 UNAVAILABLE: Final = "unavailable"
 """A template shows this for a value that is missing, stale or lost."""

@@ -9,11 +9,11 @@ from kvagents.framework import Config, Problem
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.parsing.rule import Rule, Write
 from kvnode.core.path import Path
-from kvnode.data._times_of_day import DAY_NAMES
-from kvnode.data._weeks import Week
-from kvnode.data.about import ABOUT
-from kvnode.data.kinds import kind
-from kvnode.data.literals import MISFIT, Domain, Misfit, week_of
+from kvnode.model.about import ABOUT
+from kvnode.model.kinds import kind
+from kvnode.model.literals import MISFIT, Domain, Misfit, week_of
+from kvnode.model.times_of_day import DAY_NAMES
+from kvnode.model.weeks import Week
 
 
 def followers(rule: Rule, week: Path) -> list[Write]:

@@ -75,6 +75,7 @@ class Bookkeeper:
                 self._outbox.add_holds(member.rule, holds)
             unheld = self._safety.trouble(member.rule) if member.rule.is_safety else None
             member.report(member.pending.refusal or unheld or trouble)
+            member.results.report(self._engine)
         if self._reported_wait != self._engine.facts.awaits_time_server:
             self._report_wait(member.link)
 

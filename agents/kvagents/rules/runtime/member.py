@@ -14,6 +14,7 @@ from kvagents.rules.engine.seen import Seen
 from kvagents.rules.engine.state import State
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.outbox import Pending
+from kvagents.rules.runtime.results import Results
 
 _NOT_REPORTED: Final = Trouble("new", "")
 
@@ -31,6 +32,7 @@ class Member:
     state_name: str
     """The name of the rule's stored state among the inputs."""
     seen: Seen
+    results: Results
     check_at: datetime | None = None
     """When time alone may next change an input. None if something has happened since the last check."""
     is_checking: bool = False

@@ -12,7 +12,7 @@ from kvagents.rules.engine.running import Trouble
 from kvagents.rules.parsing.rule import Rule
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.holds import SafetyHold
+from kvnode.model.holds import SafetyHold
 
 ENFORCED_S: Final = 10.0
 """A hold that no agent has taken up within this time is an error."""
@@ -43,6 +43,8 @@ class Safety:
         present = self._present.get(rule.author, {})
         if not present and not rule.is_safety:
             return {}
+        if rule.is_on_trial and self._engine.state(rule.path).active:
+            return {}  # ending its hold now would let a wish through, just before the trial takes the device
         wanted = {hold.path: hold for hold in self._engine.holds(rule.path)}
         due = dict.fromkeys(present.keys() - wanted.keys(), ABSENT)
         writes: dict[Path, Any] = due | {

@@ -12,8 +12,8 @@ from kvagents.framework.past import Past
 from kvagents.rules.parsing.catalogue import declarations
 from kvagents.rules.simulation.replay import Replay
 from kvnode.client import Client
-from kvnode.data._weeks import WEEK
-from kvnode.data.points import Points
+from kvnode.model.points import Points
+from kvnode.model.weeks import WEEK
 
 
 async def feed_past(

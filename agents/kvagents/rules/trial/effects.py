@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from kvagents.framework.planning.fade import FADE
-from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S
+from kvagents.framework.planning.habits import MAIN, PATIENCE_S, TRAVEL_S
 from kvagents.framework.toolbox.moved_in import CALLED, HOME
 from kvagents.rules.parsing.rule import Rule, Send, Write
 from kvagents.rules.simulation.comparison import Expectation
@@ -43,9 +43,24 @@ def is_momentary(act: Write | Send) -> bool:
     return isinstance(act, Send) or (act.is_action and act.habits.name != FADE)
 
 
+def is_main(act: Write | Send) -> bool:
+    """Return False for an action that sets only a part of a device, such as a lamp's brightness."""
+    return isinstance(act, Send) or act.habits.name in (MAIN, FADE)
+
+
+def has_motor(act: Write | Send) -> bool:
+    """Return True if an action's device passes through other values on its way."""
+    return isinstance(act, Write) and act.habits.has_motor
+
+
+def follows_clock(rule: Rule) -> bool:
+    """Return True for a rule whose times depend on the clock or the sun."""
+    return bool(rule.at or rule.during or rule.weeks)
+
+
 def patience(rule: Rule, act: Write | Send) -> timedelta:
     """Return the time by which the house may be earlier or later."""
-    if rule.at or rule.during or rule.weeks:
+    if follows_clock(rule):
         return timedelta(seconds=BY_THE_CLOCK_S)
     if isinstance(act, Send):
         return timedelta(seconds=USUAL_S)

@@ -2,16 +2,16 @@
 
 An *occasion* is one of two things:
 
-* A rule acts. It agrees if the house gets each of its values in time, or has them already and keeps them.
+* A rule acts. It agrees if the house changes to its values in time. Values that the house has already prove nothing.
 * The house changes a rule's output right after that rule's trigger, and the rule does nothing.
 
-Any other change of an output may be a person's, and is only counted.
+Any other change of an output may be a person's. It is counted, and kept as a suspect; see ``findings``.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from itertools import accumulate
@@ -21,9 +21,10 @@ from kvagents.rules.parsing.rule import Earlier, Rule, Send, Write
 from kvagents.rules.parsing.times import FromValue
 from kvagents.rules.parsing.values import expressions_in
 from kvagents.rules.simulation.comparison import MOST_RECENT, RACE, Comparison, Expectation, Observation
-from kvagents.rules.trial import effects
+from kvagents.rules.trial import effects, timing
+from kvagents.rules.trial.findings import AFTER_STEP, AFTER_TRIGGER, BEFORE_STEP, Difference, Suspect
 from kvagents.rules.trial.shadow import sends_of
-from kvagents.rules.trial.tally import Difference, Tally
+from kvagents.rules.trial.tally import Tally
 from kvnode.core.path import Path
 
 PROMPT: Final = timedelta(seconds=2)
@@ -50,23 +51,48 @@ class _Tried:
     """The rules whose event has started it last, as a script. They share its verdicts."""
 
 
+class _Effect(NamedTuple):
+    act: Write | Send
+    expectation: Expectation
+    is_kept: bool
+    """True if the house has the value already."""
+
+    @property
+    def is_prompt(self) -> bool:
+        """True if the house has answered, and not just with a change that lies well back."""
+        answer = self.expectation.answer
+        return answer is not None and self.expectation.time - answer.time <= PROMPT
+
+    def is_decided(self, now: datetime) -> bool:
+        """Return True if nothing that the house does from now on bears on it."""
+        has_answer = self.is_prompt if self.is_kept else self.expectation.answer is not None
+        return has_answer or abs(now - self.expectation.time) > self.expectation.within
+
+
 class _Occasion(NamedTuple):
     rules: tuple[Path, ...]
     cause: str
-    changes: list[Expectation]
-    kept: list[Expectation]
-    """The values that the house has already."""
+    effects: list[_Effect]
+    leeway: timedelta
+    """The house may be earlier by this much without being suspected."""
 
 
 class Judge:
-    """The tallies of one agent's rules. Call :meth:`settle` while it :attr:`is_waiting`."""
+    """The tallies of one agent's rules. Call :meth:`settle` while it :attr:`is_waiting`.
 
-    def __init__(self) -> None:
+    `is_lost` returns True for an output whose device cannot be heard.
+    """
+
+    def __init__(self, is_lost: Callable[[Path], bool]) -> None:
+        self._is_lost: Final = is_lost
         self.comparison: Final = Comparison()
         self._tried: Final[dict[Path, _Tried]] = {}
         self._writers: Final[dict[Path, dict[Path, list[Write | Send]]]] = {}
         """The actions of each rule, by the path that shows their effect."""
         self._values: Final[dict[Path, Any]] = {}
+        """The outputs whose effects can be seen."""
+        self._reported: Final[set[Path]] = set()
+        """Those that the house has reported since the start."""
         self._expected: Final[dict[Path, deque[Expectation]]] = {}
         self._unexplained_at: Final[dict[Path, datetime]] = {}
         """Both by device."""
@@ -92,19 +118,27 @@ class Judge:
             self._writers[effects.shown_at(act)].pop(rule.path, None)
 
     def knows(self, path: Path, value: Any) -> None:
-        """Note the value that an output has at the start."""
-        self._values[path] = value
+        """Note the value that an output has at the start. None says that the house does not report it."""
+        if value is None:
+            self._values.pop(path, None)
+        else:
+            self._values[path] = value
 
     def observe(self, path: Path, value: Any, now: datetime) -> None:
         """Note a report or an event at a path that shows effects."""
         acts = [(self._tried[rule].rule, own[0]) for rule, own in self._writers[path].items()]
         before = self._values.get(path)
+        is_momentary = any(effects.is_momentary(act) for _, act in acts)
+        if value is None and not is_momentary:
+            self.knows(path, None)
+            return
         self._values[path] = value
-        if before == value and not any(effects.is_momentary(act) for _, act in acts):
+        self._reported.add(path)
+        if before == value and not is_momentary:
             return
         observation = Observation(now, path, value, before)
         self.comparison.observe(observation)
-        if before is not None or any(effects.is_momentary(act) for _, act in acts):
+        if before is not None or is_momentary:
             due = now + max(effects.patience(rule, act) for rule, act in acts)
             self._changes.append((due, effects.device_of(acts[0][1]), observation))
 
@@ -117,7 +151,8 @@ class Judge:
     def acted(self, rule: Rule, cause: str, values: Sequence[tuple[Write | Send, Any]], now: datetime) -> None:
         """Note one step of a rule. That of a rule which has been handed over only explains the changes."""
         tried = self._tried.get(rule.path)
-        occasion = _Occasion(() if tried is None else (rule.path, *tried.callers), cause, [], [])
+        leeway = timedelta(seconds=effects.BY_THE_CLOCK_S) if effects.follows_clock(rule) else PROMPT
+        occasion = _Occasion(() if tried is None else (rule.path, *tried.callers), cause, [], leeway)
         has_called = False
         for act, value in values:
             if isinstance(act, Send) and self._call(act.path, occasion.rules):
@@ -129,14 +164,12 @@ class Judge:
             self._expected.setdefault(effects.device_of(act), deque(maxlen=MOST_RECENT)).append(expectation)
             if is_kept:
                 expectation.within = PROMPT
-                occasion.kept.append(expectation)
-            else:
-                occasion.changes.append(expectation)
+            occasion.effects.append(_Effect(act, expectation, is_kept))
             if act.path.is_below(effects.CALLS):
                 self._values.setdefault(expectation.path, None)  # Home Assistant reports all its calls
         if tried is not None:
             tried.acted.append(now)
-            if occasion.changes or occasion.kept or not has_called:
+            if occasion.effects or not has_called:
                 self._occasions.append(occasion)
 
     def _call(self, event: Path, callers: tuple[Path, ...]) -> bool:
@@ -157,8 +190,7 @@ class Judge:
         """Give the verdicts that are due. Returns the tallies that have changed, by rule."""
         changed: list[_Tried] = []
         for occasion in list(self._occasions):
-            expectations = (*occasion.changes, *occasion.kept)
-            if all(one.answer is not None or abs(now - one.time) > one.within for one in expectations):
+            if all(effect.is_decided(now) for effect in occasion.effects):
                 self._occasions.remove(occasion)
                 changed += self._count_occasion(occasion)
         for _ in range(len(self._changes)):
@@ -167,32 +199,113 @@ class Judge:
                 self._changes.append((due, device, observation))
             elif not self._is_explained(device, observation):
                 changed += self._count_change(device, observation)
+        changed += filter(self._end_differences, self._tried.values())
         return {tried.rule.path: tried.tally for tried in changed}
 
     def _count_occasion(self, occasion: _Occasion) -> list[_Tried]:
-        visible = [expectation for expectation in occasion.changes if expectation.path in self._values]
-        failed = [expectation for expectation in visible if not self._is_met(expectation)]
-        failed += [kept for kept in occasion.kept if kept.answer is None and self._instead(kept) is not None]
+        visible = [effect for effect in occasion.effects if self._is_visible(effect, occasion)]
+        failed = list(filter(self._has_failed, visible))
         rules = [self._tried[rule] for rule in occasion.rules if rule in self._tried]
+        has_agreed = not failed and any(self._is_met(effect.expectation) for effect in visible)
         for tried in rules:
             if failed:
-                first = failed[0]
-                tried.tally.add(
-                    Difference(first.time, occasion.cause, str(first.path), self._instead(first), first.value)
-                )
-            elif visible or occasion.kept:
+                tried.tally.add(self._difference(failed[0], occasion.cause))
+            elif has_agreed:
                 tried.tally.agreed += 1
+            elif visible:
+                tried.tally.idle += 1
             else:
                 tried.tally.unseen += 1
-        return rules
+        if failed or not rules:
+            return rules
+        return rules + self._compare_times(rules[0], visible, occasion.leeway, has_agreed=has_agreed)
+
+    def _is_visible(self, effect: _Effect, occasion: _Occasion) -> bool:
+        """Return False for a device that is lost, and for a part that has never been reported although others have."""
+        path = effect.expectation.path
+        if effect.expectation.answer is not None:
+            return True
+        if path not in self._values or self._is_lost(path):
+            return False
+        if path in self._reported or effects.is_main(effect.act):
+            return True
+        device = effects.device_of(effect.act)
+        parts = (other for other in occasion.effects if effects.device_of(other.act) == device)
+        return not any(part.expectation.answer is not None for part in parts)
+
+    def _has_failed(self, effect: _Effect) -> bool:
+        if effect.is_kept:
+            return not effect.is_prompt and self._instead(effect.expectation) is not None
+        return not self._is_met(effect.expectation)
 
     def _is_met(self, expectation: Expectation) -> bool:
         """One prompt change also answers two rules that set the same value together."""
         return expectation.answer is not None or any(
-            timedelta() <= observation.time - expectation.time <= RACE
+            abs(observation.time - expectation.time) <= RACE
             and expectation.is_close(expectation.value, observation.value)
             for observation in self.comparison.recent[expectation.path]
         )
+
+    def _difference(self, effect: _Effect, cause: str) -> Difference:
+        wanted = effect.expectation
+        lasted_s = 0.0 if effects.is_momentary(effect.act) else None
+        return Difference(wanted.time, cause, str(wanted.path), self._instead(wanted), wanted.value, lasted_s)
+
+    def _compare_times(
+        self, tried: _Tried, visible: Sequence[_Effect], leeway: timedelta, *, has_agreed: bool
+    ) -> list[_Tried]:
+        """Suspect the first change that has come well before a rule's step. Return the rules that this concerns."""
+        for act, expectation, _ in visible:
+            reports = self.comparison.recent[expectation.path]
+            change = expectation.answer or timing.forerunner(reports, expectation)
+            if change is None:
+                continue
+            movement = timing.movement(reports, change, has_motor=effects.has_motor(act))
+            lead = expectation.time - movement[0].time
+            if lead <= leeway:
+                tried.tally.clear_one(str(expectation.path), change.value)
+                continue
+            is_counted = all(waiting is not movement[0] for _, _, waiting in self._changes)
+            if not has_agreed and not is_counted:
+                tried.tally.others += 1
+            for report in movement:
+                report.is_paired = True
+            lasted_s = 0.0 if effects.is_momentary(act) else lead.total_seconds()
+            offsets_s = {BEFORE_STEP: lead.total_seconds()}
+            concerned = self._drop_suspect(movement[0])
+            suspect = Suspect(movement[0].time, "", str(change.path), change.value, None, lasted_s, offsets_s)
+            suspect.offsets_s |= _distances(tried, effects.device_of(act), suspect.time)
+            suspect.has_agreed = has_agreed
+            tried.tally.suspect(suspect)
+            return concerned
+        return []
+
+    def _drop_suspect(self, change: Observation) -> list[_Tried]:
+        """Take a change from the suspects of all rules, because one of them has claimed it."""
+        claimed = change.time, str(change.path)
+        writers = [self._tried[rule] for rule in self._writers[change.path]]
+        for tried in writers:
+            suspects = tried.tally.suspects
+            tried.tally.suspects = [suspect for suspect in suspects if (suspect.time, suspect.path) != claimed]
+        return writers
+
+    def _end_differences(self, tried: _Tried) -> bool:
+        """Note the length of the differences that have ended. Return True if there were any."""
+        listed = (*tried.tally.differences, *tried.tally.suspects)
+        lasting = [difference for difference in listed if difference.lasted_s is None]
+        for difference in lasting:
+            difference.lasted_s = self._lasted_s(difference)
+        return any(difference.lasted_s is not None for difference in lasting)
+
+    def _lasted_s(self, difference: Difference) -> float | None:
+        path = Path.parse(difference.path)
+        for rule, acts in self._writers.get(path, {}).items():
+            settled = difference.time
+            if difference.would is not None or effects.has_motor(acts[0]):
+                settled += effects.patience(self._tried[rule].rule, acts[0])
+            steps = self._expected.get(effects.device_of(acts[0]), ())
+            return timing.lasted_s(difference, settled, self.comparison.recent[path], steps)
+        return None
 
     def _instead(self, expectation: Expectation) -> Any:
         """Return the other value that the house has set in its time, or None."""
@@ -223,13 +336,41 @@ class Judge:
             cause = _unanswered_cause(tried, device, observation.time)
             if cause is not None and any(_may_give(tried.rule, act, observation) for act in acts):
                 tried.acted.append(observation.time)  # further changes belong to the same occasion
-                tried.tally.add(Difference(observation.time, cause, str(observation.path), observation.value, None))
+                lasted_s = 0.0 if effects.is_momentary(acts[0]) else None
+                path = str(observation.path)
+                tried.tally.add(Difference(observation.time, cause, path, observation.value, None, lasted_s))
                 return [tried]
-        if before is not None and abs(observation.time - before) <= PROMPT:
+        if not writers:
+            return []
+        pause = timing.UNDER_WAY if effects.has_motor(writers[0][1][0]) else PROMPT
+        if before is not None and abs(observation.time - before) <= pause:
             return []
         for tried, _ in writers:
             tried.tally.others += 1
+        self._suspect(writers, device, observation, before)
         return [tried for tried, _ in writers]
+
+    def _suspect(
+        self,
+        writers: Sequence[tuple[_Tried, list[Write | Send]]],
+        device: Path,
+        change: Observation,
+        before: datetime | None,
+    ) -> None:
+        """Keep a change as a suspect of the rule that was active last, unless another has come `before` it since."""
+        nearest: tuple[float, _Tried, Suspect] | None = None
+        for tried, acts in writers:
+            offsets_s = _distances(tried, device, change.time)
+            if offsets_s and (nearest is None or min(offsets_s.values()) < nearest[0]):
+                lasted_s = 0.0 if effects.is_momentary(acts[0]) else None
+                suspect = Suspect(change.time, "", str(change.path), change.value, None, lasted_s, offsets_s)
+                nearest = min(offsets_s.values()), tried, suspect
+        if nearest is None:
+            return
+        distance_s, tried, suspect = nearest
+        is_first = before is None or (change.time - before).total_seconds() > distance_s
+        if is_first and not any(difference.is_ended_by(suspect) for difference in tried.tally.differences):
+            tried.tally.suspect(suspect)
 
 
 def actions_of(rule: Rule) -> list[Write | Send]:
@@ -237,9 +378,24 @@ def actions_of(rule: Rule) -> list[Write | Send]:
     return [*rule.writes, *sends_of(rule)]
 
 
+def _distances(tried: _Tried, device: Path, time: datetime) -> dict[str, float]:
+    """Return how long after a rule's last trigger and its last step the device has changed."""
+    triggers = [
+        cause.time
+        for cause in tried.causes
+        if cause.time < time - SKEW or (cause.path is not None and not cause.path.is_below(device))
+    ]
+    distances = {}
+    for reference, times in ((AFTER_TRIGGER, triggers), (AFTER_STEP, list(tried.acted))):
+        last = max((earlier for earlier in times if earlier <= time), default=None)
+        if last is not None and time - last <= timing.RELATED:
+            distances[reference] = (time - last).total_seconds()
+    return distances
+
+
 def _may_give(rule: Rule, act: Write | Send, observation: Observation) -> bool:
     is_computed = isinstance(act.value, Earlier) or any(expressions_in(act.value))
-    if is_computed or (isinstance(act, Write) and act.habits.has_motor):
+    if is_computed or effects.has_motor(act):
         return True
     expectation = effects.expectation_of(rule, act, act.value, observation.time)
     return expectation.is_close(expectation.value, observation.value)

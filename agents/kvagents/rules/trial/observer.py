@@ -21,8 +21,9 @@ from kvagents.rules.trial.shadow import reaches_out
 from kvagents.rules.trial.tally import Tally, tally_of
 from kvnode.client import ABSENT, Change, EventItem, Uptodate
 from kvnode.core.path import Path
-from kvnode.data.literals import literal_text
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.literals import literal_text
+from kvnode.model.sources import Quality
 
 SETTLE_EVERY_S: Final = 1.0
 LONGEST_CAUSE: Final = 200
@@ -33,7 +34,7 @@ class Observer:
 
     def __init__(self, engine: Engine) -> None:
         self._engine: Final = engine
-        self._judge: Final = Judge()
+        self._judge: Final = Judge(self._is_lost)
         self._links: Final[dict[Path, Link]] = {}
         self._heard: Final[dict[Path, WatchItem]] = {}
         """The last item at each output, because several rules report the same one."""
@@ -68,13 +69,15 @@ class Observer:
         def hear(item: WatchItem) -> None:
             nonlocal is_live
             is_live |= isinstance(item, Uptodate)
-            if not isinstance(item, (Change, EventItem)) or item.value is ABSENT:
+            if not isinstance(item, (Change, EventItem)):
                 return
             if is_helper and item.author.startswith("hass/"):
                 self._mirrored.add(path)
             elif is_helper or item.author.startswith(AUTHOR):
                 return
-            if not is_live:
+            if item.value is ABSENT:
+                self._judge.knows(path, None)
+            elif not is_live:
                 self._judge.knows(path, item.value)
             elif self._heard.get(path) is not item:
                 self._heard[path] = item
@@ -98,6 +101,9 @@ class Observer:
         if isinstance(trigger, Path):
             return link.subscribe(trigger, hear)
         return link.subscribe(trigger.pattern.prefix, hear, below=True)
+
+    def _is_lost(self, path: Path) -> bool:
+        return self._engine.facts[path].trouble in (Quality.LOST, Quality.STALE)
 
     def _before_race(self, rule: Rule, path: Path) -> Any:
         is_own_output = any(path.is_below(write.path) or write.path.is_below(path) for write in rule.writes)

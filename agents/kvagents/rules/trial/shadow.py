@@ -14,7 +14,7 @@ from kvagents.rules.engine.state import State
 from kvagents.rules.parsing.rule import Rule, Send, Step, Write, are_levels
 from kvagents.rules.simulation.comparison import RACE
 from kvnode.core.path import Path
-from kvnode.data._trial import TRIED
+from kvnode.model.trial import TRIED
 
 SAFETY_RANK: Final = 1_000_000
 """A safety rule places no hold in a trial, and outranks the others by this instead."""
@@ -52,7 +52,9 @@ def forget_trial(rule: Rule, state: State | None, stored: Any) -> None:
     _keep_marks(rule, state)
     if rule.is_state and state.active:
         state.wants = {path: replace(want, held=True) for path, want in state.wants.items()}
-    elif not rule.is_state:
+    elif rule.is_state:
+        state.wants = {}  # its ``else`` is over, and the house may have had other values since
+    else:
         state.wants = {}
         state.repeat = None
         # The old controller finishes its run too. A value may be set twice, but a press or a message must not.

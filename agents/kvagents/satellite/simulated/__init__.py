@@ -17,12 +17,15 @@ from kvagents.satellite.image import MAIN, installation, module
 
 PINS: Final = 128
 THERMOMETER_PIN: Final = 4
+BOOT_NOISE: Final = b"\x00\xff\xfc\x8e\r\nrst:0x1 (POWERON_RESET),boot:0x13 (SPI_FAST_FLASH_BOOT)\r\nload:\xf8\x9c"
+"""The output of a board's ROM, before the firmware runs. Some of it is garbled, and looks like the start of a frame."""
 
 
 class SimulatedBoard:
     """A board whose flash is `folder` and whose serial port appears at `port`. A context manager.
 
-    It runs on CPython, or on the `micropython` program with a heap of `heap_kib`.
+    It runs on CPython, or on the `micropython` program with a heap of `heap_kib`. At each start, its outputs
+    drop and its line carries noise.
     """
 
     def __init__(self, folder: Path, port: Path, micropython: str | None = None, heap_kib: int = 64) -> None:
@@ -32,6 +35,9 @@ class SimulatedBoard:
         """While set, the cable carries nothing."""
         self.carried = 0
         """Bytes on the line, in both directions."""
+        self.garbles_every = 0
+        """If set, one bit is flipped in every such piece of data on the line."""
+        self._pieces = 0
         self.watchdog_s = 8.0
         self.baud = 0
         """If set, bytes are delayed as on a line of this speed."""
@@ -90,6 +96,7 @@ class SimulatedBoard:
     def _run(self) -> None:
         cause, pipe = "power", subprocess.PIPE
         while not self._off.is_set():
+            self._boot()
             installed = (self.folder / "kvboot.py").exists() or (self.folder / "kvboot.mpy").exists()
             program = "" if self._compiled else "import ticks; ticks.install()\n"
             program += MAIN.decode() if installed else "import repl; repl.main()"
@@ -100,6 +107,25 @@ class SimulatedBoard:
                 self._carry(process.stdin.fileno(), process.stdout.fileno(), watchdog=installed)
                 process.kill()
             cause = "reset"
+
+    def _boot(self) -> None:
+        """Release the pins that the firmware has driven. It marks them behind the watchdog's byte."""
+        marks = (self.folder / "pins").read_bytes()[PINS + 1 :]
+        for pin, is_driven in enumerate(marks):
+            if is_driven:
+                self[PINS + 1 + pin] = 0
+                self[pin] = 0
+        if not self.cut:
+            with suppress(BlockingIOError):
+                os.write(self._master, BOOT_NOISE)
+
+    def _garbled(self, data: bytes) -> bytes:
+        self._pieces += 1
+        if not self.garbles_every or self._pieces % self.garbles_every:
+            return data
+        damaged = bytearray(data)
+        damaged[self._pieces % len(data)] ^= 0x10
+        return bytes(damaged)
 
     def _carry(self, to_board: int, from_board: int, *, watchdog: bool) -> None:
         """Move bytes until the board resets, hangs or loses power."""
@@ -113,7 +139,8 @@ class SimulatedBoard:
                     if self.baud:
                         time.sleep(len(data) * 10 / self.baud)
                     if not self.cut:
-                        self.carried += os.write(self._master if source == from_board else to_board, data)
+                        target = self._master if source == from_board else to_board
+                        self.carried += os.write(target, self._garbled(data))
             if watchdog and time.monotonic() > checked + self.watchdog_s:
                 if not self[PINS]:
                     return

@@ -22,7 +22,7 @@ from kvagents.series.plot import Curve, Look, plot
 from kvagents.series.when import before
 from kvnode.client import KvError
 from kvnode.core.path import Path
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 
 MOST_LINES: Final = 100
 

@@ -16,8 +16,8 @@ import anyio
 from kvagents.framework import AttributeProblem, Failed, Machine, attribute_errors, shown
 from kvagents.framework.past.track import Track
 from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
-from kvnode.data.system._streams import send_eof
 from kvnode.data.system.entry_points import complaint, installed
+from kvnode.data.system.streams import send_eof
 
 if TYPE_CHECKING:
     from kvagents.framework.toolbox.http_client import HttpClient

@@ -411,6 +411,8 @@ export const GERMAN = {
   "Agreed 1 time of {total}": "In 1 von {total} Fällen gleich", "Agreed {agreed} times of {total}": "In {agreed} von {total} Fällen gleich",
   "The house: {house}. kvnode: {would}.": "Das Haus: {house}. kvnode: {would}.", "no change": "keine Änderung", "To let a rule act, run:": "So wird eine Regel übergeben:",
   "Runs that could not be compared: {count}": "Läufe ohne Vergleich: {count}", "Other changes of its devices: {count}": "Andere Änderungen ihrer Geräte: {count}",
+  "Steps that would have changed nothing: {count}": "Schritte, die nichts geändert hätten: {count}",
+  "{path} would have differed for {duration} in all.": "{path} wäre insgesamt {duration} lang anders gewesen.",
   "Control loops, such as heating and energy, cannot be compared.": "Regelkreise wie Heizung und Energie lassen sich nicht vergleichen.",
   // Apple Home
   "Apple Home": "Apple Home", "Asking the bridge …": "Frage die Bridge …",

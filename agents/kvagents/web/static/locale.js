@@ -20,10 +20,19 @@ export function localeCard() {
   if (!may("write", ENTRY)) return nothing;
   const chosen = household?.tag ?? "";
   const names = new Intl.DisplayNames(locale, { type: "language", languageDisplay: "standard" });
-  const option = (/** @type {string} */ tag) => html`<option value=${tag} .selected=${bound(tag === chosen)}>${tag ? names.of(tag) : t("As each browser prefers")}</option>`;
+  const option = (/** @type {string} */ tag) =>
+    html`<option value=${tag} .selected=${bound(tag === chosen)}>
+      ${tag ? names.of(tag) : t("As each browser prefers")}
+    </option>`;
   return html`<section class="card">
     <h2 id="locale">${t("Language and units")}</h2>
-    <div class="field"><select aria-labelledby="locale" @change=${choose}>${[...new Set(["", ...OFFERED, chosen])].map(option)}</select>
-      <span class="hint">${t("For all pages and messages. The United States have °F and twelve hours. Rules keep their meaning.")}</span></div>
+    <div class="field">
+      <select aria-labelledby="locale" @change=${choose}>
+        ${[...new Set(["", ...OFFERED, chosen])].map(option)}
+      </select>
+      <span class="hint"
+        >${t("For all pages and messages. The United States have °F and twelve hours. Rules keep their meaning.")}</span
+      >
+    </div>
   </section>`;
 }

@@ -14,7 +14,14 @@ import { numberOf, t } from "./words.js";
 const GROUPS = "home.groups";
 const OF_A_RELAY = ["switch", "plug", "light", "fan", "valve", "door"];
 /** The types that a device can have, by the kind of the part that moves it. @type {Record<string, string[]>} */
-const TYPES = { switch: OF_A_RELAY, light: OF_A_RELAY, fan: OF_A_RELAY, button: ["other", "door"], cover: ["cover", "door"], move: ["cover", "door"] };
+const TYPES = {
+  switch: OF_A_RELAY,
+  light: OF_A_RELAY,
+  fan: OF_A_RELAY,
+  button: ["other", "door"],
+  cover: ["cover", "door"],
+  move: ["cover", "door"],
+};
 const USUAL_TRAVEL_S = 30;
 
 /** The relay of a door, or else the main part. @param {Device} device */
@@ -24,7 +31,11 @@ const driveOf = (device) => device.parts.find((part) => part.name === "trigger")
 const sortOf = ({ main }) => (["light", "switch", "fan"].includes(main.kind) ? "switch" : main.kind);
 
 /** @param {Device} device */
-const canBeMember = (device) => device.isEveryday && !!device.main.source?.set && ["switch", "cover", "move", "setpoint"].includes(sortOf(device)) && !about(device.main.path).letsIn;
+const canBeMember = (device) =>
+  device.isEveryday &&
+  !!device.main.source?.set &&
+  ["switch", "cover", "move", "setpoint"].includes(sortOf(device)) &&
+  !about(device.main.path).letsIn;
 
 /**
  * A box for each device that can join the `chosen` ones.
@@ -35,11 +46,21 @@ const canBeMember = (device) => device.isEveryday && !!device.main.source?.set &
 function memberBoxes(devices, chosen, give) {
   const first = devices.find((device) => device.path === chosen[0]);
   const offered = devices.filter((device) => chosen.includes(device.path) || canBeMember(device));
-  const tick = (/** @type {string} */ path) => (/** @type {any} */ event) => give(event.target.checked ? [...chosen, path] : chosen.filter((one) => one !== path));
-  const box = (/** @type {Device} */ device) => html`<label><input type="checkbox" .checked=${bound(chosen.includes(device.path))} @change=${tick(device.path)}
-    ?disabled=${!!first && !chosen.includes(device.path) && sortOf(device) !== sortOf(first)} />${spokenNames(devices).get(device.path)}</label>`;
+  const tick = (/** @type {string} */ path) => (/** @type {any} */ event) =>
+    give(event.target.checked ? [...chosen, path] : chosen.filter((one) => one !== path));
+  const box = (/** @type {Device} */ device) =>
+    html`<label
+      ><input
+        type="checkbox"
+        .checked=${bound(chosen.includes(device.path))}
+        @change=${tick(device.path)}
+        ?disabled=${!!first && !chosen.includes(device.path) && sortOf(device) !== sortOf(first)}
+      />${spokenNames(devices).get(device.path)}</label
+    >`;
   const inOrder = roomsOf(offered).flatMap((room) => room.devices);
-  return html`<div class="ticks members" role="group" aria-label=${t("Members")}>${repeat(inOrder, (/** @type {Device} */ device) => device.path, box)}</div>`;
+  return html`<div class="ticks members" role="group" aria-label=${t("Members")}>
+    ${repeat(inOrder, (/** @type {Device} */ device) => device.path, box)}
+  </div>`;
 }
 
 /** @param {Device[]} devices */
@@ -49,7 +70,8 @@ export async function addGroup(devices) {
   let members = [];
   const draw = () =>
     render(
-      html`<div class="field"><label for="group-name">${t("Name")}</label><input id="group-name" /></div>${memberBoxes(devices, members, (next) => ((members = next), draw()))}`,
+      html`<div class="field"><label for="group-name">${t("Name")}</label><input id="group-name" /></div>
+        ${memberBoxes(devices, members, (next) => ((members = next), draw()))}`,
       boxes,
     );
   draw();
@@ -64,7 +86,10 @@ export async function addGroup(devices) {
     for (let number = 2; devices.some((device) => device.path === path); number++) path = `${wanted}_${number}`;
     const rooms = new Set(devices.filter((device) => members.includes(device.path)).map((device) => device.room));
     const area = (rooms.size === 1 && [...rooms][0]) || t("House");
-    await edit([{ path: `@.about.${path}`, value: { name, area, members }, expect: [] }], t("Created {name}.", { name }));
+    await edit(
+      [{ path: `@.about.${path}`, value: { name, area, members }, expect: [] }],
+      t("Created {name}.", { name }),
+    );
     return;
   }
 }
@@ -108,47 +133,85 @@ export class ThingFields {
     const isRelayDoor = type === "door" && types.length > 0 && !["cover", "move"].includes(drive.kind);
     render(
       html`${types.length ? this.#typeField(types, type) : nothing} ${isRelayDoor ? this.#doorFields(said) : nothing}
-        ${drive.source?.set ? this.#entranceField(said) : nothing}
-        ${isGroup ? html`<h3>${t("Members")}</h3>${memberBoxes(this.#house.devices.filter((one) => one.path !== device.path), this.changes.members ?? device.members, (members) => this.#give({ members }))}` : nothing}`,
+      ${drive.source?.set ? this.#entranceField(said) : nothing}
+      ${
+        isGroup
+          ? html`<h3>${t("Members")}</h3>
+              ${memberBoxes(
+                this.#house.devices.filter((one) => one.path !== device.path),
+                this.changes.members ?? device.members,
+                (members) => this.#give({ members }),
+              )}`
+          : nothing
+      }`,
       this.element,
     );
   }
 
   /** @param {string[]} types @param {string} chosen */
   #typeField(types, chosen) {
-    const give = (/** @type {any} */ { target: { value } }) => this.#give(value === "door" ? { type: value } : { type: value, contacts: undefined, travel: undefined });
-    const option = (/** @type {string} */ type) => html`<option value=${type} .selected=${bound(type === chosen)}>${t(deviceTypes[type].title)}</option>`;
-    return html`<div class="field"><label for="device-type">${t("Type")}</label><select id="device-type" @change=${give}>${[...new Set([...types, chosen])].map(option)}</select></div>`;
+    const give = (/** @type {any} */ { target: { value } }) =>
+      this.#give(value === "door" ? { type: value } : { type: value, contacts: undefined, travel: undefined });
+    const option = (/** @type {string} */ type) =>
+      html`<option value=${type} .selected=${bound(type === chosen)}>${t(deviceTypes[type].title)}</option>`;
+    return html`<div class="field">
+      <label for="device-type">${t("Type")}</label
+      ><select id="device-type" @change=${give}>
+        ${[...new Set([...types, chosen])].map(option)}
+      </select>
+    </div>`;
   }
 
   /** @param {Record<string, any>} said */
   #entranceField(said) {
     const wasOne = about(driveOf(this.device).path).letsIn;
-    const isOne = said.entrance ?? (said.type === "door" || (wasOne && this.device.type !== "door") || (!said.type && wasOne));
-    return html`<div class="ticks"><label><input type="checkbox" .checked=${bound(isOne)} @change=${(/** @type {any} */ event) => this.#give({ entrance: event.target.checked })} />${t("A way into the house")}</label></div>`;
+    const isOne =
+      said.entrance ?? (said.type === "door" || (wasOne && this.device.type !== "door") || (!said.type && wasOne));
+    return html`<div class="ticks">
+      <label
+        ><input
+          type="checkbox"
+          .checked=${bound(isOne)}
+          @change=${(/** @type {any} */ event) => this.#give({ entrance: event.target.checked })}
+        />${t("A way into the house")}</label
+      >
+    </div>`;
   }
 
   /** @param {Record<string, any>} said */
   #doorFields(said) {
     const devices = this.#house.devices;
     const names = spokenNames(devices);
-    const offered = devices.flatMap((device) => device.parts.filter((part) => part.kind === "open" && part.isEveryday).map((part) => part.path));
+    const offered = devices.flatMap((device) =>
+      device.parts.filter((part) => part.kind === "open" && part.isEveryday).map((part) => part.path),
+    );
     const ownContacts = this.device.parts.filter((part) => part.kind === "open").map((part) => part.path);
     /** @type {string[]} */
     const contacts = said.contacts?.map(plain) ?? (ownContacts.length === 1 ? ownContacts : []);
     const give = (/** @type {number} */ at) => (/** @type {any} */ event) => {
-      const chosen = [...new Set([0, 1].map((place) => (place === at ? event.target.value : contacts[place])).filter(Boolean))];
+      const chosen = [
+        ...new Set([0, 1].map((place) => (place === at ? event.target.value : contacts[place])).filter(Boolean)),
+      ];
       this.#give({ type: "door", contacts: chosen.length ? chosen : undefined });
     };
     const contactField = (/** @type {number} */ at, /** @type {string} */ label) => {
-      const option = (/** @type {string} */ path) => html`<option value=${path} .selected=${bound(path === (contacts[at] ?? ""))}>${path ? (names.get(path) ?? path) : t("No contact")}</option>`;
-      return html`<div class="field"><label for="contact-${at}">${label}</label><select id="contact-${at}" @change=${give(at)}>${[...new Set(["", ...offered, ...contacts])].map(option)}</select></div>`;
+      const option = (/** @type {string} */ path) =>
+        html`<option value=${path} .selected=${bound(path === (contacts[at] ?? ""))}>
+          ${path ? (names.get(path) ?? path) : t("No contact")}
+        </option>`;
+      return html`<div class="field">
+        <label for="contact-${at}">${label}</label
+        ><select id="contact-${at}" @change=${give(at)}>
+          ${[...new Set(["", ...offered, ...contacts])].map(option)}
+        </select>
+      </div>`;
     };
     const giveTravel = (/** @type {any} */ { target }) => {
       const seconds = numberOf(target.value);
       this.#give({ type: "door", travel: seconds && seconds > 0 ? seconds : undefined });
     };
-    return html`${contactField(0, t("Contact while it is shut"))} ${contacts.length ? contactField(1, t("Contact while it is fully open")) : html`<p class="quiet small field">${t("Without a contact, it cannot be told to open or close.")}</p>`}
-      ${contacts.length ? html`<div class="field"><label for="travel">${t("Seconds from one end to the other")}</label><input id="travel" inputmode="decimal" placeholder=${USUAL_TRAVEL_S} value=${String(this.own.travel ?? "").replace(/ ?s$/, "")} @input=${giveTravel} @change=${onNumber(() => {})} /></div>` : nothing}`;
+    return html`${contactField(0, t("Contact while it is shut"))}
+    ${contacts.length ? contactField(1, t("Contact while it is fully open")) : html`<p class="quiet small field">${t("Without a contact, it cannot be told to open or close.")}</p>`}
+    ${contacts.length ? html`<div class="field"><label for="travel">${t("Seconds from one end to the other")}</label><input id="travel" inputmode="decimal" placeholder=${USUAL_TRAVEL_S} value=${String(this.own.travel ?? "").replace(/ ?s$/, "")} @input=${giveTravel} @change=${onNumber(() => {})} /></div>` : nothing}`;
   }
 }

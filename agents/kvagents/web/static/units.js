@@ -20,7 +20,8 @@ const withoutNoise = (value) => Number(value.toPrecision(12));
  */
 export function shownAs(point) {
   const isTemperature = TEMPERATURES.includes(point?.kind ?? "");
-  const shown = point?.shown ?? (household?.fahrenheit && isTemperature && point?.unit === "°C" ? FAHRENHEIT : undefined);
+  const shown =
+    point?.shown ?? (household?.fahrenheit && isTemperature && point?.unit === "°C" ? FAHRENHEIT : undefined);
   if (!shown || shown.unit === point?.unit) return undefined;
   if (!isTemperature) return { ...shown, digits: null };
   return { ...shown, digits: shown.unit === "°F" && point?.kind !== "temperature" ? 0 : 1 };
@@ -30,7 +31,8 @@ export function shownAs(point) {
 export const unitOf = (what) => what.shown?.unit ?? what.unit;
 
 /** The same description for the difference of two values. @param {About} what @returns {About} */
-export const ofDifference = (what) => (what.shown ? { ...what, step: undefined, kindName: "", shown: { ...what.shown, offset: 0, digits: 1 } } : what);
+export const ofDifference = (what) =>
+  what.shown ? { ...what, step: undefined, kindName: "", shown: { ...what.shown, offset: 0, digits: 1 } } : what;
 
 /** @type {(value: number, what: Pick<About, "shown">) => number} */
 export function toShown(value, { shown }) {

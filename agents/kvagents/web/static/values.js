@@ -108,7 +108,7 @@ export function about(path) {
 }
 
 /**
- * Mirrors kvnode/security/household.py, to hide the controls that the node would refuse.
+ * Mirrors kvnode/building/access/household.py, to hide the controls that the node would refuse.
  * @param {string} target the path of the commands
  * @param {import("./live.js").Description | undefined} point
  */

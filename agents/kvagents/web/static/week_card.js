@@ -2,7 +2,7 @@
 
 import { ask, condition, place } from "./api.js";
 import { offerUndo } from "./edits.js";
-import { changed, focusSoon, live } from "./live.js";
+import { focusSoon, live } from "./live.js";
 import { attempt, confirm, entered, icon, lookOf, say } from "./parts.js";
 import { mayMakeRules } from "./session.js";
 import { about, spoken } from "./values.js";

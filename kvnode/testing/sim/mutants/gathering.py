@@ -9,6 +9,7 @@ from kvnode.core.effects import Now, Persist
 from kvnode.core.entry import Siblings, Version
 from kvnode.core.replica import Replica
 from kvnode.core.state import State
+from kvnode.core.stored_state import StoredState
 
 from ..generate import Config
 from .hunting import bug, seeds
@@ -31,7 +32,7 @@ def nothing_was_lost(version: Version, siblings: Siblings) -> bool:
     return False
 
 
-@bug("readings-stored-late", State, "must_store", _READINGS)
+@bug("readings-stored-late", StoredState, "must_store", _READINGS)
 def wait_for_a_pause(self: State, now: Now | None) -> bool:
     """Every lazy write postpones the storing of the earlier ones."""
     if now is not None and self.store_at is not None and now.mono < self.store_at and self._notes:
@@ -39,7 +40,7 @@ def wait_for_a_pause(self: State, now: Now | None) -> bool:
     return _must_store(self, now)
 
 
-@bug("readings-known-not-stored", State, "_persist", _READINGS)
+@bug("readings-known-not-stored", StoredState, "_persist", _READINGS)
 def persist_without_the_lazy(self: State) -> Persist:
     """A transaction stores the known ticks of the lazy writes that are waiting, but not their values."""
     effect = _persist(self)

@@ -13,6 +13,7 @@ from kvnode.core.path import Pattern
 from kvnode.core.peer_state import PeerState, Sending
 from kvnode.core.restore import Restorable
 from kvnode.core.state import State
+from kvnode.core.stored_state import StoredState
 from kvnode.core.sync import Sync
 from kvnode.core.ticks import Incarnation, Known, Ticks, durable_twin
 
@@ -34,7 +35,7 @@ _start = Sync.start
 # -- one's own store -------------------------------------------------------------------------------------------
 
 
-@bug("acknowledged-before-persist", State, "_persist")
+@bug("acknowledged-before-persist", StoredState, "_persist")
 def persist_and_believe_it(self: State) -> Persist:
     """A transaction counts as durable before it is synced."""
     effect = _persist(self)

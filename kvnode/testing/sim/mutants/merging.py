@@ -12,10 +12,16 @@ from kvnode.core.identity import Identity
 from kvnode.core.messages import PeerMessage
 from kvnode.core.peer_state import PeerState
 from kvnode.core.replica import Replica
+from kvnode.core.series import Series
+from kvnode.core.state import State
 from kvnode.core.ticks import Incarnation
 
-from .hunting import MANY, bug, dense
+from ..generate import Config
+from .hunting import MANY, bug, dense, seeds
 
+_FILLS = seeds(40, Config(nodes=(3, 3), operations=(0, 3), faults=(2, 4), only=frozenset({"cut"}), fills=100))
+
+_replaced_by = State._replaced_by
 _mint = Identity._mint
 _receive = Replica.receive
 
@@ -69,3 +75,13 @@ def receive_whatever_comes(self: Replica, link_id: LinkId, seq: int, message: Pe
     if link is not None:
         link.seq_in = seq
     _receive(self, link_id, seq, message, now)
+
+
+@bug("series-over-a-sibling", State, "_replaced_by", _FILLS)
+def replace_whatever_is_there(self: State, series: Series) -> list[tuple[Version, Version]] | None:
+    """A series replaces the values of other writers, although it has not seen them."""
+    held = self.tree.held_at(version.key for version in series.versions)
+    pairs = [(old, new) for old, new in zip(held, series.versions, strict=True) if isinstance(old, Version)]
+    if any(old.inc != series.inc for old, _ in pairs):
+        return pairs
+    return _replaced_by(self, series)

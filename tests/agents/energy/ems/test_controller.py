@@ -15,7 +15,7 @@ from kvagents.energy.words import MODES
 from kvagents.framework.control import Image, Sample, finite
 from kvagents.framework.planning.config import Config
 from kvnode.core.path import Path
-from kvnode.data.sources import Source, source_of
+from kvnode.model.sources import Source, source_of
 from tests.agents.energy.home import NOW, plan
 
 BATTERY = {"power": 0, "soc": 50, "limit.charge": 5000, "limit.discharge": 5000}

@@ -185,3 +185,22 @@ async def test_pv_is_curtailed_only_by_what_the_battery_cannot_take():
         await anyio.sleep(180)
         assert home.plant.battery == pytest.approx(-5000, abs=20)
         assert home.plant.grid == pytest.approx(-1000, abs=20)
+
+
+@pytest.mark.slow
+async def test_a_trial_raises_no_alarm_and_uses_up_no_request():
+    washer = {"type": "load", "at": "home.washer", "profile": [500], "by": "18:00"}
+    async with open_home(washer=washer) as home:
+        kv = home.world.kv
+        home.devices.heeds_trial = False
+        kv.put("@.trial", True)
+        await anyio.sleep(5)
+        kv.put("home.energy.plan", plan(loads={"washer": 500}))
+        kv.put("home.washer.request", True)
+        home.break_sensor("battery.soc", "dropped")
+        await anyio.sleep(60)
+        assert (home.why("washer"), kv.errors()) == ("waiting: on trial, so left to the old controller", [])
+        kv.put("@.trial", False)
+        await anyio.sleep(10)
+        assert home.why("washer").startswith("running")
+        assert kv.errors() == ["battery released: home.battery.soc is missing"]

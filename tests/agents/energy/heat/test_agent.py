@@ -157,3 +157,20 @@ async def test_the_last_good_configuration_survives_a_restart():
         await anyio.sleep(60)
         assert cellar.why()["name"] == "pump"
         assert any("last good configuration" in error for error in cellar.world.kv.errors())
+
+
+@pytest.mark.slow
+async def test_a_trial_teaches_nothing_and_the_heating_starts_when_it_ends():
+    entries = home_entries(agent={"zone": "UTC"}, pellet=None)
+    plant = plant_of(entries)
+    async with open_world(entries | {"@.trial": True}) as world:
+        devices = HouseAgent(plant, House(plant, winter(1)))
+        devices.heeds_trial = False
+        world.start(devices)
+        world.start(Heat())
+        await anyio.sleep(400)
+        source = world.kv.at("home.heating.why")["parts"][0]
+        assert (source["job"], source["starts"], world.kv.errors()) == ("trial", 0, [])
+        world.kv.put("@.trial", False)
+        await anyio.sleep(55)
+        assert devices.house.heaters["pump"].on_s

@@ -251,3 +251,15 @@ def test_damaged_saved_state_does_not_stop_the_heating(junk):
     restore(desk.controller, junk)
     restore(desk.controller, spoil(save(desk.controller)))
     assert desk.until("pump", "run") < 61 * MINUTE
+
+
+def test_the_old_controllers_switching_in_a_trial_is_no_manual_change():
+    desk = Desk()
+    desk.read["pump"]["on"] = desk.read["rooms"]["pump"] = True
+    desk.read["rooms"]["room"] = 20.5
+    desk.inputs.on_trial = frozenset({"pump", "pellet", "rooms"})
+    desk.run(2 * HOUR)
+    assert [row["problem"] for row in desk.why()["parts"] if row["problem"]] == []
+    assert desk.rooms.integral == 0
+    desk.inputs.on_trial = frozenset()
+    assert desk.buffer(25).until("pump", "run") < 5 * MINUTE

@@ -138,3 +138,14 @@ async def test_after_a_takeover_a_silent_thermometer_counts_for_a_while(monkeypa
         assert world.kv.at("valve") > 20
         await anyio.sleep(30)
         assert world.kv.at("valve") is None
+
+
+async def test_the_integral_waits_while_a_trial_holds_the_output_back():
+    async with bath() as world:
+        world.kv.put("@.trial", True)
+        world.start(Pid())
+        await anyio.sleep(600)
+        assert world.kv.at("valve") == 20 + STEP
+        world.kv.put("@.trial", False)
+        await anyio.sleep(12)
+        assert 20 + STEP < world.kv.at("valve") <= 20 + 3 * STEP

@@ -14,7 +14,7 @@ import anyio
 
 from kvagents.framework.testing.contract import until
 from kvnode.client import ABSENT, Del, Put, connect
-from kvnode.data.sources import STATUS, source_of
+from kvnode.model.sources import STATUS, source_of
 from kvnode.testing.processes import NodeProcess, environment
 from tests.agents.hass.house import P, source
 

@@ -89,6 +89,13 @@ class HomeAssistant:
             self._process.wait(PATIENCE_S)
             self._process = None
 
+    def kill(self) -> None:
+        """End it as a power cut would."""
+        assert self._process is not None
+        self._process.kill()
+        self._process.wait(PATIENCE_S)
+        self._process = None
+
     @contextmanager
     def running(self) -> Iterator[None]:
         """Run until the block ends."""

@@ -203,10 +203,10 @@ class TwoControllers:
     def our_writes(self) -> list[str]:
         """Return all that the new house has sent on the three wires, except requests for a state."""
         knx = self.knx.third_party()
-        topics = [topic for client, topic in self.broker.published() if client == "kvnode"]
+        topics = [topic for client, topic in self.broker.published() if client.startswith("kvnode")]
         mqtt = [topic for topic in topics if not topic.endswith("/get") and topic != "homeassistant/status"]
         received = re.findall(r"Received (\{.*'type': 'call_service'.*)", (self.hass.folder / "output.log").read_text())
-        return [*knx, *mqtt, *(call for call in received if "'automation'" not in call)]
+        return [*knx, *mqtt, *(call for call in received if not re.search("'automation'|save_persistent", call))]
 
     def results(self) -> dict[str, Any]:
         rules = self.house.page("POST", "calls/trial.report", {})["rules"]

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from kvnode.building.access.policy import HouseholdPolicy
 from kvnode.core.path import Path, Pattern
 from kvnode.node.clients.gate import Gate
 from kvnode.security.rights import Rights, Rule
+from kvnode.testing.inprocess import TestNode
 
 
 @pytest.mark.parametrize(
@@ -25,6 +27,7 @@ from kvnode.security.rights import Rights, Rule
 )
 def test_only_the_agent_and_the_asker_hear_each_other(user: str, grant: str, path: str, heard: bool) -> None:
     mode, pattern = grant.split()
-    view = Gate(Rights([Rule(Pattern(pattern), (), mode)]), user).view
+    policy = HouseholdPolicy(TestNode("a").driver)
+    view = Gate(Rights([Rule(Pattern(pattern), (), mode)]), user, policy).view
     assert view is not None
     assert view(Path.parse(path)) is heard

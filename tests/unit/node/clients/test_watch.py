@@ -14,6 +14,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.core.policy import NEWEST, Policy
 from kvnode.core.ticks import Dot, Known, Ticks
 from kvnode.core.tree import Tree
+from kvnode.node.clients.filtered_context import FilteredContext
 from kvnode.node.clients.rows import RowEncoder, Scope
 from kvnode.node.clients.watch import WatchStream
 
@@ -308,3 +309,19 @@ def test_large_rows_go_in_frames_of_their_own_and_cost_more() -> None:
     node.watch.begin(p.FULL)
     assert len(node.turn()) == 2
     assert 1000 - node.watch.credits == 1 + 100_000 // 1024
+
+
+@pytest.mark.parametrize("kind", [p.FULL, p.RESET])
+@pytest.mark.parametrize("is_strict", [False, True])
+def test_a_filtered_watch_is_told_of_deletes_but_not_of_strangers(kind: int, is_strict: bool) -> None:
+    deleter, stranger = "d~0123456789abcdef", "s~0123456789abcdef"
+    node = Node(scope=Scope(Path.parse("home")), filtered=FilteredContext(is_strict=is_strict, named=[OTHER]))
+    node.write("home.x", 1)
+    node.write("home.y", None, inc=deleter)
+    node.write("garden.x", None, inc=OTHER)
+    node.write("garden.y", 1, inc=stranger)
+    node.watch.begin(kind)
+    marker = node.turns()[-1]
+    writers = {INC: (1, 2), OTHER: (3, 4)} if is_strict else {}
+    assert marker.context == {deleter: (2, 3), **writers}
+    assert marker.whole == (kind == p.FULL)

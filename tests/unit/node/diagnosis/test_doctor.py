@@ -14,6 +14,7 @@ from typing import Any
 import anyio
 import pytest
 
+from kvnode.building.service import run_node
 from kvnode.client import StoreUnavailable, connect
 from kvnode.core.effects import Now
 from kvnode.data.system.redact import Redactor
@@ -22,7 +23,6 @@ from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import facts, findings
 from kvnode.node.diagnosis.doctor import about, clean_line, cleaner_of, config_of, examine_stopped
 from kvnode.node.driver import system_clock
-from kvnode.node.service import run_node
 from kvnode.store.lock import FileLock
 from kvnode.store.sqlite import FILE_NAME
 from kvnode.store.wal_store import WalStore

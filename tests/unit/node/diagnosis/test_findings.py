@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from kvnode.building.health.findings import of_witnesses
 from kvnode.data.system.time_source import TimeSource
 from kvnode.node.diagnosis import findings
 from kvnode.node.diagnosis.findings import ClockFacts, DiskFacts, Finding
@@ -187,4 +188,4 @@ def test_listening() -> None:
 def test_a_host_without_a_witness_is_named() -> None:
     roles = {"attic": ("lead", ["192.0.2.1"]), "cellar": ("standby", []), "shed": ("pinned", [])}
     hosts = {name: {"role": role, "witnesses": witnesses} for name, (role, witnesses) in roles.items()}
-    assert only(findings.of_witnesses(status(hosts=hosts))).what.startswith("cellar has no witness")
+    assert only(of_witnesses(status(hosts=hosts))).what.startswith("cellar has no witness")

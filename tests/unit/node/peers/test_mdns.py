@@ -11,7 +11,7 @@ import pytest
 from zeroconf import ServiceInfo
 
 from kvnode.cli.main import main
-from kvnode.data.system._extras import install_command
+from kvnode.data.system.extras import install_command
 from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.errors import StartError

@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 import anyio
 import pytest
 
+from kvnode.building.service import Node
 from kvnode.client import Change, Client, NotFound, connect
 from kvnode.core.path import Path
 from kvnode.node.config.model import NodeConfig
-from kvnode.node.service import Node
 from kvnode.node.startup import listening, opened
 from kvnode.node.upkeep import clock_watch, error_records, history_sweep
 from kvnode.testing.inprocess import WAIT_S, eventually

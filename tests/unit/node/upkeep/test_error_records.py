@@ -37,7 +37,7 @@ def fast(monkeypatch: pytest.MonkeyPatch) -> None:
 async def running(disk: MemoryDisk, network: MemoryTransport | None = None, **options: Any) -> AsyncIterator[TestNode]:
     """The node ``a``, with its troubles."""
     node = TestNode("a", disk=disk, seed=next(_runs))
-    told = Troubles(node.driver, node.clock)
+    told = Troubles(node.driver, node.clock, {})
     async with running_node(node, network, **options), anyio.create_task_group() as tasks:
         tasks.start_soon(told.run)
         yield node

@@ -27,15 +27,23 @@ export default function trial(kv) {
     </li>`;
   }
 
+  /** @param {[string, any]} output */
+  function drawDuration([path, seconds]) {
+    const duration = values.age(new Date(0).toISOString(), seconds * 1000);
+    return html`<p>${t("{path} would have differed for {duration} in all.", { path, duration })}</p>`;
+  }
+
   /** @param {any} result */
-  function drawRule({ rule, agreed, differed, unseen, others, differences, handed_over, problem }) {
+  function drawRule({ rule, agreed, differed, idle, unseen, others, differences, apart_s, handed_over, problem }) {
     const total = agreed + differed;
     const verdict = agreed === 1 ? t("Agreed 1 time of {total}", { total }) : t("Agreed {agreed} times of {total}", { agreed, total });
     return html`<section class="card" aria-label=${rule}>
       <h2>${rule}</h2>
       <p>${total ? verdict : t("Untested")}</p>
       ${problem ? html`<p class="notice bad">${problem}</p>` : nothing}
+      ${Object.entries(apart_s).map(drawDuration)}
       ${differences.length ? html`<ol class="logbook">${differences.map(drawDifference)}</ol>` : nothing}
+      ${idle ? html`<p class="quiet small">${t("Steps that would have changed nothing: {count}", { count: idle })}</p>` : nothing}
       ${unseen ? html`<p class="quiet small">${t("Runs that could not be compared: {count}", { count: unseen })}</p>` : nothing}
       ${others ? html`<p class="quiet small">${t("Other changes of its devices: {count}", { count: others })}</p>` : nothing}
       ${handed_over ? html`<p>${t("Handed over")}</p>` : nothing}

@@ -11,7 +11,7 @@ import pytest
 from kvagents.framework.claims.membership import HANDOVER_S, Membership
 from kvnode.client import Unavailable
 from kvnode.data.clock import Clock, running_on
-from kvnode.data.hosts import ANNOUNCE_EVERY_S, HOSTS, SILENCE_S, Standing
+from kvnode.model.hosts import ANNOUNCE_EVERY_S, HOSTS, SILENCE_S, Standing
 from tests.support.virtual_node import VirtualNode, anyio_backend, wall
 
 __all__ = ["anyio_backend"]

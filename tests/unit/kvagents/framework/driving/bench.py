@@ -14,7 +14,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.planning.habits import MAIN, PATIENCE_S, Habits
 from kvagents.framework.planning.output_rules import OutputRules
 from kvnode.core.path import Path
-from kvnode.data.holds import Intent, Mark, SafetyHold, is_automatic
+from kvnode.model.holds import Intent, Mark, SafetyHold, is_automatic
 
 T0 = datetime(2026, 3, 1, 12, tzinfo=UTC)
 RULE = "rules/house.hall"

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import Any, ClassVar
 
 import anyio
 import pytest
 
 from kvagents.framework.driving.drive import Feed, drive
+from kvagents.framework.driving.group_routing import send_to_members
 from kvagents.framework.errors import Failed
 from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Input, Output, read_input, read_output
@@ -267,6 +269,40 @@ async def test_the_end_of_the_agent_makes_safe_and_a_new_configuration_does_not(
         await anyio.sleep(5)
         assert pump.done[-1] == 0, "the command from before was carried out once"
         assert kv.at(COMMAND_ERROR) is None
+
+
+async def test_a_member_that_fails_keeps_no_other_from_the_command_of_its_group():
+    reached = []
+
+    class Member:
+        def __init__(self, name: str, away: str | None = None) -> None:
+            self.name = name
+            self.part = SimpleNamespace(reports=SimpleNamespace(away=away))
+
+        async def send(self, values: Any) -> None:
+            if self.name == "stuck":
+                raise Failed("stuck", "it does not answer")
+            reached.append(self.name)
+
+    members = [Member("stuck"), Member("unplugged", "offline"), Member("sound")]
+    with pytest.raises(Failed, match="it does not answer"):
+        await send_to_members((member, True) for member in members)
+    assert reached == ["sound"]
+
+
+async def test_a_device_that_hangs_does_not_keep_the_agent_from_ending(caplog):
+    class HangingPump(Pump):
+        async def set(self, raw: Any) -> Any:
+            return await super().set(raw) if raw else await anyio.sleep_forever()
+
+    kv = tree({"agent.pump.t": PUMP})
+    async with running(kv, HangingPump()):
+        kv.put("set", "on")
+        await anyio.sleep(1)
+        stopped_at = anyio.current_time()
+    assert anyio.current_time() - stopped_at < 10
+    assert kv.at("is") == "on"
+    assert "its fail-safe value was not confirmed in time" in caplog.messages
 
 
 async def test_an_instance_that_loses_its_claim_leaves_the_device_to_the_other():

@@ -8,12 +8,14 @@ from itertools import pairwise, permutations
 
 import pytest
 
+from kvagents.framework.driving import groups
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.machine import DeviceMachine
+from kvagents.framework.driving.parts import SharedWrite
 from kvagents.framework.planning.habits import MAIN, Habits, place_of
 from kvnode.core.path import Path
-from kvnode.data.holds import Decision
-from kvnode.data.sources import PartOf
+from kvnode.model.holds import Decision
+from kvnode.model.sources import PartOf
 from tests.unit.kvagents.framework.driving.bench import RULE, T0, Bench, lamp, relay, traits
 
 HOLD, RELEASE = "eva [hold 600]", "eva [release]"
@@ -199,6 +201,22 @@ def test_a_hold_covers_every_part_and_outlasts_a_restart():
     assert hall.state == {"on": True, "brightness": 20}
 
 
+@pytest.mark.parametrize(("held", "other"), [("on", "brightness"), ("brightness", "on")])
+def test_a_hold_outlasts_a_crash_before_the_record_of_another_part_is_saved(held, other):
+    hall = lamp()
+    hall.at_the_wall(on=True, brightness=70)
+    with_the_manual_change = hall.records[other]
+    hall.run(60)
+    hall.command("eva [hold 3600]", **{held: hall.state[held]})
+    hall.records[other] = with_the_manual_change
+    hall.start()
+    hall.wish(on=False)
+    hall.run(3500)
+    assert hall.state == {"on": True, "brightness": 70}
+    hall.run(200)
+    assert hall.state["on"] is False
+
+
 @pytest.mark.parametrize("delay_s", [0.1, 8])
 def test_the_effect_of_dimming_on_the_switch_is_not_a_choice(delay_s):
     hall = lamp()
@@ -294,6 +312,40 @@ def test_safety_holds_on_two_parts_do_not_fight():
     hall.impose("on", False, "rules/house.gas", rank=1)
     hall.run(1000)
     assert hall.written == [100, False]
+
+
+@pytest.mark.parametrize(("author", "outcome"), [("eva", "sent"), (RULE, "overruled")])
+def test_only_a_person_may_stop_a_blind_during_a_storm(author, outcome):
+    blind = Bench(traits("on", "cover"), traits("stop", "button", is_action=True), on=0)
+    blind.impose("on", 100, "rules/house.storm")
+    blind.command(author, stop=True)
+    assert blind.outcome("stop") == outcome
+
+
+@pytest.mark.parametrize(("is_switched_here", "afterwards"), [(False, False), (True, True)])
+def test_after_a_safety_hold_that_began_on_another_host_the_last_decision_counts(is_switched_here, afterwards):
+    there = relay()
+    there.impose("on", True)
+    there.run(10)
+    here = relay(value=not is_switched_here)
+    here.run(60)
+    here.at_the_wall(on=True)
+    here.tell("on", DeviceMachine.merge, there.records["on"])
+    here.impose("on", True)
+    here.run(600)
+    here.impose("on", None)
+    here.run(10)
+    assert here.state["on"] is afterwards
+
+
+@pytest.mark.parametrize(("name", "value", "is_undone"), [("brightness", 80, True), ("color_temp", 2700, False)])
+def test_only_the_same_part_of_a_group_undoes_the_held_brightness_of_a_member(name, value, is_undone):
+    member = lamp()
+    member.command(HOLD, brightness=20)
+    group = Bench(traits(name, name), **{name: 50})
+    group.put(name, value)
+    write = SharedWrite(group.traits[name], group.parts[name].delivery)
+    assert groups.is_against(write, member.parts["brightness"]) is is_undone
 
 
 def test_stopping_a_blind_ends_the_retries_of_its_position():
@@ -470,6 +522,21 @@ def test_after_a_start_a_wish_gives_way_to_a_choice_that_the_first_report_reveal
     hall.at_the_wall(brightness=50)
     hall.run(30)
     assert hall.state == {"on": True, "brightness": 50}
+
+
+@pytest.mark.parametrize(("is_on", "written"), [(True, [True]), (False, [True, True])])
+def test_a_device_that_returns_has_some_seconds_for_its_first_report(is_on, written):
+    heater = relay()
+    heater.wish(on=True)
+    heater.power(False)
+    heater.run(100)
+    heater.is_away = False
+    heater.tell("on", DeviceMachine.away, None)
+    heater.run(2)
+    assert heater.written == [True]
+    heater.at_the_wall(on=is_on)
+    heater.run(10)
+    assert (heater.written, heater.decision().choice) == (written, None)
 
 
 def test_a_wall_switch_soon_after_a_return_is_a_choice():

@@ -13,8 +13,8 @@ from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.points import Points
-from kvnode.data.sources import PartOf, Source
+from kvnode.model.points import Points
+from kvnode.model.sources import PartOf, Source
 from tests.support.virtual_node import VirtualNode
 from tests.unit.kvagents.framework.driving.test_drive import (
     COMMAND_ERROR,

@@ -36,6 +36,15 @@ def test_a_value_is_still_repeated_after_a_restart(give, answers, reads_first):
         assert written_after_restart(inverter, reads_first=reads_first) == [30, 30, 30]
 
 
+@pytest.mark.parametrize("author", ["eva", "eva [hold 3600]", "rules/house.hall [wish]"])
+def test_a_command_that_came_during_the_restart_is_repeated_in_place_of_the_earlier_one(author):
+    inverter = relay(value=0, repeat_s=60)
+    inverter.wish(on=30)
+    inverter.wishes.clear()
+    inverter.put("on", 10, author, is_heard=False)
+    assert written_after_restart(inverter) == [10, 10, 10]
+
+
 def test_a_lease_that_has_ended_is_not_resumed():
     inverter = relay(value=0, repeat_s=60)
     inverter.command(on=30, lease_s=100)

@@ -15,8 +15,8 @@ from kvagents.framework.readings.inputs import Inputs, Known
 from kvagents.framework.running.agent import AgentKind
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
-from kvnode.data.points import Points
-from kvnode.data.sources import Freshness, Source, freshness, is_troubled
+from kvnode.model.points import Points
+from kvnode.model.sources import Freshness, Source, freshness, is_troubled
 from tests.support.virtual_node import T0, VirtualNode, on_trio
 from tests.unit.kvagents.toy import running
 

@@ -10,7 +10,7 @@ import pytest
 from kvagents.framework.errors import Failed
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.data.sources import Source
+from kvnode.model.sources import Source
 from tests.support.virtual_node import T0, VirtualNode, on_trio
 from tests.unit.kvagents.toy import Toy, running
 

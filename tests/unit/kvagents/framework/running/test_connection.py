@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import anyio
 import pytest
@@ -18,7 +18,8 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.attributes import Output, read_output
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.agent import AgentKind
-from kvagents.framework.supervision.connection import Connection, Lost
+from kvagents.framework.supervision.connection import LINGER_S, Connection, Connections, Lost
+from kvagents.framework.supervision.retry import DEFAULT_POLICY
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from tests.support.virtual_node import VirtualNode, on_trio
@@ -188,6 +189,22 @@ async def test_a_binding_is_not_run_again_on_the_connection_that_it_lost():
     assert kind.log[:5] == ["open gw", "run", "close gw", "open gw", "run"]
 
 
+async def test_an_output_that_is_deleted_and_added_again_has_forgotten_its_hold():
+    kv, kind = house(1), Lamps()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        kv.put("set.l0", True, author="eva [hold 3600]")
+        await anyio.sleep(1)
+        assert kv.at("@.commands.lamps.t.set.l0")["hold"]
+        kv.put("agent.lamps.t.l0", ABSENT)
+        kv.put("set.l0", ABSENT)
+        await anyio.sleep(60)
+        kv.put("agent.lamps.t.l0", {"src": "set.l0", "state": "is.l0"})
+        await anyio.sleep(5)
+        kv.put("set.l0", False, author="rules/house.night")
+        await anyio.sleep(1)
+        assert kind.lit == {"l0": False}
+
+
 async def test_the_record_of_a_command_stays_while_another_output_obeys_it():
     kv = house(2, src="set")
     async with running(kv, Lamps()):  # type: ignore[arg-type]
@@ -199,6 +216,20 @@ async def test_the_record_of_a_command_stays_while_another_output_obeys_it():
             assert bool(kv.at("@.commands.lamps.t.set")) is is_recorded
 
 
+async def test_two_outputs_of_one_point_can_be_deleted_one_after_the_other():
+    kv, kind = house(2, src="set", state="is"), Lamps()
+    async with running(kv, kind):  # type: ignore[arg-type]
+        await anyio.sleep(1)
+        kv.put("agent.lamps.t.l0", ABSENT)
+        await anyio.sleep(1)
+        kv.put("set", True)
+        await anyio.sleep(1)
+        assert kind.lit == {"l1": True}
+        kv.put("agent.lamps.t.l1", ABSENT)
+        await anyio.sleep(3)
+        assert kind.log[-1] == "close gw"
+
+
 async def test_outputs_at_rest_do_not_wake_up():
     kv, kind = house(fail_safe=False), Lamps()
     with patch.object(DeviceMachine, "next", autospec=True, side_effect=DeviceMachine.next) as woke:
@@ -208,3 +239,16 @@ async def test_outputs_at_rest_do_not_wake_up():
             before = woke.call_count
             await anyio.sleep(600)
             assert woke.call_count == before > 0
+
+
+async def test_a_binding_that_starts_just_as_an_unused_connection_closes_gets_one():
+    async def work(session: Any) -> None:
+        await anyio.sleep(0.5)
+
+    async with anyio.create_task_group() as tasks:
+        connections = Connections(tasks, Lamps().open, Mock(), random=lambda: 0.0, policy=DEFAULT_POLICY)
+        for _ in range(20):  # tasks that wake at the same time run in random order
+            with anyio.fail_after(10):
+                await connections.use(Connection(Path.parse("agent.lamps.t"), "gw"), work)
+            await anyio.sleep(LINGER_S)
+        connections.close()

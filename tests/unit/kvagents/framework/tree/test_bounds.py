@@ -8,7 +8,7 @@ from kvagents.mqtt.codec import Publish
 from kvagents.mqtt.io.unread import Unread
 from kvnode.client import EventItem
 from kvnode.core.path import Path
-from kvnode.data.system._bounded_queue import BoundedQueue
+from kvnode.data.system.bounded_queue import BoundedQueue
 
 MEGABYTE = bytes(1 << 20)
 

@@ -1,0 +1,83 @@
+"""The household's rights as a node's :class:`~kvnode.node.application.AccessPolicy`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+from kvnode.codec.client_messages import Batch, SendEvent
+from kvnode.core.effects import Notify
+from kvnode.core.path import Path
+from kvnode.model.effects import INBOX
+from kvnode.model.hosts import HOSTS
+from kvnode.model.sources import SOURCES
+from kvnode.node.clients.gate import denied
+from kvnode.node.clients.rows import RowEncoder
+from kvnode.node.driver import Driver
+from kvnode.security.rights import WRITE, Rights
+from kvnode.security.trustset import TrustSet
+
+from .authors import signed
+from .device_guard import forbidden
+from .device_index import DeviceIndex, unpacked
+from .guests import with_rooms
+from .status_excerpts import ExcerptEncoder
+
+
+class HouseholdPolicy:
+    """Judges by the devices that are described in the tree of `driver`."""
+
+    def __init__(self, driver: Driver) -> None:
+        self._driver: Final = driver
+        self._devices: Final = DeviceIndex(driver.replica.tree)
+
+    def effective_rights(self, granted: Rights) -> Rights:
+        """Add the devices of their rooms to the rights of a guest."""
+        return with_rooms(granted, self._devices)
+
+    def update(self, changes: Sequence[Notify]) -> bool:
+        """Follow the descriptions of the devices. Return True if one may have entered or left a room."""
+        return self._devices.update(changes)
+
+    def reveals(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
+        """Show a host's view of the election to those who may read its node's record, as every agent may."""
+        return path[:2] == HOSTS and rights.reads(("@", "nodes", *path[2:]))
+
+    def encoder_for(self, rights: Callable[[], Rights], whole: RowEncoder) -> RowEncoder:
+        """Return an encoder that cuts the statuses of agents down."""
+        return ExcerptEncoder(self._driver, whole, rights, self._devices)
+
+    def check(self, rights: Rights, request: Batch | SendEvent) -> None:
+        """Raise RequestError for a write or an event that is beyond the user's role in the household."""
+        if isinstance(request, SendEvent):
+            if rights.depends_on_devices and request.path[:1] != ("@",):
+                self._check_devices(rights, {request.path: request.value})
+        elif rights.depends_on_devices or any(op.path[:1] == ("@",) for op in request.ops):
+            for op in request.ops:
+                if op.path[:2] == SOURCES:
+                    _check_source(rights, op.value)
+            self._check_devices(rights, {op.path: op.value for op in request.ops})
+
+    def may_write(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
+        """Judge a write of an unknown value by the worst that it could do."""
+        is_guarded = rights.depends_on_devices and (path[:1] != ("@",) or path[:2] == INBOX)
+        return not is_guarded or forbidden(self._devices, rights, {path: None}) is None
+
+    def signed(self, author: str, user: str, rights: Rights, trust: TrustSet) -> str:
+        """Replace an author that poses as someone else, and mark those of programs and children."""
+        return signed(author, user, rights, trust)
+
+    def _check_devices(self, rights: Rights, writes: Mapping[tuple[str | int, ...], bytes | None]) -> None:
+        if (what := forbidden(self._devices, rights, writes)) is not None:
+            raise denied(what)
+
+
+def _check_source(rights: Rights, value: bytes | None) -> None:
+    """Check that the writer of a source may also write to its command path.
+
+    Web pages and Home Assistant write commands to that path with the rights of their own user.
+    """
+    source = unpacked(value)
+    goes_to = source.get("set") if isinstance(source, dict) else None
+    if goes_to is not None and not (isinstance(goes_to, Path) and rights.may(goes_to, WRITE)):
+        raise denied(f"direct commands to {goes_to}")

@@ -1,0 +1,115 @@
+"""Reads the entries on which the election depends."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Set
+from datetime import datetime
+from typing import Any, Final
+
+from kvnode.codec.values import ValueCodecError, unpack
+from kvnode.core.entry import Version
+from kvnode.core.path import Path
+from kvnode.core.policy import NEWEST, read
+from kvnode.core.replica import Replica
+from kvnode.core.ticks import name_of
+from kvnode.model.applied import RECORD
+from kvnode.model.health import HEALTH, HostHealth
+from kvnode.model.hosts import HOSTS, Standing
+from kvnode.model.lead import CHOSEN, LEAD, PREFERRED
+from kvnode.model.sources import STATUS, agent_path, state_of
+
+_NETWORK_BUSES: Final = Path(("@", "buses")) / ("tcp",)
+FOLLOWED: Final = (HOSTS.key, _NETWORK_BUSES.key, Path(("@", "nodes")).key, HEALTH.key, LEAD.key)
+"""The key prefixes of those entries."""
+
+
+def standings_in(replica: Replica) -> dict[str, Standing]:
+    """Return the entries of the members that have agents."""
+    standings = {str(path[-1]): Standing.from_value(value) for path, value in _entries(replica, HOSTS)}
+    members = {replica.name, *replica.members()}
+    with_agents = {host: standing for host, standing in standings.items() if standing is not None and standing.agents}
+    return {host: standing for host, standing in with_agents.items() if host in members}
+
+
+def devices_in(replica: Replica, witness_at: Callable[[str, int], str | None]) -> dict[str, frozenset[str]]:
+    """Return the network devices that each agent dials, by its claims. A server on one of the hosts is not a device."""
+    devices: dict[str, frozenset[str]] = {}
+    for path, claim in _entries(replica, _NETWORK_BUSES):
+        host, port = path[-2:]
+        if not isinstance(claim, dict) or not isinstance(port, int):
+            continue
+        is_own_machine = host == str(claim.get("host")).partition("/")[0].lower()
+        if is_own_machine or host in replica.members():
+            continue
+        witness = witness_at(str(host), port)
+        if witness is not None:
+            agent = str(claim.get("holder"))
+            devices[agent] = devices.get(agent, frozenset()) | {witness}
+    return devices
+
+
+def gateways_on(replica: Replica, hosts: Iterable[str]) -> list[str]:
+    """Describe the gateways that run on these hosts, by their last health reports."""
+    reports = (HostHealth.from_value(value) for host in hosts for _, value in _entries(replica, HEALTH / (host,)))
+    return [str(gateway) for report in reports if report is not None for gateway in report.gateways]
+
+
+def failing_programs_in(replica: Replica) -> frozenset[str]:
+    """Return the programs that keep failing, by this host's health report."""
+    failing: set[str] = set()
+    for _, value in _entries(replica, HEALTH / (replica.name,)):
+        if report := HostHealth.from_value(value):
+            failing.update(name for name, program in report.programs.items() if program.keeps_failing)
+    return frozenset(failing)
+
+
+def is_preferred_in(replica: Replica) -> bool:
+    """Return True if the house file prefers this host."""
+    return any(value is True for _, value in _entries(replica, PREFERRED / (replica.name,)))
+
+
+def is_house_in(replica: Replica) -> bool:
+    """Return True if the files of a house have been applied to the cluster."""
+    return any(not version.is_tombstone for version in replica.tree.get(RECORD.key))
+
+
+def has_stopped_in(replica: Replica, agent: str, now: datetime) -> bool:
+    """Return True if an agent has reported its end, or its report is overdue."""
+    status = read(replica.tree.at(STATUS / agent_path(agent)), NEWEST, 0, value_of)
+    return status is not None and state_of(status.value, now) in ("stopped", "lost")
+
+
+def on_fallback_in(replica: Replica, agents: Iterable[str], down: Set[str]) -> set[str]:
+    """Return those agents of hosts that are `down` which last reported through another node, one within reach."""
+    moved = set()
+    for agent in agents:
+        status = read(replica.tree.at(STATUS / agent_path(agent)), NEWEST, 0, value_of)
+        if status is not None and name_of(status.winner.inc) in {replica.name, *replica.reachable()} - down:
+            moved.add(agent)
+    return moved
+
+
+def choice_in(replica: Replica) -> Version | None:
+    """Return the write that has chosen this host as the lead, if there is one. Its lease may have run out."""
+    reading = read(replica.tree.get(CHOSEN.key), NEWEST, 0, value_of)
+    return reading.winner if reading is not None and reading.value == replica.name else None
+
+
+def is_overtaken_in(replica: Replica, path: Path, since_ms: int) -> bool:
+    """Return True if another host has written a path since a wall time."""
+    versions = replica.tree.get(path.key)
+    return any(name_of(version.inc) != replica.name and version.details.time_ms >= since_ms for version in versions)
+
+
+def _entries(replica: Replica, top: Path) -> Iterator[tuple[Path, Any]]:
+    for key, siblings in replica.tree.scan(top):
+        if (reading := read(siblings, NEWEST, 0, value_of)) is not None:
+            yield Path.from_key(key), reading.value
+
+
+def value_of(data: bytes) -> Any:
+    """Decode a value, or return None."""
+    try:
+        return unpack(data)
+    except ValueCodecError:
+        return None
