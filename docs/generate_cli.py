@@ -7,11 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import re
 import sys
-from collections.abc import AsyncIterator, Container
+from collections.abc import AsyncIterator, Container, Iterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import asyncclick as click
 
@@ -19,14 +22,19 @@ from kvagents.framework.running import registry
 from kvnode.cli.command import COMMON, adopted
 from kvnode.cli.commands.demo import AgentOption
 from kvnode.cli.errors import EXIT_MEANING
-from kvnode.cli.main import COMMANDS, HOUSE_COMMANDS, root
+from kvnode.cli.main import COMMANDS, HOUSE_COMMANDS, SECTIONS, root
 from kvnode.cli.settings import GlobalOptions
 from kvnode.data.system.entry_points import COMMANDS as PLUGINS
 from kvnode.data.system.entry_points import installed
+from kvnode.node.config.load import flag_of, leaves
 
 FRAMEWORK: Final = "agent"
 """The only plug-in command on this page. Agents have reference pages of their own; see docs/make_agents.py."""
 TARGET: Final = Path(__file__).parent / "reference" / "cli.md"
+PLAIN_USAGES: Final = ("", "COMMAND [ARGS]...", "[COMMAND] [ARGS]...")
+"""A usage line without arguments would only repeat the heading."""
+PLAIN_VALUES: Final = ("DIR", "FILE", "GROUP", "HOST", "LABEL", "N", "NAME", "NODE", "PATH", "SECONDS", "URL")
+"""Values of options whose form needs no example."""
 
 HEAD: Final = """\
 # The kv command
@@ -34,7 +42,8 @@ HEAD: Final = """\
 <!-- Written by docs/generate_cli.py from the commands themselves: change those. -->
 
 `kv` talks to one node, on this machine or another. `python -m kvnode` is equivalent. Agent commands, such as
-`kv onewire`, are on the reference page of [each agent](../agents/index.md).
+`kv onewire`, are on the reference page of [each agent](../agents/index.md). `kv help COMMAND` prints one command with
+all its options and examples. The usage lines here show only the arguments.
 
 """
 
@@ -81,6 +90,22 @@ These can appear before or after the command. If an option is repeated, the last
 """
 
 
+class Row(NamedTuple):
+    """An option, as its help shows it."""
+
+    names: str
+    meaning: str
+
+
+@dataclass
+class Explained:
+    """Links to what has been explained already, so that later commands need not repeat it."""
+
+    options: dict[Row, str] = field(default_factory=dict)
+    commands: dict[tuple[str, tuple[Row, ...]], str] = field(default_factory=dict)
+    """By the help text below the summary, and the options."""
+
+
 def text() -> str:
     """The whole page."""
     return asyncio.run(_page())
@@ -92,22 +117,39 @@ def plugins() -> dict[str, click.Command]:
     return {name: adopted(command) for name, command in found.items()}
 
 
-def sections_of(name: str) -> str:
-    """The sections of ``kv agent run NAME`` and ``kv NAME``, where those commands exist."""
-    return asyncio.run(_agent_sections(name))
+def sections_of(name: str, shared: Mapping[Row, str]) -> str:
+    """Return the options of ``kv agent run NAME`` and the sections of ``kv NAME``, where those commands exist.
+
+    `shared` has links to the options that another page explains.
+    """
+    return asyncio.run(_agent_sections(name, Explained(dict(shared))))
 
 
-async def _agent_sections(name: str) -> str:
+def options_of(name: str) -> list[Row]:
+    """Return the options of an agent's commands."""
+    explained = Explained()
+    asyncio.run(_agent_sections(name, explained))
+    return list(explained.options)
+
+
+async def _agent_sections(name: str, explained: Explained) -> str:
     cli, own = root(), plugins().get(name)
     parts: list[str] = []
     async with await cli.make_context("kv", ["--"], obj=GlobalOptions(), resilient_parsing=True) as ctx:
         if name in registry.known():
             async with _running(ctx, name) as run:
-                parts.append(_section(run, {option.key for option in registry.load(name).options}))
+                parts.append(_run_section(run, name, explained))
         if own is not None:
             cli.add_command(own)
-            parts += [section async for section in _sections(ctx, name)]
+            parts += [section async for section in _sections(ctx, name, explained)]
     return "".join(parts)
+
+
+def _run_section(ctx: click.Context, kind: str, explained: Explained) -> str:
+    """Render what ``kv agent run KIND`` adds to the general command."""
+    start = f"[`kv agent run {kind} NAME`](../cli.md#kv-agent-run) starts the agent."
+    rows = _option_rows(ctx, common=False, only={option.key for option in registry.load(kind).options})
+    return "\n\n".join([start, *_option_blocks(rows, "[above](#commands)", explained)]) + "\n\n"
 
 
 @asynccontextmanager
@@ -124,12 +166,22 @@ async def _running(ctx: click.Context, kind: str, verb: str = "run") -> AsyncIte
         yield ctx
 
 
-async def _general(ctx: click.Context, verb: str) -> str:
-    """The options of ``kv agent VERB`` that all kinds have."""
+async def _general(ctx: click.Context, explained: Explained) -> str:
+    """Render ``kv agent run`` or ``kv agent install``, with the help and the options that all kinds have."""
     kind = next(iter(registry.known()))
-    async with _running(ctx, kind, verb) as run:
+    async with _running(ctx.find_root(), kind, str(ctx.info_name)) as run:
         own = {option.key for option in registry.load(kind).options}
-        return _options(run, common=False, only={str(param.name) for param in run.command.params} - own)
+        rows = _option_rows(run, common=False, only={str(param.name) for param in run.command.params} - own)
+        _summary, _, details = inspect.cleandoc(run.command.help or "").partition("\n\n")
+    blocks = [
+        f"### {ctx.command_path}",
+        f"    {ctx.command_path} KIND NAME",
+        inspect.cleandoc(ctx.command.help or ""),
+        details.replace(kind, "KIND"),
+        *_option_blocks(rows, _link(ctx), explained),
+        "\n".join(["```sh", *_examples(ctx, ""), "```"]),
+    ]
+    return "\n\n".join(blocks) + "\n\n"
 
 
 async def _page() -> str:
@@ -142,46 +194,143 @@ async def _page() -> str:
         if entry.name in HOUSE_COMMANDS:
             cli.add_command(entry.load())
     async with await cli.make_context("kv", ["--"], obj=GlobalOptions(), resilient_parsing=True) as ctx:
-        helps = HOUSE_COMMANDS | {name: COMMANDS[name].help for name in cli.list_commands(ctx) if name in COMMANDS}
-        helps[FRAMEWORK] = command.get_short_help_str(200)
-        own = list(helps)
-        parts.append("\n".join(f"* [`kv {name}`](#kv-{name}): {helps[name]}" for name in own) + "\n\n")
+        groups = _groups([name for name in cli.list_commands(ctx) if name in COMMANDS])
+        parts.append("| for | commands |\n|---|---|\n")
+        for title, names in groups.items():
+            links = ", ".join(f"[`{name}`](#kv-{name})" for name in names)
+            parts.append(f"| {title} | {links} |\n")
+        parts.append("\n")
         codes = "\n".join(f"| {code.value} | {text} |" for code, text in EXIT_MEANING.items())
-        parts.append(RULES.format(codes=codes, common=_options(ctx, common=True)))
-        for name in own:
-            async for section in _sections(ctx, name):
+        parts.append(RULES.format(codes=codes, common=table(_option_rows(ctx, common=True))))
+        explained = Explained()
+        for name in chain.from_iterable(groups.values()):
+            async for section in _sections(ctx, name, explained):
                 parts.append(section)
     return "".join(parts).rstrip("\n") + "\n"
 
 
-async def _sections(parent: click.Context, name: str) -> AsyncIterator[str]:
+def _groups(built_in: list[str]) -> dict[str, list[str]]:
+    """Group the commands under the titles of ``kv help --all``: the store's first, then the agents' and the house's."""
+    groups: dict[str, list[str]] = {}
+    title = ""
+    for name in built_in:
+        title = SECTIONS.get(name, title)
+        groups.setdefault(title, []).append(name)
+    return groups | {"Agents": [FRAMEWORK], "A whole house": list(HOUSE_COMMANDS)}
+
+
+async def _sections(parent: click.Context, name: str, explained: Explained) -> AsyncIterator[str]:
     """The section of a command, then those of its subcommands."""
     group = parent.command
     assert isinstance(group, click.Group)
     command = group.get_command(parent, name)
     assert command is not None
     async with await command.make_context(name, ["--"], parent=parent, resilient_parsing=True) as ctx:
-        yield _section(ctx)
         if parent.info_name == FRAMEWORK and name in ("run", "install"):  # these have a subcommand for each kind
-            yield f"All kinds have these options, besides their own:\n\n{await _general(ctx.find_root(), name)}\n\n"
-        elif isinstance(command, click.Group):
-            for inner in command.list_commands(ctx):
-                async for section in _sections(ctx, inner):
-                    yield section
+            yield await _general(ctx, explained)
+            return
+        rows = _option_rows(ctx, common=False)
+        if ctx.command_path == "kv node run":
+            explained.options |= dict.fromkeys(_settings(rows), "[the settings](config.md#settings)")
+        if not isinstance(command, click.Group):
+            yield _section(ctx, rows, explained)
+            return
+        subcommands = ""
+        for inner in command.list_commands(ctx):
+            subcommands += "".join([section async for section in _sections(ctx, inner, explained)])
+        yield _section(ctx, rows, explained, subcommands) + subcommands
 
 
-def _section(ctx: click.Context, only: Container[str] | None = None) -> str:
-    """Render a command's usage, help and examples. `only` limits the options shown."""
-    command = ctx.command
+def _settings(rows: list[Row]) -> list[Row]:
+    """Return the options that stand for a node's settings, which config.md explains in full."""
+    flags = {flag_of(key) for key, _schema in leaves()}
+    return [row for row in rows if _flags(row)[0] in flags]
+
+
+def _flags(row: Row) -> list[str]:
+    return re.findall(r"(?<!\S)--[\w-]+", row.names)
+
+
+def _link(ctx: click.Context) -> str:
+    return f"[{ctx.command_path}](#{ctx.command_path.replace(' ', '-')})"
+
+
+def _section(ctx: click.Context, rows: list[Row], explained: Explained, subcommands: str = "") -> str:
+    """Render a command's usage, help, options and examples. `subcommands` is the text that follows it."""
     level = "##" if ctx.parent and ctx.parent.parent is None else "###"
-    usage = " ".join([ctx.command_path, *command.collect_usage_pieces(ctx)])
-    lines = [f"{level} {ctx.command_path}", "", f"    {usage}", "", inspect.cleandoc(command.help or ""), ""]
-    if options := _options(ctx, common=False, only=only):
-        lines += [options, ""]
-    examples = getattr(command, "examples", ())
-    if examples:
-        lines += ["```sh", *examples, "```", ""]
-    return "\n".join(lines) + "\n"
+    blocks = [f"{level} {ctx.command_path}"]
+    usage = " ".join(piece for piece in ctx.command.collect_usage_pieces(ctx) if piece != "[OPTIONS]")
+    if usage not in PLAIN_USAGES:
+        blocks.append(f"    {ctx.command_path} {usage}")
+    help_text = inspect.cleandoc(ctx.command.help or "")
+    summary, _, details = help_text.partition("\n\n")
+    first = explained.commands.setdefault((details, tuple(rows)), _link(ctx))
+    if details and first != _link(ctx):
+        blocks.append(f"{summary} For details, see {first}.")
+    else:
+        blocks += [help_text, *_option_blocks(rows, _link(ctx), explained)]
+        if examples := _examples(ctx, subcommands):
+            blocks.append("\n".join(["```sh", *examples, "```"]))
+    return "\n\n".join(blocks) + "\n\n"
+
+
+def _option_blocks(rows: list[Row], here: str, explained: Explained) -> Iterator[str]:
+    """Yield the options that are new, and a sentence that links to the others. `here` is a link to this section."""
+    new: list[Row] = []
+    known: dict[str, list[str]] = {}
+    for row in rows:
+        first = explained.options.setdefault(row, here)
+        if first == here:
+            new.append(row)
+        else:
+            known.setdefault(first, []).append(f"`{' / '.join(_flags(row))}`")
+    if len(new) == 1:
+        yield f"Option `{new[0].names}`: {new[0].meaning}"
+    elif new:
+        yield table(new)
+    if known:
+        links = [f"{', '.join(names)} (see {first})" for first, names in known.items()]
+        yield f"It {'also takes' if new else 'takes'} {', '.join(links)}."
+
+
+def _examples(ctx: click.Context, subcommands: str) -> list[str]:
+    """Return a command's examples, without those that say nothing new on the page.
+
+    That leaves out a group's samples of its subcommands, the bare command with or without flags, an example that only
+    adds flags or plain values to an earlier one, and a sole example that only gives one name.
+    """
+    examples: list[str] = []
+    shown: set[str] = set()
+    for example in getattr(ctx.command, "examples", ()):
+        subcommand = example.removeprefix("sudo ").removeprefix(f"{ctx.command_path} ").partition(" ")[0]
+        if f"# {ctx.command_path} {subcommand}\n" in subcommands:
+            continue
+        plain = _without_flags(ctx, example)
+        if plain == ctx.command_path or plain in shown or _without_plain_values(ctx, plain) in shown:
+            continue
+        examples.append(example)
+        shown.add(plain)
+    if len(examples) == 1 and re.fullmatch(rf"{ctx.command_path} [\w.]+", shown.pop()):
+        return []
+    return examples
+
+
+def _without_flags(ctx: click.Context, example: str) -> str:
+    """Remove ``--format``, and the options that take no value."""
+    flags = {name for option in _options(ctx) if option.is_flag for name in option.opts + option.secondary_opts}
+    words = re.sub(r" --format \w+$", "", example).split(" ")
+    return " ".join(word for word in words if word not in flags)
+
+
+def _without_plain_values(ctx: click.Context, example: str) -> str:
+    for option in _options(ctx):
+        if option.metavar in PLAIN_VALUES:
+            example = re.sub(rf" ({'|'.join(option.opts)}) \S+", "", example)
+    return example
+
+
+def _options(ctx: click.Context) -> list[click.Option]:
+    return [param for param in ctx.command.params if isinstance(param, click.Option) and not _is_elsewhere(param)]
 
 
 def _is_elsewhere(param: click.Option) -> bool:
@@ -189,7 +338,7 @@ def _is_elsewhere(param: click.Option) -> bool:
     return "--help" in param.opts or isinstance(param, AgentOption)
 
 
-def _options(ctx: click.Context, *, common: bool, only: Container[str] | None = None) -> str:
+def _option_rows(ctx: click.Context, *, common: bool, only: Container[str] | None = None) -> list[Row]:
     rows = []
     for param in ctx.command.get_params(ctx):
         is_common = param.name in COMMON and not param.expose_value
@@ -198,8 +347,17 @@ def _options(ctx: click.Context, *, common: bool, only: Container[str] | None = 
         if isinstance(param, click.Option) and is_common == common and not _is_elsewhere(param):
             record = param.get_help_record(ctx)
             if record is not None:
-                rows.append("| `{}` | {} |".format(*(cell.replace("|", "\\|").replace("  [", " [") for cell in record)))
-    return "\n".join(["| option | meaning |", "|---|---|", *rows]) if rows else ""
+                rows.append(Row(record[0], record[1].replace("  [", " [")))
+    return rows
+
+
+def table(rows: list[Row]) -> str:
+    """Render options as a table."""
+    lines = ["| option | meaning |", "|---|---|"]
+    for row in rows:
+        names, meaning = (cell.replace("|", "\\|") for cell in row)
+        lines.append(f"| `{names}` | {meaning} |")
+    return "\n".join(lines)
 
 
 def main() -> int:

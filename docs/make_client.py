@@ -90,11 +90,16 @@ def attributes(cls: type) -> Iterator[tuple[str, str, str]]:
 def class_blocks(cls: type) -> Iterator[str]:
     """The paragraphs about a class."""
     yield markdown(cls.__doc__)
-    if issubclass(cls, Exception) and cls is not client.KvError:
+    if issubclass(cls, Exception) and cls.__bases__[0] not in (Exception, client.KvError):  # KvError is the base of all
         yield markdown(f"A subclass of :class:`{cls.__bases__[0].__name__}`.")
+    listed = list(attributes(cls))
+    if cls is client.Reading:
+        yield markdown("It has the attributes of a :class:`Sibling`, and these:")
+        shared = set(attributes(client.Sibling))
+        listed = [attribute for attribute in listed if attribute not in shared]
     yield "\n".join(
         " ".join(f"* **{name}** (`{kind}`) {markdown(doc)}".split())
-        for name, kind, doc in attributes(cls)
+        for name, kind, doc in listed
         if not name.startswith("_")
     )
     methods = [

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from kvnode.data.kinds import Kind, catalogue, kinds
+from kvnode.model.kinds import Kind, catalogue, kinds
 
 TARGET = Path(__file__).parent / "reference" / "kinds.md"
 
@@ -54,7 +54,7 @@ except that a thermostat's is its setpoint.
 """
 
 FOOT = """
-Programs read the catalogue with `kvnode.data.kinds`, pages from `schema/kinds.json`, which is part of the package.
+Programs read the catalogue with `kvnode.model.kinds`, pages from `schema/kinds.json`, which is part of the package.
 """
 
 

@@ -19,7 +19,7 @@ A node takes its settings from four places. Later ones override earlier ones:
 1. its defaults;
 2. the YAML file that `--config` or the variable `KVNODE_CONFIG` names;
 3. the environment, `KVNODE_...`, where an empty variable counts as unset;
-4. the command line of `kv node run`.
+4. the command line of `kv node run`, where the option for a list can be repeated.
 
 `kv node run --show-config` with the same options prints each effective setting and its source, then exits.
 
@@ -62,9 +62,10 @@ def text() -> str:
         default = schema.get("default")
         out.append(f"### `{key}`\n")
         out.append(f"{schema['description']}\n")
-        out.append("| expects | default | variable | option |\n|---|---|---|---|")
-        shown = "none" if default is None else f"`{json.dumps(default).strip(chr(34))}`"
-        out.append(f"| {schema['x-expected']} | {shown} | `{variable_of(key)}` | `{flag_of(key)}` |\n")
+        out.append(f"* Expects {schema['x-expected']}.")
+        if default is not None:
+            out.append(f"* Default: `{json.dumps(default).strip(chr(34))}`")
+        out.append(f"* `{variable_of(key)}`, `{flag_of(key)}`\n")
     return "\n".join(out)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import re
 from pathlib import Path
 
 import pytest
@@ -33,3 +34,13 @@ def test_every_schema_and_command_has_a_page(make_agents):
     entries = [*installed(AGENTS), *installed(COMMANDS)]
     commands = {entry.name for entry in entries if entry.module.startswith("kvagents.")} - {"agent"}
     assert commands <= set(make_agents.names())
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
+def test_every_option_is_named_on_its_page_and_explained_there_or_in_the_index(page: Path, make_agents):
+    reference = (ROOT / "docs/reference/agents" / page.name).read_text(encoding="utf-8")
+    index = (ROOT / "docs/reference/agents/index.md").read_text(encoding="utf-8")
+    explanations = (reference + index).replace("\\|", "|")
+    for option in make_agents.options_of(page.stem):
+        assert all(flag in reference for flag in re.findall(r"--[\w-]+", option.names))
+        assert option.meaning in explanations

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+import kvnode.core
 from tests.docs.sources import ROOT, has
 
 PAGES = {page: (ROOT / f"docs/internals/{page}.md").read_text(encoding="utf-8") for page in ("architecture", "rules")}
@@ -19,6 +20,12 @@ def test_each_function_is_in_the_file_that_the_page_names(page: str) -> None:
     named = [(name, file) for names, file in places for name in re.findall(r"`([\w.]+)`", names)]
     assert len(named) > 15
     assert [where for where in named if not has(ROOT / where[1], where[0].split("."))] == []
+
+
+def test_the_opening_of_the_core_names_modules_that_exist() -> None:
+    named = re.findall(r"``(\w+)``", kvnode.core.__doc__.partition("\nFiles\n")[2])
+    assert len(named) > 40
+    assert [name for name in named if not (ROOT / f"kvnode/core/{name}.py").exists()] == []
 
 
 def test_the_loop_runs(capsys: pytest.CaptureFixture[str]) -> None:

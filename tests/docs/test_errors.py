@@ -26,7 +26,7 @@ CALLS, STORES = (
 RAISED_BY = {"refused": 0, "error": 0, "RequestError": 0, "Refused": 0, "Fail": 1, "refuse": 1, "unavailable": 2}
 """What makes an error of a call, and at which place it is given the code."""
 T = TypeVar("T")
-FOLDERS = [ROOT / "kvnode" / name for name in ("cli", "client", "core", "node")]
+FOLDERS = [ROOT / "kvnode" / name for name in ("building", "cli", "client", "core", "node")]
 
 
 def subclasses(kind: type[T]) -> Iterator[type[T]]:

@@ -19,13 +19,15 @@ MEASURES = {
     "writes per second, 64 in flight": "puts, 64 in flight per s",
     "writes per second, in batches of 100": "puts, in batches of 100 per s",
     "from a write to a watcher on another node, ms": "from a put to a watcher at another node, p50, ms",
+    "changes per second that such a watcher receives": "updates seen by a watcher at another node per s",
+    "values per second, reading the whole tree": "the whole tree read, entries per s",
+    "start a node that has missed 100 000 values, and catch up, s": "catch-up: from the start until complete, s",
     "memory per value, bytes": "memory per key, bytes",
 }
 """The rows of the comparison, and those of the results."""
 STATED = {
     r"reads, 64 in flight \| (N) per second": "gets, 64 in flight per s",
     r"start a node with 100 000 values \| (N) s": "restart until complete, s",
-    r"catch up after a cut .* \| (N) s": "cut off, writes, link back: complete after, s",
 }
 """What the page says of kvnode alone."""
 
@@ -74,3 +76,9 @@ def test_the_figures_of_the_readme_are_on_the_page() -> None:
     stated = re.findall(rf"({NUMBER}) (?:ms|s|bytes|single writes)\b", " ".join(README.split()))
     assert stated
     assert [number for number in stated if f"{number} " not in PERFORMANCE] == []
+
+
+def test_the_table_of_the_readme_is_part_of_the_comparison() -> None:
+    for row, cells in rows(README, "three nodes on two cores").items():
+        for system, cell in cells.items():
+            assert cell == rows(PERFORMANCE, "measure")[row][system.lower()], (row, system)

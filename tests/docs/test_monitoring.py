@@ -12,7 +12,7 @@ import promql_parser
 import pytest
 import yaml
 
-from kvnode.node.diagnosis.metrics import metrics_of_house
+from kvnode.building.health.metrics import metrics_of_house
 
 FOLDER = Path(__file__).parents[2] / "docs" / "monitoring"
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "metrics.md"

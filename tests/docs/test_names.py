@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from kvnode import moved
 from tests.docs.sources import PACKAGES, PAGES, ROOT, SOURCES, exists, package_of, read
 
 FILES = {file.name for file in SOURCES} | {file.name for file in (ROOT / "schema").iterdir()}
@@ -69,6 +70,7 @@ def leads_somewhere(reference: str, relative: bool, file: Path) -> bool:
 @pytest.mark.slow
 def test_pages_name_what_there_is() -> None:
     missing = {str(page.relative_to(ROOT)): missing_in(page.read_text(encoding="utf-8"), page.parent) for page in PAGES}
+    missing["CHANGELOG.md"] -= moved.MODULES.keys()  # it names a module as that release did
     assert {page: names for page, names in missing.items() if names} == {}
 
 

@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from kvnode.building.health.metrics import metrics_of_house
 from kvnode.node.config.load import flag_of, leaves, load
-from kvnode.node.diagnosis.metrics import metrics_of, metrics_of_house
+from kvnode.node.diagnosis.metrics import metrics_of
 from tests.unit.node.diagnosis.test_metrics import status
 
 ROOT = Path(__file__).parents[2]

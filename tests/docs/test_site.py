@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import runpy
 import subprocess
 import sys
 from pathlib import Path
@@ -28,6 +29,10 @@ def test_the_site_builds_without_a_warning_and_loads_nothing_from_elsewhere(tmp_
     page = (tmp_path / "site" / "index.html").read_text(encoding="utf-8")
     assert not re.findall(r"<(?:script|link|img)[^>]+(?:src|href)=\"?https?:", page)
     assert [str(source) for source in (ROOT / "docs").rglob("*.md") if loses_headings(source, tmp_path / "site")] == []
+    for former in runpy.run_path(str(ROOT / "docs/navigation.py"))["MERGED"]:
+        redirect = tmp_path / "site" / former / "index.html"
+        (url,) = re.findall(r'href="([^"]+)"', redirect.read_text(encoding="utf-8"))
+        assert (redirect.parent / url / "index.html").is_file(), former
 
 
 def loses_headings(source: Path, site: Path) -> bool:

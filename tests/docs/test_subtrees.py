@@ -20,7 +20,7 @@ from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Pattern
 from kvnode.core.policy import KINDS, Policy
 from kvnode.data.errors import Acknowledgement, ErrorBook
-from kvnode.data.sources import Source, state_of
+from kvnode.model.sources import Source, state_of
 
 ROOT = FilePath(__file__).parents[2]
 PAGE = (ROOT / "docs/reference/subtrees.md").read_text(encoding="utf-8")

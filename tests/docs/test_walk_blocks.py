@@ -155,10 +155,12 @@ SETTINGS = {
         },
         prepare=modbus_device,
     ),
-    "how-to/import-automations": Setting(files={"automations.yaml": "[]"}),
     "how-to/move-from-home-assistant": Setting(
         actual={"/srv/homeassistant": "."},
-        files={"configuration.yaml": "homeassistant: {time_zone: UTC}\ninput_boolean: {guests: {name: Guests}}\n"},
+        files={
+            "configuration.yaml": "homeassistant: {time_zone: UTC}\ninput_boolean: {guests: {name: Guests}}\n",
+            "automations.yaml": "[]",
+        },
     ),
     "how-to/upgrade": Setting(),
     "install": Setting(),

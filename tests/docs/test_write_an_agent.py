@@ -7,6 +7,9 @@ import re
 from pathlib import Path
 
 from kvagents.framework.planning.expression import FUNCTIONS, MAX_CHARS, MAX_NODES
+from kvnode.core.path import Path as TreePath
+from kvnode.model.device_model import find_devices
+from kvnode.model.points import Points
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "how-to" / "write-an-agent.md").read_text()
@@ -37,3 +40,16 @@ def test_it_states_the_limits_of_expressions() -> None:
     (listed,) = re.findall(r"the\s+functions\s+`([^`]*)`", PAGE)
     assert set(listed.split()) == set(FUNCTIONS)
     assert f"at most {MAX_CHARS} characters and {MAX_NODES} parts" in " ".join(PAGE.split())
+
+
+def test_devices_are_found_as_it_says() -> None:
+    assert "`find_devices(points)`" in PAGE
+    lamp = TreePath.parse("home.lamp")
+    points = Points()
+    points.take(TreePath.parse("@.about.home.lamp"), {"kind": "light", "name": "Lamp", "area": "Hall"})
+    points.take(TreePath.parse("@.about.home.lamp.brightness"), {"kind": "brightness"})
+    devices = find_devices(points)
+    device = devices[lamp]
+    assert (device.name, device.room, device.type.name, device.main.path) == ("Lamp", "Hall", "light", lamp)
+    assert devices.owner(device.part("brightness").path) is device
+    assert devices.in_room("Hall") == [device]

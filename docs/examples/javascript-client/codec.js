@@ -7,8 +7,25 @@ import { addExtension, Packr } from "msgpackr";
 /** @typedef {[tag: number, ...fields: any[]]} Message */
 
 export const Tag = Object.freeze({
-  who: 60, clientHello: 64, serverHello: 65, get: 66, batch: 67, tree: 68, watch: 69, grant: 77, cancel: 78,
-  resync: 79, ping: 80, got: 96, wrote: 97, done: 98, fail: 99, rows: 100, begin: 102, marker: 103, trustGet: 109,
+  who: 60,
+  clientHello: 64,
+  serverHello: 65,
+  get: 66,
+  batch: 67,
+  tree: 68,
+  watch: 69,
+  grant: 77,
+  cancel: 78,
+  resync: 79,
+  ping: 80,
+  got: 96,
+  wrote: 97,
+  done: 98,
+  fail: 99,
+  rows: 100,
+  begin: 102,
+  marker: 103,
+  trustGet: 109,
 });
 const MAX_PAYLOAD = 8 * 1024 * 1024;
 
