@@ -1,6 +1,6 @@
 // Is all well? Who is at home, what is open, which lights are on, and what needs attention: for the house, and for a room.
 
-import { onHomeScreen } from "./devices.js";
+import { onHomeScreen, partOf } from "./devices.js";
 import { changed, live } from "./live.js";
 import { command, href, icon } from "./parts.js";
 import { pattern, split } from "./paths.js";
@@ -229,7 +229,8 @@ export class Overview {
   }
 
   #watchValues() {
-    const parts = this.#devices.flatMap((device) => [device.main, batteryOf(device), batteryWarningOf(device), ...alarmsOf(device)]);
+    // A tile would show an opening gate as open if its position arrived here before its movement.
+    const parts = this.#devices.flatMap((device) => [device.main, partOf(device, "movement"), batteryOf(device), batteryWarningOf(device), ...alarmsOf(device)]);
     const patterns = patternsFor([...parts, ...this.#counted.map(({ part }) => part)].flatMap((part) => part?.path ?? []));
     if (String(patterns) === String(this.#watch?.scope.patterns)) return;
     if (this.#watch) live.drop(this.#watch);

@@ -94,10 +94,23 @@ export default function value(kv) {
     // The former watch stays until the new one is complete, so that nothing flickers.
     if (next?.watch.isComplete || next?.watch.problem) {
       if (related) live.drop(related.watch);
+      watchValueWith(next.watch);
       [related, next] = [next, null];
       changed();
     } else if (!next && related?.key !== wanted.join()) next = { key: wanted.join(), watch: live.watch({ patterns: wanted }) };
     return device;
+  }
+
+  /**
+   * Take the value from the watch of its device's parts, if that has it. Changes keep their order only within one watch.
+   * @param {import("../live.js").Watch} shared
+   */
+  function watchValueWith(shared) {
+    const own = paths.pattern(path);
+    const hasValue = !shared.problem && shared.scope.patterns?.includes(own);
+    const former = watch;
+    watch = live.watch(hasValue ? shared.scope : { patterns: [own] });
+    if (former) live.drop(former);
   }
 
   /**
