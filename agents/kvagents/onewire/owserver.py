@@ -42,6 +42,8 @@ class Owserver:
         self._poller: Final = Poller(polled, anyio.current_time(), random.random)
         self._readers: Final[dict[Key, _Reader]] = {}
         self._finders: Final[dict[Reads, Link]] = {}
+        self._switch_lock: Final = anyio.Lock()
+        """Held while a switch is set or polled."""
         self._wake = anyio.Event()
 
     @classmethod
@@ -84,7 +86,7 @@ class Owserver:
         if bus is None:
             raise Failed("not_found", f"{plan.rom}: the device is not on the bus")
         try:
-            async with self._session() as session:
+            async with self._switch_lock, self._session() as session:
                 await session.write(bus, plan.rom, name, b"1" if raw else b"0")
                 is_on = parse_value(plan.quantity.what, await session.read(bus, plan.rom, name)) == 1
         except (DeviceError, ReadingError) as error:
@@ -154,17 +156,32 @@ class Owserver:
         await anyio.sleep(cycle.conversion_s)
         found = []
         for device in cycle.devices:
+            if device.plan.output is not None:
+                await self._poll_switch(device, session)
+                continue
             reading = await self._read(device, session)
             reader = self._readers.get(device.plan.key)
             if reading is not None and reader is not None and reader.feed is not None:
                 found.append((reader.feed, reading))
             elif reading is not None and reader is not None:
-                _show_switch(reader, reading)
+                reader.link.works(reader.plan.path)
         for rom, bus in alarmed.items():
             readers = [reader for key, reader in self._readers.items() if key[0] == rom] or self._readers.values()
             if readers and all(reader.reads.may_write for reader in readers):
                 await _end_alarm(rom, bus, session)
         return found
+
+    async def _poll_switch(self, device: PolledDevice, session: OwserverSession) -> None:
+        """Read an output, and pass that on before its next command. Afterwards, it would look like a manual change."""
+        async with self._switch_lock:
+            reading = await self._read(device, session)
+            reader = self._readers.get(device.plan.key)
+            if reading is None or reader is None:
+                return
+            if reader.feed is None:
+                _show_switch(reader, reading)
+            else:
+                reader.feed.tell(reading)
 
     def _report(self, failure: Failure) -> None:
         reader = self._readers.get(failure.key)
