@@ -379,6 +379,7 @@ async def withdraws_a_point_that_it_no_longer_has(bench: Bench) -> None:
     bench.start_node()
     async with _running(bench), _client(bench) as kv:
         await _follows(bench, kv)
+        await _until(bench, kv, source_of(bench.reading), bool)  # the first reading may be written before its source
         await _quality(bench, kv, Quality.FRESH)
         await kv.batch([Del(path) for path in await values_below(kv, _below(ROOT, bench))])
         await _until(bench, kv, source_of(bench.reading), lambda source: Source.from_value(source) is None)
