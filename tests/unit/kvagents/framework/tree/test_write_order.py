@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import ClassVar
 
 import anyio
@@ -94,3 +95,22 @@ async def test_a_polled_reading_replaces_a_queued_one():
         await pump.feed.take(2)
         await anyio.sleep(5)
         assert node.at(LEVEL) == 2
+
+
+@pytest.mark.parametrize("write", [put, lease])
+async def test_a_batch_that_is_split_after_a_refusal_leaves_out_what_is_outdated(write):
+    node = VirtualNode({"agent.idle.t": {}})
+    forbidden = Path(("forbidden",))
+    node.refuses.add(forbidden)
+    idle = Idle()
+    async with running_agent(lambda: idle, node):
+        for head_start in range(24):
+            stored = []
+            idle.link.tell(forbidden, 0)
+            idle.link.tell(LEVEL, 1, on_stored=partial(stored.append, 1))
+            idle.link.tell(Path(("other",)), head_start)
+            for _ in range(head_start):
+                await anyio.lowlevel.checkpoint()
+            await write(idle.link, 2)
+            await anyio.sleep(5)
+            assert (node.at(LEVEL), node.at("other"), stored) == (2, head_start, [1])
