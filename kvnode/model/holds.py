@@ -174,12 +174,14 @@ class Decision:
     """True if the output has a fail-safe value that no lapse of its commands triggers."""
     command_age: float | None = None
     """The seconds for which a rule's command may wait. An agent that gives them understands the end of a wish."""
+    safety_due: bool = False
+    """True while a door has yet to be sent the value of its safety hold, or any output its `goal` after one."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
         record: dict[str, Any] = {"choice": None}
         for key, value in zip(_KEYS, _values_of(self), strict=True):
-            if value is not None and (value or key not in ("busy", "fail_safe")):
+            if value is not None and (value or key not in _FLAGS):
                 record[key] = value
         return record
 
@@ -198,11 +200,12 @@ class Decision:
 
 _KEYS: Final = tuple(field.name for field in fields(Decision))
 _values_of: Final = attrgetter(*_KEYS)
+_FLAGS: Final = ("busy", "fail_safe", "safety_due")
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(("choice", "by", "safety", "outdated"), str),
     **dict.fromkeys(("since", "until"), datetime),
     **dict.fromkeys(("goal", "sent", "found"), object),
-    **dict.fromkeys(("busy", "fail_safe"), bool),
+    **dict.fromkeys(_FLAGS, bool),
     **dict.fromkeys(("hold", "command_age"), (int, float)),
     "via": Path,
 }

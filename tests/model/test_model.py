@@ -16,6 +16,7 @@ ALL = ()
 RULES = ("input", "wait")
 PEOPLE = ("input", "wait", "hold", "release", "danger")
 OUTAGES = ("input", "wait", "power", "agent", "blackout")
+DANGERS = ("input", "danger", "power", "agent", "blackout")
 
 IN_THE_GATE = [
     *((f"setpoint:{form}", 2, ALL) for form in FORMS),
@@ -24,6 +25,7 @@ IN_THE_GATE = [
     *((setup, 4, RULES) for device in ("dimmer", "door") for setup in pairs(device, ("else", "bare", "when"))),
     ("setpoint:borrow,at", 4, PEOPLE),
     ("door:bare", 4, PEOPLE),
+    ("door:else", 4, DANGERS),
     ("valve:bare", 4, OUTAGES),
     ("setpoint:at", 4, OUTAGES),
 ]
@@ -43,6 +45,9 @@ AS_A_PROOF = [
     ),
     *((setup, 4, PEOPLE) for setup in pairs("setpoint", ("else", "borrow", "when", "at"))),
     *((f"{device}:bare", 5, OUTAGES) for device in ("lamp", "valve", "restored", "door")),
+    *((f"{device}:else", 6, DANGERS) for device in DEVICES if device not in ("restored", "valve")),
+    ("valve:else", 5, DANGERS),
+    ("restored:else", 4, DANGERS),
     *((f"setpoint:borrow,else+1,{form}", 6, RULES) for form in ("bare", "borrow", "run", "week")),
 ]
 SLICES = [
@@ -71,6 +76,12 @@ def test_the_product_agrees_with_the_model(setup, depth, verbs):
         ("door:bare", "hold=0 a a wait", 0),
         ("door:bare", "a danger danger", 0),
         ("door:bare", "power a power", 0),
+        ("door:else", "a power danger blackout", 0),
+        ("setpoint:else", "danger power danger power", 21),
+        ("setpoint:else", "danger power danger blackout", 21),
+        ("dimmer:else", "a danger power danger blackout", True),
+        ("dimmer:else", "power a danger power danger", True),
+        ("dimmer:else", "a danger a agent danger agent", False),
         ("door:when,bare+1", "b a b", 0),
         ("door:else+1,bare", "b a a", 0),
         ("door:when,borrow", "b a b", 0),

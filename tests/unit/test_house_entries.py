@@ -326,6 +326,13 @@ def test_the_bids_of_a_rule_and_an_ended_wish() -> None:
     assert Decision.from_record(record["value"]) == Decision(goal=True, command_age=60)
 
 
+def test_a_door_that_waits_to_be_moved_by_its_safety_hold() -> None:
+    (record,) = values_in("safety-due.jsonl").values()
+    decision = Decision(safety="rules/house.storm", goal=100, found=100, safety_due=True)
+    assert Decision.from_record(record) == decision
+    assert decision.value() == record
+
+
 def test_a_door_of_a_relay_and_a_contact() -> None:
     found = Points()
     for path, value in values_in("relay-door.jsonl").items():

@@ -128,13 +128,14 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
 
 def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> None:
     """Restore a device that has lost its value. If it `is_free` and nothing is to be restored, accept the new one."""
-    if not part.traits.is_set_at_start:
+    is_owed = any(sibling.is_owed_its_value for sibling in device.parts.values())
+    if not part.traits.is_set_at_start and not is_owed:
         _end_retries(device)
     is_restoring = reconcile.restore(device, was_away=True)
     if part.is_left_on:
         part.slots.last_value.value = False
         part.lost_to = Loss.OUTAGE
-    elif is_free and not is_restoring and not part.traits.is_restored:
+    elif is_free and not is_restoring and not is_owed and not part.traits.is_restored:
         request_slot.leave_at(part, part.reports.value)
 
 

@@ -103,6 +103,7 @@ def caught_up(device: DeviceState, part: PartState) -> None:
         _end_missing_lease(device, part, is_first_start=is_first_start)
     if is_first_start:
         _recall_stopped_door(device, part)
+        device.safety.report_unmoved_door(part)
         resume_repeat(device, part)
         return
     may_have_lost_value = traits.resumes or (traits.is_restored and not traits.is_read)

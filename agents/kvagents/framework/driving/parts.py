@@ -100,6 +100,8 @@ class Delivery:
     """True if the device has reported anything since the last attempt."""
     overtakes: Any = NOTHING
     """The value of an earlier delivery, which the device may yet report."""
+    loss: Loss | None = None
+    """Why the device has lost the value, if this gives it back."""
 
 
 @dataclass(eq=False, slots=True)
@@ -223,6 +225,14 @@ class PartState:
         """True if the relay of a door reports that it is on, although it was not meant to be."""
         return self.traits.habits.opens_a_way and self.reports.value is True and not self.slots.own_value
 
+    @property
+    def is_owed_its_value(self) -> bool:
+        """True if a safety hold has ended, and the part has yet to be sent the value that it returns to."""
+        delivery = self.delivery
+        if delivery is None:
+            return self.lost_to is Loss.SAFETY_HOLD and not self.slots.is_locked
+        return delivery.loss is Loss.SAFETY_HOLD and delivery is not self.applied
+
     def result(self, command: Command | None) -> Result | None:
         """Return the recorded result of a command."""
         last = self.record.last
@@ -280,6 +290,12 @@ class PartState:
         if self.main is not None and self.main.reports.value is False and habits.surely_switches:
             return habits.power(value) is False
         return habits.is_close(value, self.reports.value)
+
+    def is_door_sent_away_from(self, position: Any, now: float) -> bool:
+        """Return True for a door that has just been sent elsewhere. With one contact, it reads open until it shuts."""
+        habits = self.traits.habits
+        is_recent = now < self.tried_at + habits.patience_s
+        return habits.is_door and is_recent and self.applied is not None and self.applied.value != position
 
     def contradicts(self, value: Any, other: PartState, its_value: Any) -> bool:
         """Return True if `value` at this part undoes `its_value` at another part."""

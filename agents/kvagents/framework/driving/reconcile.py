@@ -47,6 +47,7 @@ def pursue_targets(device: DeviceState) -> None:
 
 def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None:
     """Give a part the value that it has lost. A device that is to be off gets nothing that switches it on."""
+    loss = part.lost_to
     part.lost_to = None
     if part.delivery is not None or part.traits.rules.is_action:
         return
@@ -61,7 +62,7 @@ def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None
     if would_switch_on:
         return
     wish = target.command if target.cause is Cause.WISH and target.command is part.wish else None
-    device.sender.begin(part, Delivery(target, target.value, Cause.RESTORE, wish))
+    device.sender.begin(part, Delivery(target, target.value, Cause.RESTORE, wish, loss=loss))
 
 
 def end_first_reading(device: DeviceState, part: PartState) -> None:

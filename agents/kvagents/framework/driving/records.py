@@ -20,7 +20,7 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     part.reports.expected = saved.sent
     part.reports.value = saved.found
     part.outdated = saved.outdated
-    if saved.safety is not None:
+    if saved.safety is not None or saved.safety_due:
         part.lost_to = Loss.SAFETY_HOLD
     part.may_hold_lease = record.time is not None
     return part
@@ -36,6 +36,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         return
     safety = ruling if part.slots.safety is None else part.slots.safety.hold
     is_busy = delivery is not None and delivery.command is not None and delivery.has_missed
+    is_safety_due = part.is_owed_its_value if safety is None else _waits_to_move_door(part)
     last_value = part.slots.last_value.value
     sent = part.reports.sent
     reported = part.reports.value
@@ -45,7 +46,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         reported = None
     elif delivery is not None and delivery.phase is Phase.AWAITED and part.saved.decision is not None:
         reported = part.saved.decision.found  # nor must a moving blind
-    facts = choice, safety, is_busy, part.outdated, last_value, sent, reported
+    facts = choice, safety, is_safety_due, is_busy, part.outdated, last_value, sent, reported
     if facts == part.noted:
         return
     part.noted = facts
@@ -65,5 +66,11 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         busy=is_busy,
         fail_safe=traits.rules.fail_safe is not NOTHING and traits.takes_wishes,
         command_age=min(traits.rules.command_age_s, DEFAULT_COMMAND_AGE_S) if traits.takes_wishes else None,
+        safety_due=is_safety_due,
     )
     part.record = Record(part.record.time, part.record.dot, part.record.last, decision)
+
+
+def _waits_to_move_door(part: PartState) -> bool:
+    """A door is never retried, so its delivery is due only as long as nothing can have reached it."""
+    return part.traits.habits.is_door and part.delivery is not None and part.delivery.phase is Phase.DUE

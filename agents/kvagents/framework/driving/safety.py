@@ -6,8 +6,10 @@ from typing import Any, Final
 
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
+from kvagents.framework.driving.door_state import CLOSED
 from kvagents.framework.driving.parts import Delivery, Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import STOP
 from kvnode.core.path import Path
 from kvnode.model.holds import SafetyHold
@@ -51,6 +53,8 @@ class Safety:
         else:
             part.delivery = None
             self.defer(part, delivery.command)
+            if delivery.cause is Cause.WISH and delivery is not part.applied:
+                part.slots.request = None  # it is granted afterwards, like one that arrives during the hold
 
     def defer(self, part: PartState, command: Command | None) -> None:
         """Refuse a command for now. Its value applies when the hold has ended."""
@@ -84,6 +88,22 @@ class Safety:
                     target.is_due = True
                 else:
                     self._sender.report_defiance(part, target.value)
+            else:
+                self.report_unmoved_door(part)
+
+    def report_unmoved_door(self, part: PartState) -> None:
+        """Open an error for a door that is not where an earlier run's hold demands, if this run will not move it."""
+        target = part.slots.safety
+        habits = part.traits.habits
+        position = part.reports.value
+        if target is None or not habits.is_door or part.reports.is_unread:
+            return
+        is_pursued = target.is_due or part.delivery is not None or part.applied is not None
+        is_near = is_number(position) and is_number(target.value) and habits.is_near(target.value, position)
+        if is_near or part.has(target.value):
+            self._sender.close_error(part, only="safety")
+        elif not is_pursued and part.error is None:
+            self._sender.report_defiance(part, target.value)
 
 
 def _ruling_part(parts: dict[Path, PartState]) -> PartState | None:
@@ -104,17 +124,26 @@ def _must_wait(part: PartState, ruler: PartState) -> bool:
 
 
 def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
-    """Put a safety hold in force. A door that an earlier run has moved for it is not moved again."""
-    earlier = part.record.decision
-    habits = part.traits.habits
-    was_moved = earlier is not None and earlier.safety == hold.holder and not part.was_ever_caught_up
-    may_be_over = part.awaits_hosts and habits.needs_cause(hold.value)
-    is_due = not (was_moved and (habits.is_door or may_be_over))
-    part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=is_due, hold=hold)
-    switch = part.main if habits.power(hold.value) is not None else None
+    """Put a safety hold in force."""
+    part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=_is_due(part, hold), hold=hold)
+    switch = part.main if part.traits.habits.power(hold.value) is not None else None
     for changed in (part, switch):
         if changed is not None and changed.lost_to is None:
             restore_after_hold(changed)
+
+
+def _is_due(part: PartState, hold: SafetyHold) -> bool:
+    """Return False if an earlier run has moved a door for this hold, or if its cause may be too old to move one."""
+    earlier = part.record.decision
+    habits = part.traits.habits
+    if earlier is None or earlier.safety != hold.holder or part.was_ever_caught_up:
+        return True
+    if part.awaits_hosts and habits.needs_cause(hold.value):
+        return False
+    if habits.is_door:
+        would_open_after_blackout = part.was_down and hold.value != CLOSED
+        return earlier.safety_due and not would_open_after_blackout
+    return True
 
 
 def restore_after_hold(part: PartState) -> None:

@@ -131,6 +131,8 @@ def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
             request_slot.drop(other)
         if part.contradicts(wish.value, other, other.slots.own_value):
             other.lost_to = None
+            if other.delivery is not None and other.delivery.cause is Cause.RESTORE:
+                device.sender.give_up(other)
     request_slot.fill_standing(device, part, target)
 
 
