@@ -153,12 +153,22 @@ def _had_it_until_power_cut(output: Demands, command: Command) -> bool:
     return False
 
 
+def _would_stop_door(output: Demands, command: Command) -> bool:
+    """Return True if a relay's door still moves: as the command asks, or else the person was told of a failure."""
+    door = output.channel
+    pulses = [write for write in door.writes if command.time - TRAVEL_S < write.time < command.time]
+    if "contacts" not in door.attributes or not pulses:
+        return False
+    return pulses[-1].value == command.value or (command, "failed") in output.journal.answers
+
+
 def _requests(output: Demands) -> Iterator[tuple[float, Any]]:
     """Yield the commands and edges that nothing was in the way of, each with its value."""
     if output.channel is not output.main:
         return
     for command in output.commands:
-        if command.form != "release" and output.route_of(command).is_clear(command.time):
+        is_clear = output.route_of(command).is_clear(command.time) and not _would_stop_door(output, command)
+        if command.form != "release" and is_clear:
             yield command.time, command.value
     for wired in output.rules:
         for trial in output.trials if output.states == [wired] else ():

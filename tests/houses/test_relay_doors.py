@@ -124,3 +124,31 @@ def test_a_trial_shows_the_door_and_hands_it_over_with_its_relay() -> None:
         assert len(door.writes) == 1
 
     run_house(story)
+
+
+@pytest.mark.parametrize("contacts", [1, 2])
+def test_opening_a_closing_door_fails_and_leaves_no_error(contacts: int) -> None:
+    play(f"""
+        hosts pi
+        device bus mqtt on pi
+        door home.garage.position on bus {{contacts: {contacts}}}
+        run 16 s
+        hold home.garage.position 0 for 60 s
+        set home.garage.position 100
+        expect outcome of home.garage.position is failed
+        check laws
+        expect real home.garage.position = 0
+    """)
+
+
+def test_a_door_that_is_on_its_way_gets_no_second_pulse() -> None:
+    play("""
+        hosts pi
+        device bus mqtt on pi
+        door home.garage.position on bus {contacts: 1}
+        run 16 s
+        set home.garage.position 0
+        set home.garage.position 0
+        check laws
+        expect 1 write to home.garage.position
+    """)

@@ -282,11 +282,13 @@ class Sender:
         """Handle a write that has failed. If that `is_explained`, another error names the cause already."""
         part.reports.expected_since = -math.inf
         part.reports.travel = None
-        part.tried_at = self.now
         is_unsent = part.traits.habits.is_door and error.code in NOT_SENT
+        is_by_person = delivery.command is not None and not delivery.command.is_automatic
+        is_too_early = is_unsent and is_by_person and part.is_door_sent_away_from(delivery.value, self.now)
+        part.tried_at = self.now
         part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_unsent=is_unsent))
         is_reported_by_rule = is_unsent and delivery.command is not None and delivery.command.is_by_rule
-        if not is_explained and not is_reported_by_rule and part.reports.away is None:
+        if not (is_explained or is_reported_by_rule or is_too_early) and part.reports.away is None:
             self._open(part, ErrorUpdate(part.key, error.code, error.message, error.severity))
         if part.traits.habits.moves_once(delivery.value) and error.code not in NOT_SENT:
             self._never_again(part, delivery)
@@ -341,7 +343,9 @@ class Sender:
         self.close_error(part, only="no_answer")
         known = part.result(part.newest)
         is_unfulfilled = known is not None and (known.outcome is Outcome.FAILED or known in (UNANSWERED, ON_ITS_WAY))
-        if is_unfulfilled and part.newest is not None and part.has(part.newest.value):
+        if not is_unfulfilled or part.newest is None:
+            return
+        if part.has(part.newest.value) and not part.is_door_sent_away_from(part.newest.value, self.now):
             part.answer(part.newest, DONE)
             self.close_error(part)
 
