@@ -154,7 +154,10 @@ def _had_it_until_power_cut(output: Demands, command: Command) -> bool:
 
 
 def _would_stop_door(output: Demands, command: Command) -> bool:
-    """Return True if a relay's door still moves: as the command asks, or else the person was told of a failure."""
+    """Return True if a command needs no pulse because the door is still moving.
+
+    If the door is moving the other way, the command must have been reported as failed.
+    """
     door = output.channel
     pulses = [write for write in door.writes if command.time - TRAVEL_S < write.time < command.time]
     if "contacts" not in door.attributes or not pulses:

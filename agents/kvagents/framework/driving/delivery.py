@@ -288,7 +288,8 @@ class Sender:
         part.tried_at = self.now
         part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_unsent=is_unsent))
         is_reported_by_rule = is_unsent and delivery.command is not None and delivery.command.is_by_rule
-        if not (is_explained or is_reported_by_rule or is_too_early) and part.reports.away is None:
+        has_other_error = is_explained or is_reported_by_rule or part.reports.away is not None
+        if not has_other_error and not is_too_early:
             self._open(part, ErrorUpdate(part.key, error.code, error.message, error.severity))
         if part.traits.habits.moves_once(delivery.value) and error.code not in NOT_SENT:
             self._never_again(part, delivery)

@@ -131,11 +131,11 @@ def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> 
     is_owed = any(sibling.is_owed_its_value for sibling in device.parts.values())
     if not part.traits.is_set_at_start and not is_owed:
         _end_retries(device)
-    is_restoring = reconcile.restore(device, was_away=True)
+    is_restoring = reconcile.restore(device, was_away=True) or is_owed
     if part.is_left_on:
         part.slots.last_value.value = False
         part.lost_to = Loss.OUTAGE
-    elif is_free and not is_restoring and not is_owed and not part.traits.is_restored:
+    elif is_free and not is_restoring and not part.traits.is_restored:
         request_slot.leave_at(part, part.reports.value)
 
 

@@ -294,8 +294,10 @@ class PartState:
     def is_door_sent_away_from(self, position: Any, now: float) -> bool:
         """Return True for a door that has just been sent elsewhere. With one contact, it reads open until it shuts."""
         habits = self.traits.habits
+        if not habits.is_door or self.applied is None:
+            return False
         is_recent = now < self.tried_at + habits.patience_s
-        return habits.is_door and is_recent and self.applied is not None and self.applied.value != position
+        return is_recent and self.applied.value != position
 
     def contradicts(self, value: Any, other: PartState, its_value: Any) -> bool:
         """Return True if `value` at this part undoes `its_value` at another part."""
