@@ -198,3 +198,15 @@ async def test_a_gateway_s_group_is_not_trusted_while_its_only_lit_lamp_is_offli
         await says(tree, right="ON")
         await anyio.sleep(5)
         assert doubts() == []
+
+
+async def test_a_new_run_reads_the_availability_of_a_door_before_its_one_attempt() -> None:
+    door = entity("cover", "garage", availability_topic="z/reach")
+    tree = house(door, {"z/garage": "open", "z/reach": "offline"})
+    tree.put("home.garage.cover.set", 0, author=WISH)
+    async with running(Mqtt(), tree):
+        await anyio.sleep(5)
+        assert sent(tree, "garage") == []
+        await says(tree, reach="online", garage="open")
+        await anyio.sleep(15)
+        assert sent(tree, "garage") == ["CLOSE"]
