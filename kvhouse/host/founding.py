@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import secrets
 import stat
 from pathlib import Path as FilePath
@@ -23,6 +24,7 @@ from kvnode.cli.key_files import RECOVERY_FILE as RECOVERY_FILE
 from kvnode.cli.key_files import admin_folder
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
+from kvnode.data.text.scalars import secret_scalar
 from kvnode.data.text.yaml_text import Map, YamlTextError, line_of_bare_anchor, located_documents
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import INVITATION, KEY, Identity, read_invitation
@@ -111,11 +113,15 @@ def _secrets_file(folder: FilePath) -> FilePath | None:
     return next((one for one in (folder / SECRETS, folder / "secrets.yml") if one.exists()), None)
 
 
+def _secret(text: str, tag: str | None) -> Any:
+    return HOUSE_YAML.scalar(text, tag) if tag else secret_scalar(text)
+
+
 def _parse_quietly(file: FilePath) -> list[Any]:
     """Parse a file of secrets. The parser's own messages may quote a part of one. Raises Invalid."""
     text = read_text(file)
     try:
-        documents = located_documents(text, HOUSE_YAML)
+        documents = located_documents(text, HOUSE_YAML._replace(scalar=_secret))
         line = line_of_bare_anchor(text)
     except YamlTextError as error:
         line = error.line
@@ -178,12 +184,36 @@ def give_secrets(folder: FilePath, house: House, layout: Layout) -> None:
             if file.exists() and not is_copy:
                 file.replace(kept := file.with_suffix(".yaml.old"))
                 complain(f"{file} is now a copy from the house; the earlier file is kept as {kept}")
-            text = f"{_COPIED}{flow_text(parts[root])}\n".encode()
+            checksums = _copy_keyrings(parts[root], folder, file.parent)
+            text = f"{_COPIED}{checksums}{flow_text(parts[root])}\n".encode()
             if not file.exists() or file.read_bytes() != text:
                 make_private_folder(file.parent)
                 write_private(file, text)
         elif is_copy:
             file.unlink()
+
+
+def _copy_keyrings(part: Map, house_folder: FilePath, agent_folder: FilePath) -> str:
+    """Copy the keyrings that an agent's secrets name without a folder. A service cannot read the house's folder.
+
+    Returns their checksums as comments for the agent's secrets file, so that a new keyring restarts the agent.
+    """
+    comments = []
+    for secret in part.values():
+        if not isinstance(secret, dict) or not secret.get("keyring"):
+            continue
+        name = FilePath(str(secret["keyring"]))
+        if len(name.parts) != 1:
+            continue
+        try:
+            content = (house_folder / name).read_bytes()
+        except OSError as error:
+            complain(f"warning: the keyring {house_folder / name} cannot be read: {error.strerror}")
+            continue
+        make_private_folder(agent_folder)
+        write_private(agent_folder / name, content)
+        comments.append(f"# keyring {hashlib.sha256(content).hexdigest()}\n")
+    return "".join(comments)
 
 
 def secrets_of(layout: Layout, root: Path) -> Any:

@@ -20,8 +20,10 @@ from kvagents.dbus.values import from_dbus, to_variant
 from kvagents.dbus.venus import MAX_ITEMS, Venus
 from kvagents.framework import Failed, Lost, shown
 from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
-from kvagents.framework.toolbox.tls import client_context
+from kvagents.framework.toolbox.tls import context_from_secrets
 
+_LOGIN_REFUSALS: Final = (4, 5, 0x86, 0x87)
+"""The reasons "bad user name or password" and "not authorized", in MQTT 3 and 5."""
 TIMEOUT_S: Final = 10.0
 KEEPALIVE_S: Final = 15.0
 """The device goes quiet after 60 s without a keep-alive. Until then it sends a heartbeat every 3 s."""
@@ -46,6 +48,9 @@ class MqttVenus(Venus):
         try:
             client = await _client(address, secret).__aenter__()
         except (aiomqtt.MqttError, OSError, UnicodeError) as error:
+            if isinstance(error, aiomqtt.MqttCodeError) and error.rc in _LOGIN_REFUSALS:
+                message = f"{address} refuses the login ({error.rc}); check its password in the secrets file"
+                raise Failed("secrets", message) from None
             raise Failed("unreachable", f"cannot connect to {address}: {error}") from None
         try:
             async with anyio.create_task_group() as tasks:
@@ -129,7 +134,7 @@ class MqttVenus(Venus):
 def _client(address: Address, secret: Mapping[str, Any]) -> aiomqtt.Client:
     tls = None
     if address.transport == "mqtts":
-        tls = client_context(secret.get("ca"))
+        tls = context_from_secrets(secret.get("ca"))
         tls.check_hostname = secret.get("check_hostname") is not False
     has_login = "password" in secret
     return aiomqtt.Client(

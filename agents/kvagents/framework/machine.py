@@ -14,6 +14,8 @@ from kvagents.framework.errors import Failed
 SECRETS: Final = "secrets.yaml"
 """The default secrets file, in the data folder."""
 MAX_SECRETS_BYTES: Final = 1 << 20
+_TEXT_KEYS: Final = ("user", "password", "token", "ca", "certificate", "keyring")
+"""These keys of a secret hold text in every kind, as do those that end in ``_password``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +49,12 @@ class Machine:
         found = _parsed(path, data).get(name, {})
         if not isinstance(found, dict):
             raise Failed("secrets", f"{path}: expected a map below {name!r}")
-        return found
+        return _with_texts(found, f"{name} in the secrets file {path}")
+
+    def secret_file(self, name: str) -> Path:
+        """Return a file that the secrets name. A relative one is looked for beside the secrets file first."""
+        folder = self.data if self.secrets is None else self.secrets.parent
+        return folder / name if os.path.exists(folder / name) else Path(name)
 
 
 def default_data(kind: str, name: str, environ: Mapping[str, str] = os.environ) -> Path:
@@ -59,13 +66,26 @@ def default_data(kind: str, name: str, environ: Mapping[str, str] = os.environ) 
     return Path(state) / "kvagents" / f"{kind}-{name}"
 
 
+def _with_texts(secret: Mapping[str, Any], where: str) -> dict[str, Any]:
+    """Turn a password of digits into text, and leave out an empty one. Raises Failed if YAML has made more of it."""
+    checked = {}
+    for key, value in secret.items():
+        if key not in _TEXT_KEYS and not str(key).endswith("_password"):
+            checked[key] = value
+        elif type(value) in (str, int, float):
+            checked[key] = str(value)
+        elif value is not None:
+            raise Failed("secrets", f'the {key} of {where} is not text: put it in quotes, as in {key}: "..."')
+    return checked
+
+
 def _parsed(path: Path, data: bytes) -> Mapping[str, Any]:
     from kvnode.data.text import yaml_text
 
     if len(data) > MAX_SECRETS_BYTES:
         raise Failed("secrets", f"the secrets file {path} is larger than {MAX_SECRETS_BYTES} bytes")
     try:
-        found = yaml_text.load(data.decode("utf-8-sig"))
+        found = yaml_text.load_secrets(data.decode("utf-8-sig"))
     except UnicodeDecodeError:
         raise Failed("secrets", f"the secrets file {path} is not UTF-8") from None
     except yaml_text.YamlTextError as error:

@@ -13,7 +13,7 @@ from typing import Any, Final
 import anyio.from_thread
 
 from kvagents.framework import Failed
-from kvagents.framework.toolbox.tls import client_context
+from kvagents.framework.toolbox.tls import context_from_secrets
 from kvagents.notify.config import Mail
 from kvagents.notify.message import Deferred, Notification, Rejected, headline
 
@@ -48,7 +48,9 @@ def send_mail(mail: Mail, message: Notification, secret: Mapping[str, Any]) -> N
     try:
         refused = _submit(mail, compose(mail, message), recipients, secret)
     except smtplib.SMTPAuthenticationError as error:
-        raise Failed("unauthorized", f"{server} refused the user or password ({error.smtp_code})") from None
+        raise Failed(
+            "unauthorized", f"{server} refused the user or password of the secrets file ({error.smtp_code})"
+        ) from None
     except smtplib.SMTPRecipientsRefused as error:
         is_final = message.to and all(code >= PERMANENT for code, _ in error.recipients.values())
         raise (Rejected if is_final else Failed)(
@@ -71,7 +73,7 @@ def _submit(
     mail: Mail, email: EmailMessage, recipients: list[str], secret: Mapping[str, Any]
 ) -> Mapping[str, tuple[int, bytes]]:
     address = mail.server.host, mail.server.port, "localhost"  # a placeholder, which saves a DNS lookup
-    tls = None if mail.security == "none" else client_context(secret.get("ca"))
+    tls = None if mail.security == "none" else context_from_secrets(secret.get("ca"))
     smtp: smtplib.SMTP
     if mail.security == "tls":
         smtp = smtplib.SMTP_SSL(*address, timeout=TIMEOUT_S, context=tls)

@@ -88,8 +88,6 @@ class Ocpp(AgentKind[Charger]):
     async def run(self, path: Path, spec: Charger, link: Link) -> None:
         """Serve one wallbox until it hangs up."""
         password = link.machine.secret(spec.id).get("password")
-        if password is not None and not isinstance(password, str):
-            raise Failed("secrets", f"put the password of {spec.id} in quotes")
         if not password:
             raise Failed("secrets", f'the secrets file needs a line such as {spec.id}: {{password: "..."}}')
         server: CentralSystem = link.shared

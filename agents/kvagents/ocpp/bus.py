@@ -73,7 +73,8 @@ class CentralSystem:
         berth = self._berths.get(id)
         if berth is None or not berth.link.is_configured or not _is_authorised(request, id, berth.password):
             if berth is not None and berth.box is None and berth.link.is_configured:
-                berth.link.failed(berth.charger.path, "unreachable", f"{id} dials with a wrong or missing password")
+                message = f"{id} dials with a wrong or missing password; compare it with the secrets file"
+                berth.link.failed(berth.charger.path, "secrets", message)
             return web.Response(status=401, headers={"WWW-Authenticate": 'Basic realm="ocpp"'})
         socket = web.WebSocketResponse(
             protocols=(SUBPROTOCOL,), heartbeat=PING_S, max_msg_size=MAX_MESSAGE_BYTES, timeout=CLOSE_S

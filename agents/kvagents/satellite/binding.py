@@ -24,6 +24,7 @@ log: Final = logging.getLogger(__name__)
 
 CONSOLE_LINES_PER_S: Final = 20
 CONSOLE_BACKLOG: Final = 100
+_NOT_DIALED: Final[tuple[str, str]] = "the board has not connected; check its power and Wi-Fi", "offline"
 
 
 class Binding:
@@ -36,7 +37,7 @@ class Binding:
         self._status: dict[str, Any] = {}
         self._online: Online | None = None
         self._current = anyio.CancelScope()
-        self._dial_problem = ""
+        self._dial_problem = _NOT_DIALED
         self._text_in, self._text_out = anyio.create_memory_object_stream[str](CONSOLE_BACKLOG)
         self._dialed_in, self._dialed_out = anyio.create_memory_object_stream[tuple[BoardSession, anyio.Event]]()
 
@@ -75,7 +76,7 @@ class Binding:
             if not isinstance(error, (Ended, Failed)):
                 raise
             if self._status.get("state") != "restarting":
-                self._link.failed(self._board.path, getattr(error, "code", "offline"), str(error))
+                self._link.failed(self._board.path, error.code, str(error))
             self._report(state="offline")
             await anyio.sleep(HELLO_TIMEOUT_S if isinstance(error, Failed) else 0.05)
 
@@ -93,9 +94,9 @@ class Binding:
         try:
             session, done = await self._open(line, 0), anyio.Event()
         except (Ended, Failed) as error:
-            self._dial_problem = str(error)
+            self._dial_problem = str(error), error.code
             return
-        self._dial_problem = ""
+        self._dial_problem = _NOT_DIALED
         self._current.cancel()
         with suppress(anyio.BrokenResourceError, anyio.ClosedResourceError):
             await self._dialed_in.send((session, done))
@@ -106,7 +107,7 @@ class Binding:
             with anyio.fail_after(2 * HELLO_TIMEOUT_S):
                 session, done = await self._dialed_out.receive()
         except TimeoutError:
-            raise Ended(self._dial_problem or "the board has not connected; check its power and Wi-Fi") from None
+            raise Ended(*self._dial_problem) from None
         try:
             with anyio.CancelScope() as self._current:
                 await self._serve(session)

@@ -26,7 +26,11 @@ _PROBLEMS: Final = {
 
 
 class Ended(Exception):
-    """The session is over, for the reason given."""
+    """The session is over, for the reason given. `code` is that of the error to report."""
+
+    def __init__(self, reason: str, code: str = "offline") -> None:
+        super().__init__(reason)
+        self.code: Final = code
 
 
 class ByteStream(Protocol):
@@ -69,7 +73,8 @@ class BoardSession:
             while not hasattr(self, "hello"):
                 await self._step()
             return
-        raise Ended(_PROBLEMS.get(self._link.problem, _PROBLEMS[""]))
+        code = "secrets" if self._link.problem in ("sealed", "unsealed", "key") else "offline"
+        raise Ended(_PROBLEMS.get(self._link.problem, _PROBLEMS[""]), code)
 
     async def run(self) -> None:
         """Drive the line."""

@@ -45,6 +45,17 @@ def plain_scalar(text: str) -> str | int | float | bool | None:
     return text
 
 
+def secret_scalar(text: str) -> str | int | float | bool | None:
+    """Parse like :func:`plain_scalar`, but keep as text a number that would lose its spelling, such as ``0815``."""
+    try:
+        value = plain_scalar(text)
+    except ScalarError:
+        return text
+    if value is None or isinstance(value, bool):
+        return value
+    return value if str(value) == text else text
+
+
 def integer(digits: str, base: int = 10) -> int:
     """Parse an integer. Raises ScalarError if it exceeds Python's digit limit."""
     try:

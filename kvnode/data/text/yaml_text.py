@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kvnode.codec.values import MAX_VALUE_BYTES, from_json, to_json
 
-from .scalars import plain_scalar
+from .scalars import plain_scalar, secret_scalar
 
 if TYPE_CHECKING:
     from ruamel.yaml import YAML
@@ -104,6 +104,19 @@ def load(text: str, constructor: type[SafeConstructor] | None = None, *, allow_d
             raise YamlTextError("nested too deeply") from None
     _count(document, {})
     return document
+
+
+def load_secrets(text: str) -> Any:
+    """Parse a file of secrets, in which numbers and dates keep their spelling. Raises only :class:`YamlTextError`."""
+    from ruamel.yaml.constructor import SafeConstructor
+
+    class Constructor(SafeConstructor):
+        def construct_secret(self, node: Node) -> Any:
+            return secret_scalar(self.construct_scalar(node))
+
+    for name in ("int", "float", "timestamp", "value"):
+        Constructor.add_constructor(STANDARD_TAG + name, Constructor.construct_secret)
+    return load(text, Constructor)
 
 
 def load_leniently(text: str, tagged: Callable[[str, str], Any]) -> Any:

@@ -59,6 +59,7 @@ class Remote:
         self.cut = datetime.max.replace(tzinfo=UTC)
         self.topics: list[str] = []
         self.pings = 0
+        self.login_result = 0
         self.fatal: set[str] = set()
         """A message to one of these topics ends the connection."""
         self.retained: dict[str, bytes] = {}
@@ -80,7 +81,7 @@ class Remote:
 
     def _answer(self, packet: object) -> None:
         if isinstance(packet, Connect):
-            self.say(Connack(False, 0, self.limits))
+            self.say(Connack(False, self.login_result, self.limits))
         elif isinstance(packet, Pingreq):
             self.pings += 1
             self.say(Pingresp())
@@ -193,6 +194,12 @@ async def test_the_brokers_keep_alive_is_respected(remote: Remote, announced: in
     bridge, _ = bridge_with()
     assert not await failure_of(bridge)
     assert remote.pings >= LONG_S / longest
+
+
+async def test_a_refused_login_points_to_the_secrets(remote: Remote) -> None:
+    remote.login_result = Reason.NOT_AUTHORIZED
+    bridge, _ = bridge_with()
+    assert "password of remote.invalid in the secrets file" in await failure_of(bridge)
 
 
 async def test_a_secret_with_a_ca_is_never_sent_unencrypted(remote: Remote) -> None:

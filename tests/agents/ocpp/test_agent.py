@@ -78,7 +78,7 @@ async def test_a_session_over_tls_with_a_strict_wallbox_of_another_make(node, tm
     async with central_system(node, tmp_path, "strict", tls, **attributes) as (agent, port):
         async with independent_wallbox(port, "decade", tls["certfile"]) as printed:
             assert await printed("refused") == 401
-            await agent.until(f"@.errors.{agent.place}.box", lambda error: "password" in error["message"])
+            await agent.until(f"@.errors.{agent.place}.box", lambda error: error["code"] == "secrets")
         async with independent_wallbox(port, "c0ffee", tls["certfile"]) as printed:
             assert (await printed("stranger"))["idTagInfo"]["status"] == "Invalid"
             assert (await printed("started"))["idTagInfo"]["status"] == "Accepted"

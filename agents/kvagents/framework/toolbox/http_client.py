@@ -41,7 +41,7 @@ from kvagents.framework.toolbox.origins import is_allowed as is_allowed
 from kvagents.framework.toolbox.origins import parse_allowed as parse_allowed
 from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
 from kvagents.framework.toolbox.text import one_line
-from kvagents.framework.toolbox.tls import client_context
+from kvagents.framework.toolbox.tls import context_from_secrets
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.versions import software
 
@@ -216,9 +216,9 @@ class HttpClient:
         if (scheme, ca) not in self._pools:
             try:  # loading the system's certificates is slow, and plain HTTP needs none
                 plain = scheme == "http"
-                tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if plain else client_context(ca)
-            except OSError as error:
-                raise HttpError("secrets", f"cannot load the certificate {ca}: {error.strerror}") from None
+                tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if plain else context_from_secrets(ca)
+            except Failed as error:
+                raise HttpError(error.code, error.message) from None
             transport = httpx2.AsyncHTTPTransport(verify=tls, trust_env=False, socket_options=[DISCARD_AT_CLOSE])
             unlimited = httpx2.Timeout(None)  # request() limits the total time
             self._pools[scheme, ca] = httpx2.AsyncClient(transport=transport, trust_env=False, timeout=unlimited)
@@ -268,7 +268,11 @@ class HttpClient:
             self._paused_until[origin] = self._clock() + pause_s
         message = f"{origin} answered {reply.status} {httpx2.codes.get_reason_phrase(reply.status)}".rstrip()
         text = excerpt(reply.body.decode(errors="replace"), secret)
-        return HttpError(code, f"{message}: {text}" if text and text[0] != "<" else message, reply, pause_s)
+        if text and text[0] != "<":
+            message += f": {text}"
+        if reply.status == 401:
+            message += "; check its login in the secrets file"
+        return HttpError(code, message, reply, pause_s)
 
 
 def _fill(url: httpx2.URL, secret: Mapping[str, Any]) -> httpx2.URL:
@@ -288,7 +292,10 @@ def _build(
 ) -> httpx2.Request:
     sent = {"user-agent": f"kvnode/{software()}", "accept": "*/*", "accept-encoding": "gzip", **headers}
     if "token" in secret:
-        sent["authorization"] = f"Bearer {secret['token']}"
+        token = str(secret["token"]).strip()
+        if not (token.isascii() and token.isprintable()):
+            raise HttpError("secrets", f"the token for {url.host} in the secrets file must be one line of ASCII")
+        sent["authorization"] = f"Bearer {token}"
     sent |= {str(name).lower(): str(value) for name, value in secret.get("headers", {}).items()}
     sent = {name: value.strip() for name, value in sent.items()}
     for name, value in sent.items():

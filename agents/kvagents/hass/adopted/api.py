@@ -13,7 +13,7 @@ import anyio
 
 from kvagents.framework import SECRETS, Failed, Lost, Machine, first_error
 from kvagents.framework.toolbox.tcp import discard_late_data
-from kvagents.framework.toolbox.tls import client_context
+from kvagents.framework.toolbox.tls import context_from_secrets
 from kvnode.data.system.extras import install_command
 
 if TYPE_CHECKING:
@@ -137,7 +137,7 @@ async def _log_in(login: Login, stack: AsyncExitStack) -> aiohttp.ClientWebSocke
                 f"{login.url}/api/websocket",
                 heartbeat=PING_S,
                 max_msg_size=MAX_MESSAGE_BYTES,
-                ssl=client_context(login.ca) if login.url.startswith("https:") else True,
+                ssl=context_from_secrets(login.ca) if login.url.startswith("https:") else True,
             )
             stack.push_async_callback(_close, socket)
             discard_late_data(socket.get_extra_info("socket"))

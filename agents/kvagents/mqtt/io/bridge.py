@@ -21,13 +21,13 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed, Link, WatchItem, first_error, value_at
-from kvagents.framework.toolbox.tls import client_context
+from kvagents.framework.toolbox.tls import context_from_secrets
 from kvagents.mqtt.adoption import shelly
 from kvagents.mqtt.codec import Connect, Property, Publish, Subscription
 from kvagents.mqtt.codec.properties import PASSED_ON, property_bytes
 from kvagents.mqtt.config import Bridge, Exchange
 from kvagents.mqtt.io.bridge_outbox import Outbox
-from kvagents.mqtt.io.client import ClientError, MqttClient, VersionRefused, connected
+from kvagents.mqtt.io.client import ClientError, LoginRefused, MqttClient, VersionRefused, connected
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.session.topics import before_wildcard
@@ -91,10 +91,7 @@ def _tls_context(spec: Bridge, secret: Mapping[str, Any]) -> ssl.SSLContext | No
         if files:
             raise Failed("secrets", f"the secrets file names certificates for {spec.secrets}: set tls to true")
         return None
-    try:
-        return client_context(files.get("ca"), files.get("certificate"), files.get("key"))
-    except (OSError, ValueError) as error:
-        raise Failed("secrets", f"the certificates for {spec.secrets} cannot be loaded: {error}") from None
+    return context_from_secrets(files.get("ca"), files.get("certificate"), files.get("key"))
 
 
 class _Bridge:
@@ -199,6 +196,9 @@ class _Bridge:
                 await self._connected(5, seen)
             except VersionRefused:
                 await self._connected(4, seen)
+        except* LoginRefused as refusals:
+            advice = f"check the user and password of {self._spec.secrets} in the secrets file"
+            raise Failed("secrets", f"{first_error(refusals)}; {advice}") from None
         except* ClientError as errors:
             where = f"{self._spec.address}: "
             raise Failed("broker", where + str(first_error(errors)).removeprefix(where)) from None

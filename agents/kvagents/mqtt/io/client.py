@@ -55,6 +55,10 @@ class VersionRefused(ClientError):
     """The broker does not support this MQTT version."""
 
 
+class LoginRefused(ClientError):
+    """The broker does not accept the user or the password."""
+
+
 class MessageRefused(ClientError):
     """The broker does not accept a message. The connection remains usable."""
 
@@ -158,7 +162,9 @@ class MqttClient:
         if answer.reason in (1, Reason.UNSUPPORTED_VERSION):
             raise VersionRefused("the broker does not support this MQTT version")
         if answer.reason:
-            raise ClientError(f"the broker refused the connection: {text_of(answer.reason)}")
+            is_login = answer.reason in (Reason.BAD_USER_OR_PASSWORD, Reason.NOT_AUTHORIZED)
+            refusal = LoginRefused if is_login else ClientError
+            raise refusal(f"the broker refused the connection: {text_of(answer.reason)}")
         self._read_timeout_s = packet.keep_alive * SILENT_INTERVALS or None
         intervals = packet.keep_alive, answer.properties.get(Property.SERVER_KEEP_ALIVE, 0)
         self._keep_alive_s = min(filter(None, intervals), default=0)

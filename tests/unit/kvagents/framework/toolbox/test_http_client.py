@@ -141,6 +141,15 @@ async def test_password_login(client, server, auth, start):
         assert (await http.request("GET", server.url, user="eva")).json().startswith(start)
 
 
+@pytest.mark.parametrize(("token", "code"), [("wrong", "unauthorized"), ("two\nlines", "secrets")])
+async def test_a_bad_token_points_to_the_secrets(client, server, token, code):
+    server.answer = lambda request: Response(b"who?", 401)
+    async with client(server, secrets={server.host: {"token": token}}) as http:
+        error = await failure(http, server.url)
+    assert error.code == code
+    assert "secrets file" in error.message
+
+
 async def test_errors_are_one_line_without_secrets(client, server, caplog):
     caplog.set_level(logging.DEBUG)
     server.answer = lambda request: Response(f"bad key\r\n\x1b{request.path}".encode(), 403)
