@@ -91,6 +91,8 @@ class Domain:
     min: float | None = None
     max: float | None = None
     step: float | None = None
+    is_difference: bool = False
+    """True for the change of a value, which converts between °C and °F without the offset."""
 
     @classmethod
     def of(cls, point: Point) -> Self:
@@ -175,7 +177,7 @@ class Domain:
         number, unit = quantity(value) or (None, None)
         if number is not None and unit in (None, self.unit):
             return number
-        convert = conversion(unit, self.unit)
+        convert = conversion(unit, self.unit, is_difference=self.is_difference)
         if convert is None and conversion("ms", self.unit) is not None:
             try:
                 number, convert = parse_duration(value) * 1000, conversion("ms", self.unit)

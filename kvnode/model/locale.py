@@ -45,6 +45,11 @@ class Locale(NamedTuple):
         """True if times are shown with AM and PM."""
         return self.country in _TWELVE_HOURS
 
+    @property
+    def decimal_mark(self) -> str:
+        """The sign before the decimals of a number."""
+        return "," if self.language == "de" and self.country not in ("CH", "LI") else "."
+
     def time_text(self, time: datetime, *, with_date: bool = False) -> str:
         """Format a local time for a message."""
         clock = f"{time:%H:%M}"

@@ -25,21 +25,37 @@ _FAMILIES: Final[tuple[dict[str, float], ...]] = (
     {"Hz": 1, "kHz": 1e3},
     {"dB": 1, "dBA": 1},
 )
-_ZERO: Final = {"°F": 32}
+CELSIUS: Final = "°C"
+FAHRENHEIT: Final = "°F"
+DEGREES: Final = (CELSIUS, FAHRENHEIT)
+_ZERO: Final = {FAHRENHEIT: 32}
 
 Convert = Callable[[Any], Any]
 
 
 @lru_cache(256)
-def conversion(old: str | None, new: str | None) -> Convert | None:
+def scale_between(old: str | None, new: str | None) -> float | None:
+    """Return the factor from one unit to another, or None unless they measure the same quantity."""
+    if old is None or new is None:
+        return None
+    for family in _FAMILIES:
+        if old in family and new in family:
+            return float(f"{family[old] / family[new]:.15g}")
+    return 1 if old == new else None
+
+
+@lru_cache(256)
+def conversion(old: str | None, new: str | None, *, is_difference: bool = False) -> Convert | None:
     """Return a function that converts between two units, or None if that is impossible or unnecessary.
 
-    The function returns anything but a number unchanged.
+    The function returns anything but a number unchanged. A difference of 10 °C is one of 18 °F.
     """
     family = next((family for family in _FAMILIES if old in family and new in family), None)
     if family is None or old is None or new is None or old == new:
         return None
     factor, before, after = family[old] / family[new], _ZERO.get(old, 0), _ZERO.get(new, 0)
+    if is_difference:
+        before = after = 0
     # Twelve digits drop the rounding noise, which would spoil compression.
     return lambda value: float(f"{(value - before) * factor + after:.12g}") if type(value) in (int, float) else value
 

@@ -23,8 +23,10 @@ from typing import Any, Final
 from simpleeval import NameNotDefined, SimpleEval
 
 from kvagents.framework.errors import shown
-from kvagents.framework.planning.comparisons import QUANTITY, fit_literals
-from kvnode.model.literals import Domain, Misfit, is_true, word_of
+from kvagents.framework.planning.calculations import QUANTITY
+from kvagents.framework.planning.comparisons import fit_literals
+from kvagents.framework.planning.expression_units import UnitConversion, results_of
+from kvnode.model.literals import ANYTHING, Domain, Misfit, is_true, word_of
 
 MAX_CHARS: Final = 1024
 MAX_NODES: Final = 100
@@ -164,7 +166,8 @@ class Expression:
     """A parsed expression in the variable ``value``, or in the given `names`. Raises :class:`ExpressionError`.
 
     Its literals are fitted to the `domains` of its names. `misfits` describes those that do not fit. If calls have been
-    replaced with names, `source` is parsed in place of the `text` that a person wrote.
+    replaced with names, `source` is parsed in place of the `text` that a person wrote. The result is converted to
+    the unit of `result`.
     """
 
     def __init__(
@@ -173,14 +176,19 @@ class Expression:
         names: Collection[str] = ("value",),
         domains: Mapping[str, Domain] | None = None,
         source: str | None = None,
+        *,
+        result: Domain = ANYTHING,
     ) -> None:
         self.text: Final = text
         self.names: Final = tuple(names)
-        self._node: Final = _parse(source or text, self.names)
+        tree = _parse(source or text, self.names)
         try:
-            self.misfits: Final = fit_literals(self._node, domains or {})
+            misfits = fit_literals(tree, domains or {})
+            self.units: Final = UnitConversion(tree, domains or {}, result)
         except Misfit as error:
             raise ExpressionError(f"{text!r}: {error}") from None
+        self.misfits: Final = [*misfits, *self.units.misfits]
+        self._node: Final = self.units.tree
         _check(self._node, text, self.names)
         self._evaluator: Final = SimpleEval(operators=_OPERATORS, functions=FUNCTIONS, names={})
         self._evaluator.nodes[ast.BoolOp] = self._and_or
@@ -206,11 +214,7 @@ class Expression:
     @property
     def literals(self) -> list[Any]:
         """The constants that it can yield as they are: ``'a'`` and ``'b'`` in ``'a' if x else 'b'``."""
-        results = [self._node]
-        for node in results:
-            if isinstance(node, ast.IfExp):
-                results += [node.body, node.orelse]
-        return [node.value for node in results if isinstance(node, ast.Constant)]
+        return [node.value for node in results_of(self._node) if isinstance(node, ast.Constant)]
 
     @cached_property
     def meaning(self) -> str:
@@ -303,14 +307,14 @@ def _as_python(names: Collection[str], found: re.Match[str]) -> str:
     return found["name"].replace(".", _DOT) if found["name"] in names else found[0]
 
 
-def _parse(text: str, names: Collection[str]) -> ast.AST:
+def _parse(text: str, names: Collection[str]) -> ast.expr:
     """Parse the expression, within the limits of its size."""
     if len(text) > MAX_CHARS:
         raise ExpressionError(f"the expression is longer than {MAX_CHARS} characters")
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("error")  # reject what Python only warns about, such as 1if
-            node: ast.AST = ast.parse(_WORD.sub(partial(_as_python, names), text).strip(), mode="eval").body
+            node = ast.parse(_WORD.sub(partial(_as_python, names), text).strip(), mode="eval").body
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         raise _invalid(text, "check its operators, quotes and parentheses") from None
     nodes = list(ast.walk(node))

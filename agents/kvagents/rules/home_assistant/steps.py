@@ -13,7 +13,7 @@ from kvagents.rules.home_assistant.logic import TRUE, tolerant
 from kvagents.rules.home_assistant.scope import CALLS, RELAYS, Scope
 from kvagents.rules.home_assistant.syntax import Unsupported
 from kvagents.rules.parsing.actions import MAX_STEPS
-from kvagents.rules.parsing.values import PLACEHOLDER, read_value
+from kvagents.rules.parsing.values import PLACEHOLDER, expression_texts
 from kvnode.core.path import Path
 
 _CALLED: Final = "a service of Home Assistant has changed it"
@@ -33,13 +33,7 @@ def expressions_of(steps: Any) -> Iterator[str]:
         yield steps.get("if", "")
         yield from expressions_of([steps[key] for key in ("then", "choose", "else") if key in steps])
     else:
-        texts: list[str] = []
-
-        def collect(text: Any) -> Any:
-            texts.append(str(text))
-
-        read_value(list(steps.values()), collect)
-        yield from texts
+        yield from expression_texts(list(steps.values()))
 
 
 def written_by(items: Sequence[Item]) -> set[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem
@@ -15,15 +15,17 @@ from kvagents.framework.toolbox.inbox import asks, read_buttons
 from kvagents.rules.parsing.catalogue import is_selection
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import ANSWER, ANSWERED, TIME_NAMES, Case, Dimming, Earlier, Send, Step, Write
-from kvagents.rules.parsing.values import expressions_in, read_value, with_degrees
+from kvagents.rules.parsing.values import ValueReader, expressions_in, is_expression
 from kvnode.client import Refused
 from kvnode.client.points import command_path
 from kvnode.core.path import Path
 from kvnode.model.channels import DEFAULT_EVENTS
 from kvnode.model.device_model.doors import names_an_end
-from kvnode.model.literals import UNMATCHED, Domain, Misfit, word_of
+from kvnode.model.literals import ANYTHING, UNMATCHED, Domain, Misfit, word_of
+from kvnode.model.locale import Locale
 from kvnode.model.points import Point
 from kvnode.model.sources import ACTION
+from kvnode.model.weeks import WEEK
 
 MAX_STEPS: Final = 500
 ENDLESS_S: Final = 3650 * 86_400.0
@@ -50,7 +52,8 @@ class Actions:
             path = self._names.target(self._key, name)
             if self._names.catalogue.point(path).source is not None:
                 raise AttributeProblem(self._key, f"{path} belongs to a device: compute a value of its own")
-            writes += self._set(self._names.catalogue.point(path), self._names.expression(self._key, text))
+            point = self._names.catalogue.point(path)
+            writes += self._set(point, self._names.expression(self._key, text, Domain.of(point)))
         return (Step(0.0, tuple(writes)),)
 
     def steps(self, given: Any) -> tuple[Step, ...]:
@@ -146,15 +149,31 @@ class Actions:
                     yield from self._restore(device)
             elif value is None and str(name).isdigit():
                 self._names.report(self._key, f"YAML ends a value at the comma before {name}: write a decimal point")
+            elif is_expression(value):
+                yield from self._computed(name, value["expr"])
             else:
                 parsed = self._value(value)
                 for point in self._targets(name, value=None if any(expressions_in(parsed)) else parsed):
-                    yield from self._dim(point, parsed) or self._set(point, parsed)
+                    yield from self._set(point, parsed)
 
-    def _dim(self, point: Point, value: Any) -> list[Write]:
+    def _computed(self, name: Any, text: Any) -> Iterator[Write]:
+        """Yield the writes of an expression, each in the unit of its point."""
+        parse = cache(partial(self._names.expression, self._key, text))
+        points = self._targets(name)
+        if not points:
+            parse()  # for its mistakes and its inputs
+        for point in points:
+            expression = parse(self._result_for(point))
+            yield from self._dim(point, expression) or self._set(point, expression)
+
+    def _result_for(self, point: Point) -> Domain:
+        """Return the domain that a result is converted to. A week has a unit, but takes a text."""
+        return ANYTHING if point.kind_name == WEEK else Domain.of(point)
+
+    def _dim(self, point: Point, value: Expression) -> list[Write]:
         """Return the writes for a brightness that follows from itself. A group has one for each of its lamps."""
         names, catalogue = self._names, self._names.catalogue
-        if point.kind_name != "brightness" or not isinstance(value, Expression):
+        if point.kind_name != "brightness":
             return []
         levels = tuple(
             name for name in sorted(value.used - names.recent.keys()) if names.inputs.get(name) == point.path
@@ -175,17 +194,18 @@ class Actions:
         """Tell the action ``restore`` from a command to a value of that name."""
         return isinstance(value, (str, Path, list)) and word_of(value) is None and not self._names.is_known("restore")
 
-    def _value(self, given: Any) -> Any:
-        return read_value(given, partial(self._names.expression, self._key))
+    def _value(self, given: Any, locale: Locale | None = None) -> Any:
+        parse = partial(self._names.expression, self._key)
+        is_temperature = partial(self._names.is_temperature, self._key)
+        return ValueReader(parse, is_temperature, locale or Locale()).read(given)
 
     def _events(self, given: Any) -> Iterator[Send]:
         if not isinstance(given, dict):
             raise AttributeProblem(self._key, "event takes a map of paths, such as {home.notify: The fridge is open}")
         for name, payload in given.items():
             path = self._names.target(self._key, name)
-            is_in_fahrenheit = path.is_below(DEFAULT_EVENTS) and self._names.catalogue.locale.uses_fahrenheit
-            unit_of = partial(self._names.unit_of, self._key)
-            send = Send(path, with_degrees(self._value(payload), unit_of, "°F" if is_in_fahrenheit else None))
+            locale = self._names.catalogue.locale if path.is_below(DEFAULT_EVENTS) else None
+            send = Send(path, self._value(payload, locale))
             if asks(send.path, send.value):
                 self._note_buttons(send.value)
             yield send

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import combinations
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Problem, as_path, attribute_errors, attribute_path, read_path
@@ -31,10 +32,11 @@ from kvagents.rules.parsing.rule import (
 from kvnode.core.path import Path
 from kvnode.model.device_model import Device
 from kvnode.model.device_model.lookup import commanded_part
-from kvnode.model.kinds import COUNTER
+from kvnode.model.kinds import COUNTER, kinds
 from kvnode.model.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 from kvnode.model.points import Point
 from kvnode.model.times_of_day import time_text
+from kvnode.model.units import DEGREES, scale_between
 from kvnode.model.weeks import WEEK
 
 _OWN_DOMAINS: Final = {
@@ -43,6 +45,7 @@ _OWN_DOMAINS: Final = {
     "azimuth": Domain(unit="°"),
     "day_of_week": Domain(options=DAYS),
 }
+_OF_NUMBERS: Final = ("min", "max", "mean")
 _YIELDING: Final = ("day_of_month", "month_of_year", "azimuth")
 """A declared value of such a name takes precedence."""
 _RECENT: Final = re.compile(
@@ -61,6 +64,18 @@ def _combined(how: str, points: Sequence[Point]) -> Aggregate:
     paths = [point.path for point in points]
     text = f"{how} of {', '.join(map(str, paths))}"
     return Aggregate(how, pattern_of(points), frozenset(paths), domain=Domain.of(points[0]), text=text)
+
+
+def _shared(domains: set[Domain]) -> Domain | None:
+    """Return the domain that several values have in common. Thermometers and setpoints count as alike."""
+    if len(domains) > 1:
+        domains = {_as_reading(domain) if domain.kind else domain for domain in domains}
+    return next(iter(domains)) if len(domains) == 1 else None
+
+
+def _as_reading(domain: Domain) -> Domain:
+    """Mark degrees as a temperature rather than a difference."""
+    return replace(domain, kind=kinds()["temperature"]) if domain.unit in DEGREES else domain
 
 
 class Names:
@@ -120,12 +135,7 @@ class Names:
         if isinstance(what, Path):
             point = self.catalogue.point(what)
             return replace(Domain.of(point), kind=None) if point.kind_name == WEEK else Domain.of(point)
-        return what.domain if what.how in ("min", "max", "mean") else ANYTHING
-
-    def unit_of(self, key: str, expression: Expression) -> str | None:
-        """Return the unit of an expression that only names a temperature. Any other may be a difference."""
-        domain = self._domain_of(key, expression.text) if expression.used == {expression.text} else None
-        return domain.unit if domain is not None and domain.kind is not None else None
+        return what.domain if what.how in _OF_NUMBERS else ANYTHING
 
     def weeks(self) -> dict[Path, Domain]:
         """Return the weeks among the values that the rule reads."""
@@ -186,9 +196,14 @@ class Names:
         points = selection.points
         if not points and not selection.is_open:
             self.report("use", f"{selected} matches no value", UNMATCHED)
-        domains = {Domain.of(point) for point in points}
-        domain = domains.pop() if len(domains) == 1 else ANYTHING
-        where = self._parsed("use", condition, ("value",), {"value": domain} if points else {}) if condition else None
+        domain = _shared({Domain.of(point) for point in points}) or ANYTHING
+        if condition or how in _OF_NUMBERS:
+            self._check_one_unit("use", selected, points)
+        where = None
+        if condition:
+            with attribute_errors("use"):
+                where = Expression(condition, domains={"value": domain} if points else {})
+            self._report_mistakes("use", where)
         return Aggregate(
             how,
             selection.pattern,
@@ -198,6 +213,14 @@ class Names:
             domain=domain,
             text=f"{how} {text}",
         )
+
+    def _check_one_unit(self, key: str, name: str, points: Sequence[Point]) -> None:
+        """Report a name that stands for values in different units of one quantity."""
+        by_unit = {point.unit: point.path for point in points}
+        for unit, other in combinations(by_unit, 2):
+            if scale_between(unit, other) not in (None, 1):
+                mixture = f"{by_unit[unit]} in {unit} and {by_unit[other]} in {other}"
+                self.report(key, f"{name} mixes {mixture}: give both values one unit, such as unit: {unit}")
 
     def _in_room(self, name: str, *, to_set: bool = False) -> list[Match]:
         first, dot, _ = name.partition(".")
@@ -311,13 +334,19 @@ class Names:
         parts = (commanded_part(match.device, value) if match.is_whole else match.part for match in matches)
         return [part.path for part in parts if part is not None]
 
-    def expression(self, key: str, given: Any) -> Expression:
-        """Parse an expression, and add its names to `inputs`."""
+    def is_temperature(self, key: str, text: str, unit: str) -> bool:
+        """Return True if an expression is certain to give a temperature, or a difference of two, in `unit`."""
+        try:
+            expression = self._parsed(key, text, Domain(unit=unit))
+        except AttributeProblem:
+            return False
+        return expression.units.is_temperature and not expression.misfits
+
+    def expression(self, key: str, given: Any, result: Domain = ANYTHING) -> Expression:
+        """Parse an expression that yields the unit of `result`, and add its names to `inputs`."""
         text = str(given).lower() if isinstance(given, bool) else str(given)
-        source = _RECENT.sub(partial(self._name_of_recent, key), text)
-        names = sorted(names_in(source)) or ["value"]
-        domains = {name: domain for name in names if (domain := self._domain_of(key, name)) is not None}
-        found = self._parsed(key, text, names, domains, source)
+        found = self._parsed(key, text, result)
+        self._report_mistakes(key, found)
         for name in sorted(found.used - self.recent.keys()):
             if name.startswith(FIELD) and self.when:
                 continue
@@ -325,15 +354,19 @@ class Names:
                 self.inputs[name] = self._find(key, name)
             elif name in ("value", "old") and not self.when:
                 raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
+            elif name == "value" and CAUSE not in found.used and (result.unit or "°" in text):
+                self._check_one_unit(key, name, list(map(self.catalogue.point, self.when.values())))
         if not found.misfits:
             self._warn_if_never_true(key, found)
         return found
 
     def _warn_if_never_true(self, key: str, expression: Expression) -> None:
-        calls = {name: recent.text for name, recent in self.recent.items()}
         for mistake in never_true(expression, expression.used.difference(self.inputs)):
-            message = with_names(mistake, lambda name: calls.get(name, name))
-            self.warnings.append(Problem(self._path / key, message, code=NEVER_TRUE, is_warning=True))
+            self.warnings.append(Problem(self._path / key, self._as_written(mistake), code=NEVER_TRUE, is_warning=True))
+
+    def _as_written(self, message: str) -> str:
+        """Put the calls of functions of the past back into a message."""
+        return with_names(message, lambda name: self.recent[name].text if name in self.recent else name)
 
     def _name_of_recent(self, key: str, call: re.Match[str]) -> str:
         """Make an input of a call such as ``mean_over(temp, 1 h)``, and return its name."""
@@ -367,15 +400,14 @@ class Names:
     def _domain_of(self, key: str, name: str) -> Domain | None:
         """Return None for a name that nothing declares."""
         if (recent := self.recent.get(name)) is not None:
-            unit = "s" if recent.how == SINCE else self.domain(recent.path).unit
-            return None if unit is None else Domain(unit=unit)
+            return self._domain_of_recent(recent)
         if name.startswith(FIELD) and self.when:
             return None
         if self._is_input(name):
             found = self._find(key, name) if "." in name or self.is_known(name) else None
         elif name in ("value", "old"):
             paths = list(self.when.values())
-            found = paths[0] if len(set(map(self.domain, paths))) == 1 else None
+            found = paths[0] if _shared(set(map(self._in_expression, paths))) else None
         elif name == CAUSE:
             return Domain(options=self._causes)
         elif name == ANSWER:
@@ -385,13 +417,31 @@ class Names:
         if found is None:
             return None
         is_declared = found in self.catalogue if isinstance(found, Path) else found.domain != ANYTHING
-        return self.domain(found) if is_declared or name in WORDS else None
+        return self._in_expression(found) if is_declared or name in WORDS else None
 
-    def _parsed(
-        self, key: str, text: str, names: Collection[str], domains: Mapping[str, Domain], source: str | None = None
-    ) -> Expression:
+    def _in_expression(self, what: Path | Aggregate) -> Domain:
+        is_week = isinstance(what, Path) and self.catalogue.point(what).kind_name == WEEK
+        return _as_reading(self.domain(what)) if is_week else self.domain(what)
+
+    def _domain_of_recent(self, recent: Recent) -> Domain | None:
+        if recent.how == SINCE:
+            return Domain(unit="s")
+        recorded = self.domain(recent.path)
+        if recorded.unit is None:
+            return None
+        domain = Domain(unit=recorded.unit, is_difference=recent.how == "change_over")
+        is_reading = recorded.kind is not None and recent.how.removesuffix("_over") in _OF_NUMBERS
+        return _as_reading(domain) if is_reading else domain
+
+    def _parsed(self, key: str, text: str, result: Domain) -> Expression:
+        source = _RECENT.sub(partial(self._name_of_recent, key), text)
+        names = sorted(names_in(source)) or ["value"]
+        domains = {name: domain for name in names if (domain := self._domain_of(key, name)) is not None}
         with attribute_errors(key):
-            found = Expression(text, names, domains, source)
-        for misfit in found.misfits:
-            self.report(key, misfit)
-        return found
+            return Expression(text, names, domains, source, result=result)
+
+    def _report_mistakes(self, key: str, expression: Expression) -> None:
+        for misfit in expression.misfits:
+            self.report(key, self._as_written(misfit))
+        for warning in expression.units.warnings:
+            self.warn(key, self._as_written(warning))

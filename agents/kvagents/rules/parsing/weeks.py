@@ -13,6 +13,7 @@ from kvnode.model.about import ABOUT
 from kvnode.model.kinds import kind
 from kvnode.model.literals import MISFIT, Domain, Misfit, week_of
 from kvnode.model.times_of_day import DAY_NAMES
+from kvnode.model.units import conversion
 from kvnode.model.weeks import Week
 
 
@@ -31,10 +32,11 @@ def checked_week(rule: Rule, path: Path, given: Any) -> Week:
     """
     week = week_of(given, rule.weeks[path])
     for target, domain in _targets(rule, path, week):
+        convert = conversion(rule.weeks[path].unit, domain.unit) or (lambda value: value)
         for slot in week.slots:
-            _check(slot.value, domain, f"{DAY_NAMES[slot.day]} {slot.time:%H:%M} does not fit {target}")
+            _check(convert(slot.value), domain, f"{DAY_NAMES[slot.day]} {slot.time:%H:%M} does not fit {target}")
         if week.away is not None:
-            _check(week.away.value, domain, f"away does not fit {target}")
+            _check(convert(week.away.value), domain, f"away does not fit {target}")
     return week
 
 
