@@ -5,7 +5,7 @@ show what :meth:`Wording.explain` makes of it::
 
     Freezer (Cellar) has not answered since 18:40. Check its power or battery, and its connection.
 
-The record's own message follows as a detail. Sentences are templates, so that pages can translate them.
+The record's own message can follow as a detail. Sentences are templates, so that pages can translate them.
 """
 
 from __future__ import annotations
@@ -203,6 +203,20 @@ class Wording:
                 return _with_room(about.name, about.area)
         is_in_a_list = path[:1] == ("agent",) or path[1:2] in (("helpers",), ("scenes",))
         return readable(path[-1:] if is_in_a_list else path[1:] or path)
+
+    def with_names(self, message: str) -> str:
+        """Replace the paths of devices and entries in a message with their names."""
+
+        def name(text: re.Match[str]) -> str:
+            with suppress(PathError):
+                path = Path.parse(text[0])
+                if path[0] == "agent":
+                    return entry_name(path)
+                if self.devices.owner(path) or self.devices.get(path):
+                    return self.name_of(path)
+            return text[0]
+
+        return _PATH.sub(name, message)
 
     def explain(self, record: ErrorRecord) -> Explanation:
         """Find out whom an error concerns."""

@@ -54,6 +54,8 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S
 from kvnode.data.errors import Severity
+from kvnode.model.points import Points
+from kvnode.model.wording import Wording
 
 log = logging.getLogger(__name__)
 
@@ -185,6 +187,7 @@ class _Sender:
                 if isinstance(link.kv, Client):
                     for pattern in self._patterns:
                         tasks.start_soon(self._catch_up, link.kv, pattern)
+                await self._learn_household()  # the first message may be that the node is away
                 while True:
                     await self._round()
 
@@ -291,7 +294,7 @@ class _Sender:
             self._save()
             may_send = wait_s <= 0 and not self._link.is_offline
             if parcel is not None and may_send:
-                await self._learn_language()
+                await self._learn_household()
                 worded = troubles if parcel.items[0].key is None else await self._worded(troubles, now)
                 parcel = self._outbox.next(worded, now, is_clock_sure=is_clock_sure)
             if parcel is not None and may_send:
@@ -313,16 +316,23 @@ class _Sender:
         with anyio.move_on_after(LANGUAGE_S):
             self._outbox.language = await read_language(self._link.kv, self._outbox.language)
 
+    async def _learn_household(self) -> None:
+        """Read the language and the zone. A channel that was added on the page has no zone of its own."""
+        kv = self._link.kv
+        with anyio.move_on_after(LANGUAGE_S), suppress(KvError):
+            await self._learn_language()
+            if kv.is_connected:
+                self._outbox.zone = await house_zone(kv) or self._outbox.zone
+
     async def _worded(self, troubles: dict[str, Trouble], now: datetime) -> dict[str, Trouble]:
         """Add the names that people know. They are read only now, so a large house costs no lasting memory."""
         kv = self._link.kv
+        wording = Wording(Points())
         if kv.is_connected:
             with anyio.move_on_after(NAMES_S), suppress(KvError):
                 wording = await read_wording(kv)
-                zone = await house_zone(kv) or self._channel.place.local(now).tzinfo
-                language = self._outbox.language
-                return {key: trouble.worded(wording, now, zone, language) for key, trouble in troubles.items()}
-        return troubles
+        outbox = self._outbox
+        return {key: trouble.worded(wording, now, outbox.zone, outbox.language) for key, trouble in troubles.items()}
 
     async def _deliver(self, message: Notification) -> int | None:
         await self._access.check()

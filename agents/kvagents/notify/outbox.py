@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import datetime, timedelta, tzinfo
 from typing import Any, Final
+from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -89,6 +90,7 @@ class Pending:
     message: Notification
     key: str | None = None
     severity: int = 0
+    has_time: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +107,8 @@ class Outbox:
     def __init__(self, channel: Channel, stored: Any = None) -> None:
         self._channel: Final = channel
         self.language = Language()
+        self.zone: tzinfo = ZoneInfo(channel.place.zone)
+        """The zone of the times in messages: the house's, once that is known."""
         self._events_sent: deque[datetime] = deque(maxlen=2 * BURST)
         self._troubles_sent: deque[datetime] = deque(maxlen=2 * BURST)
         try:
@@ -245,7 +249,7 @@ class Outbox:
             if is_news and (is_critical or trouble.is_prompt or self._has_lasted(trouble, now)):
                 title = self.language.text(str(severity).title())
                 message = Notification(trouble.since, trouble.text, title, "urgent" if is_critical else "default")
-                yield Pending(message, key, int(severity))
+                yield Pending(message, key, int(severity), trouble.has_time)
             elif known and self._is_over(trouble, now):
                 yield Pending(Notification(trouble.since, trouble.text, self.language.text("Resolved"), "low"), key)
 
@@ -277,25 +281,27 @@ class Outbox:
         lines: list[str] = []
         size = 0
         for item in items if len(items) > MAX_SINGLE else ():
-            line = ": ".join(filter(None, (item.message.title, self._dated(item.message, now))))
+            line = ": ".join(filter(None, (item.message.title, self._dated(item, now))))
             size += len(line.encode()) + 1
             if size > self._channel.max_text_bytes:
                 break
             lines.append(line)
         if len(lines) < 2:
-            return Parcel(replace(items[0].message, text=self._dated(items[0].message, now)), items[:1])
+            return Parcel(replace(items[0].message, text=self._dated(items[0], now)), items[:1])
         items = items[: len(lines)]
         priority = max((item.message for item in items), key=_rank).priority
         title = self.language.text("{count} messages", count=len(lines))
         return Parcel(Notification(now, "\n".join(lines), title, priority), items)
 
-    def _dated(self, message: Notification, now: datetime) -> str:
+    def _dated(self, item: Pending, now: datetime) -> str:
+        """Return the text of a message, with its time if it is late. UTC is named, since it is seldom local."""
+        message = item.message
         date = ""
-        if now - message.time > LATE:
-            local = self._channel.place.local(message.time)
+        if now - message.time > LATE and not item.has_time:
+            local = message.time.astimezone(self.zone)
             locale = self.language.locale
             time = f"{local:%d %b %H:%M}" if locale == Locale() else locale.time_text(local, with_date=True)
-            date = f" ({time} {local:%Z})"
+            date = f" ({time} UTC)" if local.tzname() == "UTC" else f" ({time})"
         return shortened(message.text, self._channel.max_text_bytes - len(date)) + date
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta, tzinfo
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
 from kvagents.notify.language import Language
@@ -11,8 +12,9 @@ from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
 from kvnode.model.hosts import HOST_DOWN
+from kvnode.model.locale import Locale
 from kvnode.model.sources import STATUS, state_of
-from kvnode.model.wording import Wording, detail_of, hosts_named_in
+from kvnode.model.wording import Headline, Wording, detail_of, entry_name, hosts_named_in
 
 WATCHED: Final = (ERRORS, ACKNOWLEDGED, STATUS)
 CATCH_UP: Final = timedelta(seconds=90)
@@ -20,6 +22,18 @@ CATCH_UP: Final = timedelta(seconds=90)
 _ENGLISH: Final = Language()
 _SYMPTOMS: Final = ("input", "not_held")
 """The errors of a controller whose devices are on a host that is down."""
+_NEED_DETAIL: Final = (
+    Headline.DEVICE,
+    Headline.COMMAND,
+    Headline.PERSON,
+    Headline.RULE,
+    Headline.CHANNEL,
+    Headline.HOST,
+    Headline.HOST_DOWN,
+)
+"""The headlines that leave open what has happened, or what has stopped."""
+_TIME: Final = re.compile(r"\b(\d{4}-\d\d-\d\d \d\d:\d\d)(?![:\d])( UTC)?")
+"""A time in the message of a record. Without UTC, it is local already."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,14 +49,43 @@ class Trouble:
     is_prompt: bool = False
     """True if its writer has waited long enough already."""
     record: ErrorRecord | None = None
+    has_time: bool = False
+    """True if its text says since when it has been open."""
 
     def worded(self, wording: Wording, now: datetime, zone: tzinfo | None, language: Language = _ENGLISH) -> Trouble:
-        """Put a line for people before its text."""
-        if self.record is None:
-            return self
-        explanation = wording.explain(self.record)
-        plain = explanation.text(self.record, now, zone, locale=language.locale, translate=language.template)
-        return replace(self, text=f"{plain}\n{self.text}") if plain else self
+        """Put its text into the household's names, language and time."""
+        record = self.record
+        if record is None:
+            agent, _, complaint = self.text.rpartition(": ")
+            return replace(self, text=f"{agent}: {language.template(complaint)}")
+        detail = wording.with_names(detail_of(record).removeprefix(f"{record.path}: "))
+        detail = _with_local_times(detail, zone, language.locale)
+        explanation = wording.explain(record)
+        if explanation.headline is None:
+            return replace(self, text=f"{_subject_of(record)}: {detail}")
+        text = explanation.text(record, now, zone, locale=language.locale, translate=language.template)
+        if record.is_open and explanation.headline in _NEED_DETAIL:
+            text = f"{text}\n{detail}"
+        return replace(self, text=text, has_time=record.is_open and "{time}" in explanation.headline)
+
+
+def _subject_of(record: ErrorRecord) -> str:
+    """Name what an error is about, if that is not a device, a rule or a host: "Backup (job)"."""
+    kind, _, agent = record.subsystem.partition("/")
+    return f"{entry_name(record.path)} ({kind})" if agent and record.path else kind
+
+
+def _with_local_times(detail: str, zone: tzinfo | None, locale: Locale) -> str:
+    def local(written: re.Match[str]) -> str:
+        try:
+            time = datetime.fromisoformat(written[1])
+            if written[2]:
+                time = time.replace(tzinfo=UTC).astimezone(zone)
+        except (ValueError, OverflowError):
+            return written[0]
+        return locale.time_text(time, with_date=True)
+
+    return _TIME.sub(local, detail)
 
 
 class Troubles:

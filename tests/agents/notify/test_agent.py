@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path as FilePath
 from typing import Any
@@ -25,7 +26,9 @@ from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, Clock, running_on
 from kvnode.data.errors import Acknowledgement, ErrorRecord, Severity
+from kvnode.model.sources import Source
 from tests.support.virtual_node import T0, VirtualNode, anyio_backend, running, wall
+from tests.unit.model.test_wording import record
 
 __all__ = ["anyio_backend"]
 pytestmark = pytest.mark.anyio
@@ -125,6 +128,38 @@ async def test_quiet_hours_hold_all_but_urgent_messages(phone: Phone):
         phone.error("brief", is_open=False)
         await anyio.sleep(320)
     assert [message.text for message in phone.got] == ["Washing done (01 Mar 12:00 UTC)"]
+
+
+@pytest.mark.parametrize(
+    ("entry", "code", "message", "text"),
+    [
+        (
+            "knx.bus.freezer",
+            "timeout",
+            "10.0.0.7:3671 does not answer",
+            "Freezer has not answered since 7:00 AM. Check its power or battery, and its connection.",
+        ),
+        (
+            "rules.house.thaw",
+            "value",
+            "home.freezer: too warm since 2027-01-05 23:00 UTC",
+            "The rule “Thaw” does not work as it should. Open the rule and check it.\n"
+            "Freezer: too warm since Jan 5, 6:00 PM (Mar 1, 7:00 AM)",
+        ),
+        ("job.house.backup", "exit", "it has failed", "Backup (job): it has failed (Mar 1, 7:00 AM)"),
+    ],
+)
+async def test_an_error_has_the_households_time_and_names(phone: Phone, entry, code, message, text):
+    source = Source("knx/bus", Path.parse("agent.knx.bus.freezer"), kind="temperature")
+    phone.tree.put("@.sources.home.freezer", source.value())
+    phone.tree.put("@.about.home.freezer", {"name": "Freezer"})
+    phone.tree.put("@.house", {"zone": "America/New_York"})
+    phone.tree.put("@.locale", "en-US")
+    async with phone.agent(after=70):
+        error = replace(record(entry, code, message), first=wall(), last=wall(), opened=wall())
+        phone.tree.put(f"@.errors.{entry}", error.value())
+        await anyio.sleep(90)
+    assert [sent.text for sent in phone.got] == [text]
 
 
 async def test_events_outlast_an_outage_and_a_crash_but_not_max_age(phone: Phone):
@@ -309,7 +344,7 @@ async def test_a_dead_host_is_reported_at_once_and_its_symptoms_are_not(phone: P
         for name, code in (("host", "host_down"), ("rule", "input")):
             record = ErrorRecord(name, Path((name,)), code, "down", Severity.ERROR, 1, wall(), wall(), wall(), None)
             phone.tree.put(f"@.errors.{name}", record.value())
-        assert [told.splitlines()[1] for told in await phone.after(15)] == ["host: down"]
+        assert [told.splitlines()[1] for told in await phone.after(15)] == ["down"]
         assert await phone.after(300) == []
 
 
