@@ -1,4 +1,4 @@
-"""The household's language, temperatures and clock: the one entry ``@.locale``, such as ``en-US``. Pure.
+"""The household's language, temperatures, clock and currency: the one entry ``@.locale``, such as ``en-US``. Pure.
 
 It changes what people are shown. Stored values, rules and the command line do not depend on it.
 """
@@ -16,6 +16,12 @@ EXPECTED: Final = "expected English or German and a country, such as en-US, en-G
 _TAG: Final = re.compile(r"(en|de)(?:[-_]([a-z]{2}))?(?:\.utf-?8)?", re.IGNORECASE)
 _FAHRENHEIT: Final = ("US", "BS", "BZ", "KY", "PR")
 _TWELVE_HOURS: Final = (*_FAHRENHEIT, "AU", "CA", "IN", "NZ", "PH")
+_CURRENCIES: Final = (
+    *("AED", "AUD", "BSD", "BZD", "CAD", "CHF", "CZK", "DKK", "GBP", "HKD", "HUF", "ILS", "INR", "ISK", "JMD", "JPY"),
+    *("KES", "KYD", "MXN", "MYR", "NGN", "NOK", "NZD", "PHP", "PKR", "PLN", "RON", "SEK", "SGD", "USD", "ZAR"),
+)
+_CURRENCY_BY_COUNTRY: Final = {code[:2]: code for code in _CURRENCIES} | {"LI": "CHF", "PR": "USD"}
+"""The code of a currency begins with that of its country."""
 
 
 class Locale(NamedTuple):
@@ -50,6 +56,11 @@ class Locale(NamedTuple):
         """The sign before the decimals of a number."""
         return "," if self.language == "de" and self.country not in ("CH", "LI") else "."
 
+    @property
+    def currency(self) -> str:
+        """The currency of prices for which none is given."""
+        return _CURRENCY_BY_COUNTRY.get(self.country, "EUR")
+
     def time_text(self, time: datetime, *, with_date: bool = False) -> str:
         """Format a local time for a message."""
         clock = f"{time:%H:%M}"
@@ -63,4 +74,9 @@ class Locale(NamedTuple):
 
     def row(self) -> dict[str, Any]:
         """Return it for a page."""
-        return {"tag": self.tag, "fahrenheit": self.uses_fahrenheit, "twelve_hours": self.has_twelve_hours}
+        return {
+            "tag": self.tag,
+            "fahrenheit": self.uses_fahrenheit,
+            "twelve_hours": self.has_twelve_hours,
+            "currency": self.currency,
+        }

@@ -85,6 +85,17 @@ def test_an_error_reaches_the_phone_in_the_households_words(tag: str, days: int,
     assert text in trouble.worded(Wording(Points()), NOW + timedelta(days), UTC, language).text
 
 
+@pytest.mark.parametrize(
+    ("tag", "own", "currency"),
+    [("en-US", "", "USD"), ("en-GB", "", "GBP"), ("de-AT", "", "EUR"), ("en-US", ", currency: CAD", "CAD")],
+)
+def test_a_site_counts_in_the_households_currency(tag: str, own: str, currency: str) -> None:
+    agents = f"ems.house: {{dest: home.energy{own}}}, ems.house.grid: {{type: grid, at: home.grid}}"
+    house = compile_house(merge({"house.yaml": f"locale: {tag}\nagents: {{{agents}}}"}))
+    (site,) = survey(house.entries).plans[P("agent.ems.house")].plan.bindings.values()
+    assert site.currency == currency
+
+
 def test_noon_and_midnight_on_a_clock_of_twelve_hours() -> None:
     times = [Locale("en", "US").time_text(datetime(2027, 1, 1, hour, 5, tzinfo=UTC)) for hour in (0, 12)]
     assert times == ["12:05 AM", "12:05 PM"]

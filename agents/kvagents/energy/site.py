@@ -18,6 +18,7 @@ from kvagents.framework import AttributeProblem, Config, Problem, checker_for
 from kvagents.framework.control import Image
 from kvagents.framework.planning.time_attributes import seconds_of, zone_of
 from kvnode.core.path import Path
+from kvnode.model.locale import LOCALE, Locale
 from kvnode.model.sources import Source, source_of
 
 SCHEMA: Final = "agent-ems"
@@ -304,8 +305,9 @@ def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
                 parts.append(_read_part(str(Path(path[len(config.root) :])), config.own(path), config.tree))
             except AttributeProblem as error:
                 problems.append(Problem(path, str(error), error.key))
+    locale = Locale.from_value(config.tree.get(LOCALE)) or Locale()
     try:
-        return (None if problems else _assemble(config.own(config.root), parts)), problems
+        return (None if problems else _assemble(config.own(config.root), parts, locale)), problems
     except AttributeProblem as error:
         return None, [Problem(config.root, str(error), error.key)]
 
@@ -366,7 +368,7 @@ def _usual_path(at: Path, signal: str, tree: Mapping[Path, Any]) -> Path:
     return source.set if source.device.type == "charger" else usual
 
 
-def _assemble(given: Mapping[str, Any], parts: list[SiteDevice]) -> Site:
+def _assemble(given: Mapping[str, Any], parts: list[SiteDevice], locale: Locale) -> Site:
     if misplaced := given.keys() - {"dest", "zone", "cycle", "currency", "buy", "sell", "home", "enabled"}:
         raise AttributeProblem(min(misplaced), "belongs in the entry of a device, below this one")
     dest = path_of(given, "dest")
@@ -386,7 +388,7 @@ def _assemble(given: Mapping[str, Any], parts: list[SiteDevice]) -> Site:
         for key in ("buy", "sell")
         if key in given
     }
-    site = Site(dest, zone_of(given), cycle_s, grids[0], tuple(parts), given.get("currency", "EUR"), prices)
+    site = Site(dest, zone_of(given), cycle_s, grids[0], tuple(parts), given.get("currency", locale.currency), prices)
     for part in parts:
         if isinstance(part, (Car, Load, Circuit)):
             site.circuits_of(part)

@@ -36,7 +36,7 @@ class Ems(EnergyKind[Site]):
     kind: ClassVar[str] = "ems"
     summary: ClassVar[str] = "Energy management: batteries, charging points and loads"
     schema: ClassVar[str] = SCHEMA
-    reads: ClassVar[tuple[str, ...]] = ("@.sources.#",)
+    reads: ClassVar[tuple[str, ...]] = ("@.sources.#", "@.locale")
 
     def plan(self, config: Config) -> Plan[Site]:
         """Read the site. Inputs that are updated too rarely are reported, but do not stop it."""

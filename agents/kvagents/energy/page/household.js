@@ -1,5 +1,6 @@
 // The parts of the Energy page for everyday use: cars, accounts, and a house that has only a meter.
 
+import { household } from "../../words.js"; // web/static; this file is served below pages/NAME
 import { counterOf, deviceCosts, wattsAt } from "./costs.js";
 import { flow, money, power } from "./flow.js";
 import { DAYS, dailyBars, dayBefore } from "./past.js";
@@ -112,7 +113,7 @@ export function meterView(kv) {
   async function askPrice() {
     const row = live.get(PRICE);
     const fields = html`<div class="field"><label for="price">${t("Price per kWh")}</label><input id="price" inputmode="decimal" .value=${typeof row?.value?.price === "number" ? values.number(row.value.price, 4) : ""} /></div>
-      <div class="field"><label for="currency">${t("Currency")}</label><input id="currency" .value=${row?.value?.currency ?? "EUR"} /></div>`;
+      <div class="field"><label for="currency">${t("Currency")}</label><input id="currency" .value=${row?.value?.currency ?? household?.currency ?? "EUR"} /></div>`;
     if (!(await parts.confirm(t("Price"), fields, t("Save")))) return;
     const price = kv.numberOf(parts.entered("price"));
     if (price === undefined) parts.say(t("{text} is not a number.", { text: parts.entered("price") }));
