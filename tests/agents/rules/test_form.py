@@ -72,6 +72,25 @@ def test_an_edit_changes_only_its_attribute() -> None:
     assert repr(edited(entry, form_of(entry), form)) == repr(entry | {"do": [steps[0] | {"lamp": False}, "90 min", {}]})
 
 
+def test_a_message_shows_values_and_can_be_urgent() -> None:
+    values = {"Den": shapes.Inserted("home.temp"), "Odd": shapes.Inserted("home.a-b")}
+    message = shapes.Message("[sic] [Den] °F, [Odd]", is_urgent=True, values=values)
+    entry = written(Form(causes=[Change("home.door")], do=[message]))
+    assert edited({}, Form(), form_of(entry))["do"] == entry["do"]
+    home = House({"it": entry}, "01:00", ABOUT, door=False, temp=-5, **{"a-b": False})
+    home.set("02:00", "home.door", True)
+    assert home.log()[0].endswith("{'message': '[sic] 23 °F, false', 'priority': 'urgent'}")
+
+
+@pytest.mark.parametrize("template", ["{{ round(temp) }} of {{ goal }}", "[temp] {{ temp }} at {{ %H:%M }}"])
+def test_a_template_stays_when_its_message_becomes_urgent(template: str) -> None:
+    entry = {"in": "home", "when": "door", "do": {"event": {"home.notify": {"template": template}}}}
+    form = form_of(entry)
+    form.do[0].is_urgent = True
+    sent = edited(entry, form_of(entry), form)["do"]["event"]["home.notify"]
+    assert sent == {"message": {"template": template}, "priority": "urgent"}
+
+
 def test_each_cause_has_its_own_value() -> None:
     causes = [
         Change("home.door", "becomes", True),

@@ -16,6 +16,7 @@ SETPOINT = "home.bath_radiator.climate.setpoint"
 HOUSE = f"""
 values:
   home.report: {{kind: button}}
+  home.freezer: {{kind: temperature, name: Freezer, area: Kitchen, initial: -5}}
   home.oven_light: {{kind: switch, name: Ofen, area: Kitchen, initial: false}}
 rules:
   report:
@@ -44,8 +45,13 @@ def american(home: Family, owner: Visit) -> None:
     assert json.loads(home.kv("get", SETPOINT)) == 21.5
     owner(edit_the_night)
     assert json.loads(home.kv("--format", "json", "get", "agent.rules.house.night"))["do"] == {SETPOINT: 18.5}
+    owner(report_the_freezer)
+    owner(open_the_price)
     home.kv("set", "home.report", "true")
     until(lambda: "The bath is set to 70.7 °F" in str(home.phone.messages), "the message in °F")
+    (message,) = [message for message in home.phone.messages if "The bath is set" in message]
+    assert "freezer 23 °F" in message
+    assert "urgent" in message
     home.kv("delete", "@.locale")
 
 
@@ -79,6 +85,30 @@ def edit_the_night(tab: Tab) -> None:
     tab.check("fahrenheit-rule")
     tab.press(button(page, "Save"))
     expect(page.locator(".sentence")).to_have_count(0)
+
+
+def report_the_freezer(tab: Tab) -> None:
+    page = tab.open("#/rules/report")
+    button(page, "Edit house.report").click()
+    condition = page.get_by_role("group", name="Only if", exact=True)
+    condition.get_by_label("Device").select_option("home.freezer")
+    expect(condition.get_by_label("Value")).to_have_attribute("inputmode", "text")
+    condition.get_by_label("Value").fill("-4")
+    text = page.get_by_role("textbox", name="Message")
+    text.fill(f"{text.input_value()}, freezer")
+    page.get_by_label("Insert a value").select_option("home.freezer")
+    expect(text).to_have_value(re.compile(r", freezer \[Kitchen freezer\] °F$"))
+    page.get_by_label("Urgent").check()
+    expect(page.locator(".sentence")).to_contain_text("as urgent")
+    tab.check("message-with-value")
+    tab.press(button(page, "Save"))
+    expect(page.locator(".sentence")).to_have_count(0)
+
+
+def open_the_price(tab: Tab) -> None:
+    page = tab.open("#/energy")
+    button(page, "Price per kWh").click()
+    expect(page.get_by_label("Currency")).to_have_value("USD")
 
 
 def german(home: Family, owner: Visit) -> None:

@@ -3,6 +3,7 @@
 import { colourOf, hexOf, isColour } from "../../colours.js"; // web/static; this file is served below pages/NAME
 import { labelOf, roomsOf, spokenNames } from "../../devices.js";
 import { toShown, toStored, unitOf } from "../../units.js";
+import { keypadFor } from "../../words.js";
 
 export const EVERY_DAY = [0, 1, 2, 3, 4, 5, 6];
 const UNITS = { 1: "seconds", 60: "minutes", 3600: "hours" };
@@ -58,6 +59,25 @@ export function choices(kv, devices, edited) {
     return parts.length > 1 ? select(t("Part"), parts.map((part) => [part.path, labelOf(part)]), chosen, give) : nothing;
   }
 
+  /** A list of the parts that fit, which returns to its `label` after each choice. `give` gets a path and its title. */
+  function partMenu(label, fits, give) {
+    const names = spokenNames(devices());
+    const optionsOf = (device) => {
+      const parts = device.parts.filter((part) => part.isEveryday && fits(part, device));
+      const titleOf = (part) => (device.parts.length > 1 ? `${names.get(device.path)}: ${labelOf(part)}` : names.get(device.path));
+      return parts.map((part) => html`<option value=${part.path}>${titleOf(part)}</option>`);
+    };
+    const groups = house().rooms.map((room) => ({ room, options: room.devices.flatMap(optionsOf) })).filter(({ options }) => options.length);
+    const choose = (path, list) => {
+      const title = list.selectedOptions[0].text;
+      list.value = "";
+      if (path) give(path, title);
+    };
+    if (!groups.length) return nothing;
+    return html`<select class="menu" aria-label=${label} @change=${on(choose)}><option value="">${label} …</option>
+      ${groups.map(({ room, options }) => html`<optgroup label=${room.name || t("No room yet")}>${options}</optgroup>`)}</select>`;
+  }
+
   /** The sort of values that a point has. */
   function sortOf(path) {
     const { kind, options, unit, step, part, isEvent } = values.about(path);
@@ -71,17 +91,18 @@ export function choices(kv, devices, edited) {
   /** The words for false and true. */
   const statesOf = (path) => (values.about(path).kind?.states ?? ["off", "on"]).map((state) => t(state));
 
-  function numberField(label, value, give, unit = "") {
+  /** `min` chooses the keypad. It is null for a number without a lower limit. */
+  function numberField(label, value, give, unit = "", min = 0) {
     const take = (typed, field) => {
       const number = kv.numberOf(typed);
       field.setCustomValidity(number === undefined ? t("{text} is not a number.", { text: typed }) : "");
       if (number !== undefined) give(number);
     };
-    return html`<span class="amount"><input required inputmode="decimal" aria-label=${label} value=${typeof value === "number" ? values.number(value, null) : ""} @input=${on(take)} />${unit}</span>`;
+    return html`<span class="amount"><input required inputmode=${keypadFor(min)} aria-label=${label} value=${typeof value === "number" ? values.number(value, null) : ""} @input=${on(take)} />${unit}</span>`;
   }
 
   /** The field for a number that `what` describes, in the unit that people are shown. */
-  const amountField = (label, value, give, what) => numberField(label, typeof value === "number" ? toShown(value, what) : value, (typed) => give(toStored(typed, what)), unitOf(what));
+  const amountField = (label, value, give, what) => numberField(label, typeof value === "number" ? toShown(value, what) : value, (typed) => give(toStored(typed, what)), unitOf(what), what.min ?? null);
 
   const textField = (label, value, give) => html`<input class="text" required aria-label=${label} value=${value ?? ""} @input=${on(give)} />`;
 
@@ -143,5 +164,5 @@ export function choices(kv, devices, edited) {
 
   const hasPeople = () => devices().some((device) => device.path.startsWith("home.people."));
 
-  return { on, hasPeople, numberField, amountField, allDevices: devices, select, deviceList, partList, sortOf, statesOf, textField, valueField, firstValue, duration, clock, time, days };
+  return { on, hasPeople, numberField, amountField, allDevices: devices, select, deviceList, partList, partMenu, sortOf, statesOf, textField, valueField, firstValue, duration, clock, time, days };
 }

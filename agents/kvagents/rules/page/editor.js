@@ -1,6 +1,6 @@
 // The form of a rule: when, if and then. shapes.py describes its items, and the server turns them into the rule's text.
 
-import { ofDifference } from "../../units.js"; // web/static; this file is served below pages/NAME
+import { ofDifference, unitOf } from "../../units.js"; // web/static; this file is served below pages/NAME
 import { EVERY_DAY } from "./choices.js";
 
 const SIGNS = { ">": "is above", "<": "is below", ">=": "is at least", "<=": "is at most", "==": "is", "!=": "is not" };
@@ -256,9 +256,25 @@ export function ruleFields(kv, form, fields, inWords) {
       <button type="button" class="plain optional" aria-label=${t("Remove {name}", { name: label })} @click=${on(() => item.buttons.splice(at, 1))}>${parts.icon("trash")}</button></span>`;
   }
 
+  /** Put a point's title in brackets, and its unit, at the cursor in the text of a message. */
+  function insertValue(item, path, title) {
+    let label = title;
+    for (let number = 2; Object.hasOwn(item.values, label) && item.values[label].path !== path; number++) label = `${title} ${number}`;
+    item.values[label] = { path };
+    const field = document.querySelector(`#${idOf(item)} input.text`);
+    const at = field.selectionEnd || field.value.length;
+    const space = /\S$/.test(field.value.slice(0, at)) ? " " : "";
+    field.setRangeText(`${space}[${label}] ${unitOf(values.about(path)) ?? ""}`.trimEnd(), at, at, "end");
+    field.focus();
+    item.text = field.value;
+  }
+
   function message(item, list) {
+    const canBeShown = (part) => canBeTested(part) && ["number", "choice", "text"].includes(sortOf(part.path));
+    const urgent = html`<label class="urgent"><input type="checkbox" .checked=${kv.bound(item.is_urgent)} @input=${on((_, box) => (item.is_urgent = box.checked))} />${t("Urgent, also in quiet hours")}</label>`;
     const adder = html`<button type="button" class="plain optional" @click=${on(() => addButton(item, list))}>${parts.icon("add")}${t("Button")}</button>`;
     return html`${word(t("Message"))}${fields.textField(t("Message"), item.text, (text) => (item.text = text))}
+      ${fields.partMenu(t("Insert a value"), canBeShown, (path, title) => insertValue(item, path, title))}${urgent}
       ${item.buttons.map((_, at) => buttonField(item, at))}${item.buttons.length < MOST_BUTTONS ? adder : nothing}`;
   }
 
@@ -273,7 +289,7 @@ export function ruleFields(kv, form, fields, inWords) {
     return html`${listed(list, action)}${adders(list, [
       [t("Device"), newAction],
       [t("Wait"), () => ({ type: "wait", seconds: 300 })],
-      [t("Message"), () => ({ type: "message", text: "", buttons: [] })],
+      [t("Message"), () => ({ type: "message", text: "", buttons: [], is_urgent: false, values: {} })],
       [t("Branch"), () => ({ type: "branch", cases: [{ condition: newCondition(newComparison()), actions: [] }], otherwise: [] })],
     ])}`;
   }

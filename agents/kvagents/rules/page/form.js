@@ -210,8 +210,8 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
   </div>`;
 
   const placeFields = () => html`<p class="field">${t("To know when the sun rises and sets, the rule needs the position of the house.")}</p><div class="pairs">
-    <div class="field"><label for="latitude">${t("Latitude")}</label><input id="latitude" name="latitude" inputmode="decimal" placeholder=${values.number(52.5, 1)} /></div>
-    <div class="field"><label for="longitude">${t("Longitude")}</label><input id="longitude" name="longitude" inputmode="decimal" placeholder=${values.number(13.4, 1)} /></div>
+    <div class="field"><label for="latitude">${t("Latitude")}</label><input id="latitude" name="latitude" placeholder=${values.number(52.5, 1)} /></div>
+    <div class="field"><label for="longitude">${t("Longitude")}</label><input id="longitude" name="longitude" placeholder=${values.number(13.4, 1)} /></div>
   </div>`;
 
   function rank() {

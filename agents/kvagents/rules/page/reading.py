@@ -18,6 +18,7 @@ from kvagents.rules.page.shapes import Action, Change, Condition, Form, Test
 from kvagents.rules.parsing.catalogue import is_selection
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import CAUSE, OWN_NAMES
+from kvagents.rules.parsing.values import PLACEHOLDER
 from kvnode.data.text.value_text import to_data
 from kvnode.model.kinds import kind
 from kvnode.model.literals import WORDS, Domain, Misfit
@@ -41,6 +42,7 @@ _TREND: Final = re.compile(rf"change_over\(({NAME}), ?([^()]+)\) (>= |<= -)(\d+(
 _ANSWER: Final = re.compile(rf"answer == ({_QUOTED})")
 _FROM_VALUE: Final = re.compile(rf"({NAME})(?: ([-+]) (\d+) min)?")
 UNTIL_ANSWERED: Final = " or until answered"
+URGENT: Final = {"priority": "urgent"}
 _ALL_IN: Final = re.compile(r"(light|blind) in (.+)")
 
 
@@ -160,16 +162,6 @@ def _answer(text: str) -> shapes.Answer | None:
     if parsed := _ANSWER.fullmatch(text):
         with suppress(ValueError, SyntaxError):
             return shapes.Answer(ast.literal_eval(parsed[1]))
-    return None
-
-
-def _message(to: str, sent: Any) -> shapes.Message | None:
-    match sent:
-        case str():
-            return shapes.Message(sent, to)
-        case {"message": str(text), "actions": list(buttons), **others} if not others:
-            if all(isinstance(button, str) for button in buttons):
-                return shapes.Message(text, to, buttons)
     return None
 
 
@@ -353,12 +345,47 @@ class _Reader:
         return shapes.Branch(read, self._actions(otherwise))
 
     def _event(self, to: str, sent: Any) -> Action | None:
-        if f"{to}.".startswith("home.notify.") and (message := _message(to, sent)) is not None:
+        if f"{to}.".startswith("home.notify.") and (message := self._message(to, sent)) is not None:
             return message
         point = self._point(to)
         if sent is True and point is not None and point.is_event and point.source is None:
             return shapes.Set(str(point.path), "press", name=to)
         return None
+
+    def _message(self, to: str, sent: Any) -> shapes.Message | None:
+        fields = dict(sent) if isinstance(sent, dict) and "message" in sent else {"message": sent}
+        content = fields.pop("message")
+        buttons = fields.pop("actions", [])
+        if not isinstance(buttons, list) or not all(isinstance(button, str) for button in buttons):
+            return None
+        is_urgent = fields == URGENT
+        if fields and not is_urgent:
+            return None
+        match content:
+            case str():
+                return shapes.Message(content, to, buttons, is_urgent=is_urgent)
+            case {"template": str(template)} if len(content) == 1 and PLACEHOLDER.search(template):
+                text, values = self._labelled(template)
+                is_template = PLACEHOLDER.search(text) is not None
+                return shapes.Message(text, to, buttons, is_urgent=is_urgent, values=values, is_template=is_template)
+        return None
+
+    def _labelled(self, template: str) -> tuple[str, dict[str, shapes.Inserted]]:
+        """Replace the placeholders that only name a point with its label."""
+        values: dict[str, shapes.Inserted] = {}
+
+        def with_label(placeholder: re.Match[str]) -> str:
+            name = placeholder[1].strip()
+            point = self._point(name) if re.fullmatch(NAME, name) else None
+            if point is None:
+                return placeholder[0]
+            label = self._names.catalogue.label(point)
+            inserted = shapes.Inserted(str(point.path), name)
+            if f"[{label}]" in template or values.setdefault(label, inserted) != inserted:
+                return placeholder[0]
+            return f"[{label}]"
+
+        return PLACEHOLDER.sub(with_label, template), values
 
     def _set(self, name: str, value: Any) -> Action | None:
         if name == "restore":

@@ -1,5 +1,7 @@
 // Recipes for common rules, and the fields for their blanks.
 
+import { keypadFor } from "../../words.js"; // web/static; this file is served below pages/NAME
+
 const SWITCHES = ["light", "switch", "fan"];
 const NOTIFY = "home.notify";
 const BAND = 0.3;
@@ -12,7 +14,7 @@ const output = (label, kinds) => ({ label, kinds, isOutput: true });
 export const RECIPES = [
   {
     title: "Light on motion",
-    blanks: { sensor: input("Sensor", ["motion", "presence", "open"]), lamp: output("Light", ["light", "switch"]), minutes: { label: "Minutes until off", initial: 5 } },
+    blanks: { sensor: input("Sensor", ["motion", "presence", "open"]), lamp: output("Light", ["light", "switch"]), minutes: { label: "Minutes until off", initial: 5, min: 0 } },
     rule: ({ sensor, lamp, minutes }) => ({ use: { sensor, lamp }, while: "sensor", linger: `${minutes} min`, do: { lamp: true }, else: { lamp: false } }),
     read: (rule) => ({ minutes: parseFloat(rule.linger) }),
   },
@@ -30,13 +32,13 @@ export const RECIPES = [
   },
   {
     title: "Move a blind every day",
-    blanks: { blind: output("Cover", ["cover"]), time: { label: "Time", initial: "07:00", type: "time" }, position: { label: "Percent open", initial: 100 } },
+    blanks: { blind: output("Cover", ["cover"]), time: { label: "Time", initial: "07:00", type: "time" }, position: { label: "Percent open", initial: 100, min: 0 } },
     rule: ({ blind, time, position }) => ({ use: { blind }, at: time, do: { blind: position } }),
     read: (rule) => ({ time: /^\d\d:\d\d$/.exec(rule.at)?.[0], position: Number(rule.do?.blind) }),
   },
   {
     title: "Message if left open",
-    blanks: { door: input("Window or door", ["open"]), minutes: { label: "After minutes", initial: 10 }, message: { label: "Message", initial: "" } },
+    blanks: { door: input("Window or door", ["open"]), minutes: { label: "After minutes", initial: 10, min: 0 }, message: { label: "Message", initial: "" } },
     rule: ({ door, minutes, message }) => ({ use: { door }, while: "door", for: `${minutes} min`, do: { event: { [NOTIFY]: message } } }),
     read: (rule) => ({ minutes: parseFloat(rule.for), message: String(rule.do?.event?.[NOTIFY]) }),
   },
@@ -70,7 +72,7 @@ export function recipeFields(kv, recipe, given, fields) {
       <label for=${id}>${t(blank.label)}</label>
       ${blank.kinds
         ? fields.deviceList({ id, name: key, fits, chosen: chosen[key], give: (path) => (chosen[key] = path) })
-        : html`<input id=${id} name=${key} required type=${blank.type ?? "text"} inputmode=${isNumber ? "decimal" : nothing} value=${isNumber ? values.number(initial, null) : initial} />`}
+        : html`<input id=${id} name=${key} required type=${blank.type ?? "text"} inputmode=${isNumber ? keypadFor(blank.min) : nothing} value=${isNumber ? values.number(initial, null) : initial} />`}
     </div>`;
   }
 

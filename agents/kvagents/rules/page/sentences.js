@@ -211,7 +211,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     if (step === null || typeof step !== "object") return [wait(step)];
     if ("then" in step || Array.isArray(step.choose)) return [branch([...(step.choose ?? [{ if: step.if, then: step.then }]), ...("else" in step ? [{ else: step.else }] : [])])];
     return Object.entries(step).flatMap(([name, value]) => {
-      if (name === "event") return Object.entries(value ?? {}).map(sent);
+      if (name === "event") return Object.entries(value ?? {}).map(([path, message]) => (message?.priority === "urgent" ? t("{action} as urgent", { action: sent([path, message]) }) : sent([path, message])));
       if (name === "restore" && typeof value !== "boolean") return [t("restore {name}", { name: listed(value).map(called).join(", ") })];
       if (pathOf(name)?.endsWith(FADE) && value?.seconds !== undefined) return [fade(pathOf(name).slice(0, -FADE.length), value)];
       const isSwitched = typeof value === "boolean" && (values.kinds[pointOf(name)?.kind]?.states?.[1] ?? "on") === "on";

@@ -164,12 +164,23 @@ class Blinds(_Action, tag="blinds"):
     value: int | float
 
 
+class Inserted(Struct):
+    """A point whose value a message shows."""
+
+    path: str
+    name: str = ""
+
+
 class Message(_Action, tag="message"):
-    """Sends a text, which may have buttons."""
+    """Sends a text, which may have buttons. ``[Freezer]`` in it stands for the item "Freezer" of `values`."""
 
     text: str
     to: str = "home.notify"
     buttons: list[str] = field(default_factory=list)
+    is_urgent: bool = False
+    values: dict[str, Inserted] = field(default_factory=dict)
+    is_template: bool = False
+    """True if the text has calculations in double braces, as they were written."""
 
 
 class Wait(_Action, tag="wait"):

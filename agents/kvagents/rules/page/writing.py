@@ -13,9 +13,10 @@ from typing import Any, Final
 
 from kvagents.framework.planning.moments import DAYS
 from kvagents.rules.page import shapes
-from kvagents.rules.page.reading import NAME, UNTIL_ANSWERED, outer_words
+from kvagents.rules.page.reading import NAME, UNTIL_ANSWERED, URGENT, outer_words
 from kvagents.rules.page.shapes import Action, Change, Condition, Form
 from kvagents.rules.parsing.rule import CAUSE
+from kvagents.rules.parsing.values import PLACEHOLDER
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.weeks import days_text
 
@@ -133,7 +134,9 @@ class _Writer:
         written["else"] = self._steps(form.otherwise) if form.is_state else []
         return {key: value for key, value in written.items() if value}
 
-    def _in_expression(self, item: shapes.Comparison | shapes.Set | shapes.Trend | shapes.Time) -> str:
+    def _in_expression(
+        self, item: shapes.Comparison | shapes.Set | shapes.Trend | shapes.Time | shapes.Inserted
+    ) -> str:
         name = item.name or item.path
         if re.fullmatch(NAME, name) and (item.name or "." in name):
             return name
@@ -262,14 +265,27 @@ class _Writer:
             case shapes.Blinds():
                 return {f"blind in {action.place}": action.value}
             case shapes.Message():
-                sent = {"message": action.text, "actions": action.buttons} if action.buttons else action.text
-                return {"event": {action.to: sent}}
+                return {"event": {action.to: self._message(action)}}
             case shapes.Wait():
                 return _duration(action.seconds) + (UNTIL_ANSWERED if action.until_answered else "")
             case shapes.OtherAction():
                 return parse_json(action.json)
             case shapes.Branch():
                 return self._branch(action)
+
+    def _message(self, message: shapes.Message) -> Any:
+        text = message.text
+        for label, inserted in message.values.items():
+            if f"[{label}]" in text:
+                text = text.replace(f"[{label}]", "{{ " + self._in_expression(inserted) + " }}")
+        has_values = message.is_template or text != message.text
+        content = {"template": text} if has_values and PLACEHOLDER.search(text) else text
+        fields: dict[str, Any] = {}
+        if message.buttons:
+            fields["actions"] = message.buttons
+        if message.is_urgent:
+            fields |= URGENT
+        return {"message": content, **fields} if fields else content
 
     def _branch(self, branch: shapes.Branch) -> dict[str, Any]:
         cases = [

@@ -3,7 +3,7 @@
 import { parseExact } from "./api.js";
 import { plain } from "./values.js";
 import { html, ifDefined, nothing } from "./vendor/lit.js";
-import { numberOf, t } from "./words.js";
+import { keypadFor, numberOf, t } from "./words.js";
 
 /**
  * @typedef {{type?: string | string[], description?: string, default?: any, enum?: any[], minimum?: number, maximum?: number,
@@ -75,7 +75,7 @@ function input(id, key, property, state, inherited, described, give) {
     }
   };
   return html`<input id=${id} aria-describedby=${described} aria-invalid=${key in state.wrong} .value=${shown} placeholder=${placeholder}
-    type=${property["x-secret"] ? "password" : "text"} inputmode=${ifDefined(isNumber ? "decimal" : undefined)} autocomplete="off" spellcheck="false" @change=${take} />`;
+    type=${property["x-secret"] ? "password" : "text"} inputmode=${ifDefined(isNumber ? keypadFor(property.minimum ?? property.exclusiveMinimum) : undefined)} autocomplete="off" spellcheck="false" @change=${take} />`;
 }
 
 /** @param {any} value */

@@ -9,7 +9,7 @@ import { degreeOf, stepped, toShown, toStored, unitOf } from "./units.js";
 import { age, asShown, number, plain, text, withClock, withUnit } from "./values.js";
 import { html, live as bound, nothing, repeat, svg } from "./vendor/lit.js";
 import { weekSummary } from "./week.js";
-import { explained, numberOf, t } from "./words.js";
+import { explained, keypadFor, numberOf, t } from "./words.js";
 
 export { icon, lookOf };
 export { plot } from "./plot.js";
@@ -328,7 +328,7 @@ export function control(path, what, { isWide = false } = {}) {
   if (what.kindName === "text") return field("text", value ?? "", String);
   if (!row && !asked && what.kind?.type === "number") {
     if (isWide && what.kind.part_of === "light") return numberControl(what.min ?? what.kind.min ?? 0, what, label, give, true);
-    return html`<input role="spinbutton" inputmode="decimal" class="first" aria-label=${label} placeholder=${unitOf(what)} @change=${onNumber((typed) => give(toStored(typed, what)))} />`;
+    return html`<input role="spinbutton" inputmode=${keypadFor(what.min)} class="first" aria-label=${label} placeholder=${unitOf(what)} @change=${onNumber((typed) => give(toStored(typed, what)))} />`;
   }
   if (typeof value !== "number") return nothing;
   return numberControl(value, what, label, give, isWide);

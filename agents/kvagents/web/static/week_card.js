@@ -146,7 +146,8 @@ export class WeekCard {
     this.#path = isOwnPage ? path : (live.judged(follower?.path ?? "")?.follows ?? this.#path);
     const row = live.get(this.#path);
     const [own, target] = [about(this.#path || path), about(follower?.path ?? path)];
-    const what = { ...target, min: own.min ?? target.min, max: own.max ?? target.max, step: own.step ?? target.step };
+    const hasOtherUnit = own.unit && target.unit && own.unit !== target.unit; // its rule converts
+    const what = hasOtherUnit ? { ...own, kind: target.kind, kindName: target.kindName } : { ...target, min: own.min ?? target.min, max: own.max ?? target.max, step: own.step ?? target.step };
     const mayEdit = this.#isNew || !!own.writes;
     if (this.#path && !live.judged(this.#path)) return nothing;
     if (this.#path) this.#follow(row);

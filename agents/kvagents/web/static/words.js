@@ -4,7 +4,7 @@ import { GERMAN, GERMAN_REASONS } from "./german.js";
 
 const LOCALE_KEY = "locale";
 
-/** The household's locale as of the last visit, because modules need it before the server answers. @type {{tag: string, fahrenheit: boolean, twelve_hours: boolean} | null} */
+/** The household's locale as of the last visit, because modules need it before the server answers. @type {{tag: string, fahrenheit: boolean, twelve_hours: boolean, currency: string} | null} */
 export const household = JSON.parse(localStorage.getItem(LOCALE_KEY) ?? "null");
 
 /** Load the page again if the household has another locale by now. @param {typeof household} present */
@@ -75,3 +75,6 @@ export function numberOf(typed, isCommaDecimal = hasDecimalComma) {
   if (byCommas && (!isCommaDecimal || !isPlain)) return Number(text.replaceAll(",", ""));
   return isPlain ? Number(text.replace(",", ".")) : undefined;
 }
+
+/** The `inputmode` for a number of at least `min`. An iPhone's decimal keypad has no minus. @param {number | null} [min] */
+export const keypadFor = (min) => (typeof min === "number" && min >= 0 ? "decimal" : "text");
