@@ -345,20 +345,21 @@ class Names:
     def expression(self, key: str, given: Any, result: Domain = ANYTHING) -> Expression:
         """Parse an expression that yields the unit of `result`, and add its names to `inputs`."""
         text = str(given).lower() if isinstance(given, bool) else str(given)
-        found = self._parsed(key, text, result)
-        self._report_mistakes(key, found)
-        for name in sorted(found.used - self.recent.keys()):
+        expression = self._parsed(key, text, result)
+        self._report_mistakes(key, expression)
+        for name in sorted(expression.used - self.recent.keys()):
             if name.startswith(FIELD) and self.when:
                 continue
             if self._is_input(name):
                 self.inputs[name] = self._find(key, name)
             elif name in ("value", "old") and not self.when:
                 raise AttributeProblem(key, f"{name} is available only in a rule with `when`")
-            elif name == "value" and CAUSE not in found.used and (result.unit or "°" in text):
-                self._check_one_unit(key, name, list(map(self.catalogue.point, self.when.values())))
-        if not found.misfits:
-            self._warn_if_never_true(key, found)
-        return found
+        needs_unit = result.unit is not None or "°" in text
+        if needs_unit and expression.used & {"value", CAUSE} == {"value"}:
+            self._check_one_unit(key, "value", list(map(self.catalogue.point, self.when.values())))
+        if not expression.misfits:
+            self._warn_if_never_true(key, expression)
+        return expression
 
     def _warn_if_never_true(self, key: str, expression: Expression) -> None:
         for mistake in never_true(expression, expression.used.difference(self.inputs)):

@@ -101,7 +101,8 @@ class ValueReader:
             return Clock(text, self.parse("hour", ANYTHING)), after
         unit = _unit_at_start(after)
         has_symbol = after.lstrip().startswith(CELSIUS)
-        if self.locale.uses_fahrenheit and (has_symbol or unit is None) and self.is_temperature(text, FAHRENHEIT):
+        follows_locale = has_symbol or unit is None
+        if self.locale.uses_fahrenheit and follows_locale and self.is_temperature(text, FAHRENHEIT):
             unit = FAHRENHEIT
             if has_symbol:
                 after = after.replace(CELSIUS, FAHRENHEIT, 1)
