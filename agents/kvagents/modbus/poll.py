@@ -142,6 +142,7 @@ class Poller:
         cause = link.reporter.cause_at(point.path)
         if cause is not None and cause.quality is Quality.LOST:  # only an answer ends that, not a new connection
             link.reporter.doubt(point.path, cause.quality, cause.reason, topic=ANSWERS)
+            self._reported.setdefault(point.register.unit, set()).add(point.unit_path)
         self._schedule.add(point.path, point.interval_s)
         self._changed.set()
         try:
@@ -304,7 +305,6 @@ class Poller:
             reader.words = {}
             reason = f"unit {request.unit} at {reader.point.line}: {message}"
             reader.link.outputs.away(reader.point.path, reason)
-            # The unit's error may be at the entry of its connection, which resolves it by staying open.
             reader.link.reporter.doubt(reader.point.path, Quality.LOST, reason, topic=ANSWERS)
         for path, reader in {reader.point.unit_path: reader for reader in readers}.items():
             self._reported.setdefault(request.unit, set()).add(path)

@@ -20,6 +20,7 @@ class Device:
     """`habit` sees the addresses of each read, and may return an exception code."""
 
     may_be_waking = False
+    is_lost = False
 
     def __init__(self) -> None:
         self.words: defaultdict[int, int] = defaultdict(int)

@@ -159,6 +159,17 @@ async def test_silent_units_leave_the_line_free_and_are_soon_found_again(device,
         assert [world.kv.at(f"u{n}") for n in range(units)] == [7] * units
 
 
+async def test_the_error_of_a_silent_unit_ends_with_an_answer_on_another_connection(device):
+    async with running(meter={"device": "eastron-sdm120", "dest": "meter", "interval": 5}) as world:
+        device.is_off = True
+        await anyio.sleep(60)
+        assert len(world.kv.errors()) == 1
+        device.is_off = False
+        world.kv.put("agent.modbus.home.meter", {**world.kv.at("agent.modbus.home.meter"), "host": "127.0.0.1:1502"})
+        await anyio.sleep(30)
+        assert world.kv.errors() == []
+
+
 async def test_a_coil_that_resets_itself_is_written_once(device, monkeypatch):
     async def pulse(unit, table, address, values):
         device.writes.append(list(values))

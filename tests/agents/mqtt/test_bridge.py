@@ -223,9 +223,9 @@ async def test_a_retained_message_that_keeps_ending_the_connection_is_dropped(re
     bridge, link = bridge_with(topics=topics, snapshot=[change("a"), change("bad"), change("z")])
     assert [await failure_of(bridge) for _ in range(6)][-2:] == ["", ""]
     assert list(remote.retained) == ["a", "z"]
-    link.failed.reset_mock()
     assert not await failure_of(bridge)
-    assert "message to bad" in link.failed.call_args.args[2], "the error stays open"
+    reports = [call for call in link.mock_calls if call[0] in ("failed", "works")]
+    assert "message to bad" in str(reports[-1]), "the error stays open"
     remote.fatal.clear()
     bridge.hear(change("bad"))
     assert not await failure_of(bridge)

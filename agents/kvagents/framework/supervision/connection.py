@@ -140,14 +140,25 @@ class Connections:
                         served_until = anyio.current_time()
                     may_be_restarting = anyio.current_time() < served_until + RESTART_S
                     if is_turned_away and not may_be_restarting and connection in self._guests:
-                        self._watcher.failed(connection.path, "trial", f"{message}; {GUEST_STOPS}", severity)
+                        message = f"{message}; {GUEST_STOPS}"
+                        self._watcher.failed(connection.path, "trial", message, severity, owner=connection)
                         await self._until_no_guest(connection)
                         continue
-                    self._watcher.failed(connection.path, code, message, severity)
+                    self._watcher.failed(connection.path, code, message, severity, owner=connection)
                     await anyio.sleep(self._policy.after(code).delay_s(health.failures, self._random))
+        if not self._is_ending:
+            self._release_error(connection)
         managed.closed.set()
         if self._closing.get(connection) is managed:
             del self._closing[connection]
+
+    def _release_error(self, ended: Connection) -> None:
+        """Close the error of a connection that is no longer used, unless its replacement has yet to work."""
+        replacements = [managed for other, managed in self._managed.items() if other.path == ended.path]
+        if all(managed.has_worked for managed in replacements):
+            self._watcher.resolve(ended.path, ended)
+        else:
+            self._watcher.disown(ended)
 
     async def _until_no_guest(self, connection: Connection) -> None:
         while connection in self._guests:
@@ -173,7 +184,8 @@ class Connections:
                         await session.lost.wait()
                     if session.error is None:
                         worked = True
-                        self._watcher.works(connection.path)
+                        managed.has_worked = True
+                        self._watcher.works(connection.path, owner=connection)
                         await session.lost.wait()
                 finally:
                     managed.opened = anyio.Event()
@@ -216,6 +228,7 @@ class _Managed:
         self.session: OpenConnection | None = None
         self.opened = anyio.Event()
         self.closed: Final = anyio.Event()
+        self.has_worked = False
         self._users = 0
         self._changed = anyio.Event()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Hashable, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, Generic, NoReturn, TypeVar
@@ -23,16 +23,35 @@ log = logging.getLogger(__name__)
 Spec = TypeVar("Spec")
 
 ENDED: Final = Failed("ended", "the binding ended by itself")
+BINDING: Final = "binding"
+"""The owner of the errors that a kind's own code raises or reports."""
 
 
 class Watcher:
-    """An observer of the health of bindings; see :class:`kvagents.framework.tree.reporter.Reporter`."""
+    """An observer of the health of bindings; see :class:`kvagents.framework.tree.reporter.Reporter`.
 
-    def failed(self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
+    Each error has an `owner`, which is the only one that can close it.
+    """
+
+    def failed(
+        self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR, *, owner: Hashable = BINDING
+    ) -> None:
         """Report that the binding at `path`, or a part of it, failed."""
 
-    def works(self, path: Path) -> None:
-        """Report that the binding or part works."""
+    def works(self, path: Path, *, owner: Hashable = BINDING) -> None:
+        """Report that the binding or part works, as far as this owner knows."""
+
+    def resolve(self, path: Path, owner: Hashable) -> None:
+        """Close an owner's error, without saying that the entry works."""
+
+    def disown(self, owner: Hashable) -> None:
+        """Leave the errors of an owner that has ended to the next one that reports on their entries."""
+
+    def started(self, path: Path, owner: Hashable) -> None:
+        """Report that a new attempt begins."""
+
+    def stayed_up(self, path: Path, owner: Hashable) -> None:
+        """Report that the attempt has lasted. This closes the error of an earlier attempt, but not one of its own."""
 
 
 @dataclass(eq=False)
@@ -48,8 +67,6 @@ class Run:
     first: bool
     is_wanted: Callable[[], bool]
     is_up: bool = False
-    has_reported: bool = False
-    """True once this attempt has reported an error of the binding itself. Staying up does not resolve that."""
 
     def up(self) -> None:
         """Report that the binding is up. It counts as working once it has stayed up for a while."""
@@ -80,7 +97,9 @@ class Supervisor(Generic[Spec]):
         *,
         random: Callable[[], float],
         policy: RetryPolicy = DEFAULT_POLICY,
+        owner: Hashable = BINDING,
     ) -> None:
+        self._owner = owner
         self._tasks = tasks
         self._run = run
         self._watcher = watcher
@@ -111,6 +130,7 @@ class Supervisor(Generic[Spec]):
                     random=self._random,
                     policy=self._policy,
                     is_wanted=lambda: running.is_wanted,
+                    owner=self._owner,
                 )
         finally:
             running.ended.set()
@@ -124,16 +144,17 @@ async def keep_trying(
     random: Callable[[], float],
     policy: RetryPolicy,
     is_wanted: Callable[[], bool] = lambda: True,
+    owner: Hashable = BINDING,
 ) -> NoReturn:
     """Keep retrying the work configured at `path` until cancelled, and report its health."""
     health = UNTRIED
     first = True
     while True:
-        worked, error = await _try(path, run, watcher, policy, first=first, is_wanted=is_wanted)
+        worked, error = await _try(path, run, watcher, policy, first=first, is_wanted=is_wanted, owner=owner)
         first = False
         health = (UNTRIED if worked else health).failed()
         code, message, severity = describe(error)
-        watcher.failed(path, code, message, severity)
+        watcher.failed(path, code, message, severity, owner=owner)
         await anyio.sleep(policy.after(code).delay_s(health.failures, random))
 
 
@@ -145,6 +166,7 @@ async def _try(
     *,
     first: bool,
     is_wanted: Callable[[], bool],
+    owner: Hashable,
 ) -> tuple[bool, Exception]:
     """Run once. Return how the attempt ended, and whether it had counted as working."""
     worked = False
@@ -153,9 +175,9 @@ async def _try(
         nonlocal worked
         await anyio.sleep(policy.working_after_s)
         worked = True
-        if not attempt.has_reported:
-            watcher.works(path)
+        watcher.stayed_up(path, owner)
 
+    watcher.started(path, owner)
     try:
         async with anyio.create_task_group() as tasks:
             attempt = Run(tasks, count_as_working, first, is_wanted)

@@ -6,6 +6,9 @@ Bindings only change the reporter's state in memory, so they never wait for the 
 has changed, in one batch. For example, a sensor stops answering, and its binding calls :meth:`Reporter.failed`. The
 next batch has a new error record, and a status with the sensor's entry under ``down``. Further failures raise the
 record's count. When the binding calls :meth:`Reporter.works`, the record is resolved and the entry leaves the list.
+
+Only the owner that has opened an error closes it; see :mod:`kvagents.framework.tree.open_errors`. A record whose owner
+has ended, such as one of an earlier run, passes to the next owner that reports on its entry.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ from __future__ import annotations
 import logging
 import re
 import shlex
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -22,10 +25,11 @@ import anyio
 
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.supervision.retry import OUT_OF_REACH
-from kvagents.framework.supervision.supervise import Watcher
+from kvagents.framework.supervision.supervise import BINDING, Watcher
 from kvagents.framework.tree.declarations import Declarations, is_below_any
 from kvagents.framework.tree.down_list import EmptyPoints, shortened
 from kvagents.framework.tree.liveness import Liveness
+from kvagents.framework.tree.open_errors import OpenError, OpenErrors
 from kvagents.framework.tree.outages import Outage, Outages
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.silence import overdue_by_device
@@ -51,6 +55,8 @@ COMMAND: Final = "command"
 """Failures of commands are recorded at this name below an entry, so that they stay apart from its readings."""
 SILENCE: Final = "silence"
 """The same for a device whose readings are overdue."""
+_CONFIGURATION: Final = "configuration"
+"""The owner of the errors that planning finds."""
 _DENIED: Final = re.compile(r"you may not (read|write) (?!all of |anything here|this$)(.+)$")
 
 
@@ -82,6 +88,9 @@ class Reporter(Watcher):
         """The last status that was written, without its time."""
         self._problems: dict[Path, Problem] = {}
         self.book = ErrorBook(self.agent, root)
+        self._errors: Final = OpenErrors()
+        self._failed_in_attempt: Final[set[Path]] = set()
+        """The entries that their binding has found faulty or unavailable since its last start."""
         self.points: Final = Declarations()
         self._unavailable: Final[dict[Path, Verdict]] = {}
         self._outages: Final = Outages()
@@ -119,12 +128,27 @@ class Reporter(Watcher):
 
     # -- errors, and the quality of readings -------------------------------------------------------------------
 
-    def failed(self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
+    def failed(
+        self, path: Path, code: str, message: str, severity: Severity = Severity.ERROR, *, owner: Hashable = BINDING
+    ) -> None:
         """Count a failure, and log it if it is new. The count of a long outage is written with the next status."""
         if self.grantee and (denied := _DENIED.search(message)):
             message += f"; to allow it: kv grant {shlex.join([self.grantee, *denied.groups()])}"
         if is_loss(code, severity):
             self.liveness.lost(path)
+        if owner == BINDING:
+            self._failed_in_attempt.add(path)
+        error = OpenError(code, message, severity)
+        shown = self._errors.gravest(path)
+        self._errors.open(path, owner, error)
+        gravest = self._errors.gravest(path) or error
+        if gravest is error or gravest != shown:
+            self._record(path, gravest)
+        if path not in self.book:  # the book is full
+            self._forget(path)
+
+    def _record(self, path: Path, error: OpenError) -> None:
+        code, message, severity = error
         now = self._wall()
         if self.book.fail(path, code, message, now, severity):
             log.warning("%s", message, extra={"path": str(path), "code": code})
@@ -138,6 +162,7 @@ class Reporter(Watcher):
             self.failed(path, code, message)
         else:
             self._held_back[path] = code, message
+            self._failed_in_attempt.add(path)
 
     async def hold_back(self, seconds: float) -> None:
         """Wait for agents that started at the same time as this one, then report the inputs that are still lacking."""
@@ -156,6 +181,8 @@ class Reporter(Watcher):
             self.works(path)
             self._unavailable[path] = Verdict(Quality.FAULT, NOT_AVAILABLE, self._wall())
             self._wake.set()
+        self.resolve(path, BINDING)
+        self._failed_in_attempt.add(path)
 
     def offline(self, path: Path, code: str, message: str, cause: object) -> None:
         """Like :meth:`failed`, unless another entry has an error for the same cause. The readings are lost anyway."""
@@ -172,6 +199,7 @@ class Reporter(Watcher):
             self._outages.duplicates[path] = outage
             self._unavailable[path] = down_of([self.book[owner]])[owner]
             self._wake.set()
+        self._failed_in_attempt.add(path)
 
     def doubt(self, entry: Path, quality: Quality, reason: str, *, topic: str = "") -> None:
         """Give an entry's readings this quality until :meth:`trust` with that `topic`, unless an error says more."""
@@ -237,32 +265,74 @@ class Reporter(Watcher):
             self.liveness.lost(entry)
             self._wake.set()
 
-    def works(self, path: Path) -> None:
-        """Resolve the open record of `path`, if any. Withdraw the points below it that were not declared again.
-
-        If the entry at `path` has a configuration problem, the record stays open and shows that problem.
-        """
+    def works(self, path: Path, *, owner: Hashable = BINDING) -> None:
+        """Close the owner's error at `path`, if any. Withdraw the points below it that were not declared again."""
         self.points.settle(path)
+        if self.points.has_changed:
+            self._wake.set()
+        if owner == BINDING:
+            self._end_outage(path)
+        if path in self.book:
+            self.resolve(path, owner)
+            self._resolve_if_unowned(path)
+
+    def _end_outage(self, path: Path) -> None:
+        """Forget the troubles of a binding's entry that have no record."""
+        self._failed_in_attempt.discard(path)
         self._outages.forget(path)
-        if self._unavailable.pop(path, None) is not None or self.points.has_changed:
+        if self._unavailable.pop(path, None) is not None:
             self._wake.set()
         if self._held_back is not None:
             self._held_back.pop(path, None)
             self._has_worked.add(path)
-        problem = self._problems.get(path)
-        if problem is not None:
-            if path in self.book and self.book[path].code != problem.code:
-                severity = Severity.WARNING if problem.is_warning else Severity.ERROR
-                self.failed(path, problem.code, str(problem), severity)
-        elif path in self.book and self.book.works(path, self._wall()):
+
+    def resolve(self, path: Path, owner: Hashable) -> None:
+        """Close an owner's error. If another owner has one at `path`, the record stays open and shows that."""
+        if self._close(path, owner):
+            self._resolve_if_unowned(path)
+
+    def disown(self, owner: Hashable) -> None:
+        """Leave the records of an owner that has ended to the next one that reports on their entries."""
+        for path in self._errors.paths_of(owner):
+            self._close(path, owner)
+
+    def _close(self, path: Path, owner: Hashable) -> bool:
+        """Remove an owner's error, and show the one that it has hidden. Return False if the owner has none."""
+        shown = self._errors.gravest(path)
+        if not self._errors.close(path, owner):
+            return False
+        remaining = self._errors.gravest(path)
+        if remaining is not None and remaining != shown:
+            self._record(path, remaining)
+        return True
+
+    def _resolve_if_unowned(self, path: Path) -> None:
+        is_unowned = self.book[path].is_open and self._errors.gravest(path) is None
+        if is_unowned:
+            self.book.works(path, self._wall())
             log.info("works again", extra={"path": str(path)})
             self._wake.set()
+
+    def started(self, path: Path, owner: Hashable) -> None:
+        """Note that a new attempt begins."""
+        if owner == BINDING:
+            self._failed_in_attempt.discard(path)
+
+    def stayed_up(self, path: Path, owner: Hashable) -> None:
+        """Close the error of an earlier attempt, unless the present one has reported trouble itself."""
+        if owner != BINDING or path not in self._failed_in_attempt:
+            self.works(path, owner=owner)
 
     def dropped(self, path: Path) -> None:
         """Remove the record of `path`."""
         if path not in (self.grants, self.clock):
             self.book.drop(path)
+            self._forget(path)
             self._wake.set()
+
+    def _forget(self, path: Path) -> None:
+        self._errors.drop(path)
+        self._failed_in_attempt.discard(path)
 
     # -- rights, configuration and points ----------------------------------------------------------------------
 
@@ -293,12 +363,12 @@ class Reporter(Watcher):
             current.setdefault(problem.path, problem)
         for path, problem in current.items():
             if self._problems.get(path) != problem:
-                self.failed(path, problem.code, str(problem))
+                self.failed(path, problem.code, str(problem), owner=_CONFIGURATION)
         fixed = self._problems.keys() - current.keys()
         self._problems = current
         for path in fixed:
             if path in config:
-                self.works(path)
+                self.works(path, owner=_CONFIGURATION)
             else:
                 self.dropped(path)
 
@@ -327,6 +397,7 @@ class Reporter(Watcher):
             removed = [path for path in by_entry if not is_below_any(path, tops)]
             for path in removed:
                 del by_entry[path]
+                self._failed_in_attempt.discard(path)
 
     def declare(self, bindings: Mapping[Path, Mapping[Path, Source]]) -> None:
         """Set the planned points of all bindings. Call :meth:`tell_problems` first."""
@@ -363,6 +434,8 @@ class Reporter(Watcher):
 
     async def load(self, *, has_taken_over: bool = False) -> None:
         """Load the records and sources of an earlier run. Raises KvError."""
+        for owner in self._errors.owners() - {_CONFIGURATION}:
+            self.disown(owner)
         async with self._kv.tree(self.book.top) as rows:
             async for row in rows:
                 self.book.adopt(row.path, row.value)

@@ -93,16 +93,14 @@ class Refusals:
 
     def __init__(self, watcher: Watcher) -> None:
         self._watcher: Final = watcher
-        self._refused: Final[set[Path]] = set()
 
     def report(self, subscribers: Iterable[Subscriber], error: KvError) -> None:
         """Open the errors of these subscribers."""
-        for config in dict.fromkeys(subscriber.config for subscriber in subscribers):
-            self._refused.add(config)
-            self._watcher.failed(config, error.code, f"the node refuses the subscription: {error}")
+        message = f"the node refuses the subscription: {error}"
+        for subscriber in subscribers:
+            self._watcher.failed(subscriber.config, error.code, message, owner=subscriber)
 
     def resolve(self, subscribers: Iterable[Subscriber]) -> None:
         """Resolve the errors of these subscribers, if they have any."""
-        for config in {subscriber.config for subscriber in subscribers} & self._refused:
-            self._refused.discard(config)
-            self._watcher.works(config)
+        for subscriber in subscribers:
+            self._watcher.resolve(subscriber.config, subscriber)

@@ -40,6 +40,7 @@ class Volatile:
             self._writer.tell(self._place / pattern, {"pattern": pattern}, partial(self._refused, pattern))
         for pattern in sorted(self._written - wanted):
             self._writer.tell(self._place / pattern, ABSENT)
+            self._watcher.resolve(self._root, self._place / pattern)
         self._written = wanted
 
     def add(self, pattern: str) -> None:
@@ -52,4 +53,4 @@ class Volatile:
         place = self._place / pattern
         command = f"""kv set '{place}' '{{"pattern": "{pattern}"}}'"""
         message = f"{pattern} would wear out the disk; ask an authorized user to run: {command} ({error})"
-        self._watcher.failed(self._root, error.code, message, Severity.WARNING)
+        self._watcher.failed(self._root, error.code, message, Severity.WARNING, owner=place)

@@ -108,7 +108,6 @@ class _Bridge:
         self._properties: dict[Path, bytes] = {}
         """Their properties, by path below :data:`RETAINED`. These are written before the message."""
         self._outbox: Final = Outbox(self._report)
-        self._problem: str | None = None
         self._mark = ""
         self._incomplete = parts
         """The number of subtrees whose snapshot is still arriving."""
@@ -169,17 +168,10 @@ class _Bridge:
         return None
 
     def _report(self, problem: str | None) -> None:
-        self._problem = problem
         if problem is None:
             self._link.works(self._link.path)
         else:
             self._link.failed(self._link.path, "broker", f"{self._spec.address}: {problem}")
-
-    async def _report_again(self) -> None:
-        """Reopen the error for a dropped message, which the supervisor resolves once a connection has lasted."""
-        await anyio.sleep(2 * self._link.policy.working_after_s)
-        if self._problem is not None:
-            self._report(self._problem)
 
     # -- the other broker --------------------------------------------------------------------------------------
 
@@ -221,7 +213,6 @@ class _Bridge:
                 tasks.start_soon(self._outbox.run, client)
                 tasks.start_soon(self._record_seen, client, seen)
                 tasks.start_soon(self._record_shared)
-                tasks.start_soon(self._report_again)
                 while True:
                     await self._take(await self._next(client))
 

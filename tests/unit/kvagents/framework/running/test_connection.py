@@ -252,3 +252,37 @@ async def test_a_binding_that_starts_just_as_an_unused_connection_closes_gets_on
                 await connections.use(Connection(Path.parse("agent.lamps.t"), "gw"), work)
             await anyio.sleep(LINGER_S)
         connections.close()
+
+
+@pytest.mark.parametrize("entry", ["lamps.t", "lamps.t.l0"])
+async def test_staying_connected_does_not_close_an_error_that_a_binding_has_reported(entry: str):
+    repaired = anyio.Event()
+
+    class Overheated(Lamps):
+        async def run(self, path: Any, spec: tuple[str, Output], link: Link) -> None:
+            link.failed(Path.parse(f"agent.{entry}"), "hot", "it is too hot")
+            link.up()
+            await repaired.wait()
+            link.works(Path.parse(f"agent.{entry}"))
+            await anyio.sleep_forever()
+
+    kv = house(1)
+    async with running(kv, Overheated()):  # type: ignore[arg-type]  # any kind will do
+        await anyio.sleep(30)
+        assert kv.at(f"@.errors.{entry}")["resolved"] is None
+        repaired.set()
+        await anyio.sleep(1)
+        assert kv.at(f"@.errors.{entry}")["resolved"] is not None
+
+
+async def test_the_error_of_a_replaced_connection_lasts_until_the_new_one_works():
+    kv = house(1)
+    kind = Lamps(is_there=False)
+    async with running(kv, kind):  # type: ignore[arg-type]  # any kind will do
+        await anyio.sleep(30)
+        kind.is_there = True
+        kv.put("agent.lamps.t", {"host": "gw2"})
+        await anyio.sleep(3)
+        assert kv.at("@.errors.lamps.t")["resolved"] is None
+        await anyio.sleep(3)
+        assert kv.at("@.errors.lamps.t")["resolved"] is not None
