@@ -1054,6 +1054,7 @@ components:
         sample: {type: boolean, description: It is one of the two values of kv init and has not been changed.}
         members: {type: array, items: {$ref: "#/components/schemas/Path"}}
         whole: {type: [string, "null"]}
+        setpoints: {type: object, description: "For a thermostat that heats and cools: the names of the parts that count in each mode, and in any other."}
         parts: {type: array, items: {type: object, required: [path, name, label, role, point]}}
         status: {type: object, description: "For an agent's status: its plain fields, with the state as of now."}
     StreamMessage:

@@ -31,6 +31,7 @@ from .points import (
     load_points,
     load_subtree,
     main_part,
+    members_of,
     outcomes,
     read_point,
     visible,
@@ -98,7 +99,10 @@ async def release(client: Entries, path: Path, wait_s: float, author: str) -> Re
 
 
 async def lift(client: Entries, path: Path) -> Result:
-    """Delete the safety holds of a point, or of a command path."""
+    """Delete the safety holds of a point, of a command path, or of the members of a group."""
+    if members := await members_of(client, path):
+        results = [await lift(client, member) for member in members]
+        return min(results, key=lambda result: result.message)  # one without a message has lifted a hold
     path = await main_part(client, path)
     source = (await load_points(client, [path])).sources.get(path)
     src = path if source is None or source.set is None else source.set

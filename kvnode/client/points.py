@@ -142,6 +142,14 @@ async def _load_members(client: Entries, points: Points, group: Path) -> None:
         seen += [inner for inner in dict.fromkeys(about.members if about else ()) if inner not in seen]
 
 
+async def members_of(client: Entries, path: Path) -> list[Path]:
+    """Return the points of a group that no bus has, or none for any other path."""
+    points = await load_points(client, [path])
+    await _load_device(client, points, path)
+    group = points.group(path)
+    return [] if group is None else group.paths
+
+
 async def read_group(client: Entries, path: Path) -> PointState | None:
     """Return the state of a group that no bus has, or None for any other path. It has its newest member's version."""
     points = await load_points(client, [path])
@@ -176,10 +184,9 @@ def group_writes(points: Points, path: Path, value: Any, ttl: float | None = Non
     if not group.points:
         raise refused("read_only", f"{path} is a group, and none of its members can be set")
     ttl_ms = None if ttl is None else round(ttl * 1000)
-    also_stored = [path] if points.is_point(path) else []  # rules may wait for a helper that lists members
     return {
-        member: Put(command_path(member, points.sources.get(member)), fitted(points, member, value), ttl_ms=ttl_ms)
-        for member in (*group.paths, *also_stored)
+        point.path: Put(command_path(point.path, point.source), fitted(points, point.path, value), ttl_ms=ttl_ms)
+        for point in group.targets
     }
 
 
@@ -200,8 +207,17 @@ async def main_part(client: Entries, path: Path) -> Path:
     points = await load_points(client, [path])
     await _load_device(client, points, path)
     meant = points.main_of(path)
+    if meant == path and (mode := await _mode_for(client, points, path)) is not None:
+        meant = points.commanded(path, None, mode)
     is_own = meant != path and points.misdirected(path) is None and await visible(client, path) is not None
     return path if is_own else meant
+
+
+async def _mode_for(client: Entries, points: Points, path: Path) -> object:
+    """Read the mode of the thermostat at `path`, if that decides between its setpoints."""
+    point = points.deciding_mode(path)
+    reading = None if point is None else await visible(client, point)
+    return None if reading is None else reading.value
 
 
 async def load_commanded(client: Entries, path: Path, value: Any = None) -> tuple[Points, Path]:
@@ -213,10 +229,11 @@ async def load_commanded(client: Entries, path: Path, value: Any = None) -> tupl
     await _load_device(client, points, path)
     if path in points.sources and points.sources[path].kind in RELAY_KINDS and names_an_end(value):
         await load_subtree(client, points, SOURCES / path / (POSITION,), 0)
-    meant = points.commanded(path, value)
+    mode = await _mode_for(client, points, path)
+    meant = points.commanded(path, value, mode)
     if meant != path:
         points = await load_points(client, [meant])
-    elif (mistake := points.misdirected(path)) is not None:
+    elif (mistake := points.misdirected(path, mode)) is not None:
         raise refused("read_only", mistake)
     if meant in points.sources or meant != path:
         await load_subtree(client, points, ABOUT / meant, 0)

@@ -28,6 +28,13 @@ class Group(NamedTuple):
     kind: str | None
     points: tuple[Point, ...]
     left_out: tuple[Path, ...]
+    helper: Point | None = None
+    """The group's own value, if it has a kind. Rules may wait for it."""
+
+    @property
+    def targets(self) -> tuple[Point, ...]:
+        """The points that get a command for the group."""
+        return self.points if self.helper is None else (*self.points, self.helper)
 
     @property
     def paths(self) -> list[Path]:

@@ -11,7 +11,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final, TypeVar
@@ -117,7 +117,18 @@ class Points:
                 seen += [inner for inner in dict.fromkeys(self.abouts[member].members) if inner not in seen]
             else:
                 singles.append(self.main_of(member / path[len(top) :]))
-        return group_of([self.point(single) for single in dict.fromkeys(singles)])
+        group = group_of([self.point(single) for single in dict.fromkeys(singles)])
+        return group._replace(helper=self.point(path)) if self.is_point(path) else group
+
+    def groups(self, parts: Collection[str] = _PARTS_OF_GROUPS) -> dict[Path, Group]:
+        """Return all groups that no bus has and their `parts`, as far as they can be set."""
+        groups = {}
+        for top in filter(self._is_group, self.abouts):
+            for path in (top, *(top / (part,) for part in parts)):
+                group = self.group(path)
+                if group is not None and group.points:
+                    groups[path] = group
+        return groups
 
     def _is_group(self, path: Path) -> bool:
         return bool(self.abouts.get(path, _NO_ABOUT).members) and not self._lookup.is_provided(path)
@@ -135,17 +146,29 @@ class Points:
         part = self._lookup.part_at(path)
         return path if part is None else part.path
 
-    def commanded(self, path: Path, value: Any = None) -> Path:
+    def commanded(self, path: Path, value: Any = None, mode: object = None) -> Path:
         """Return the point that a command for `path` is meant for; see :meth:`main_of`.
 
-        A thermostat takes a number as its setpoint, and any other `value` as its mode.
+        A thermostat takes a number as its setpoint, and any other `value` as its mode. Between two setpoints, its
+        present `mode` decides. If nothing does, the result is `path`, and :meth:`misdirected` says why.
         """
-        return self._lookup.commanded(path, value)
+        return self._lookup.commanded(path, value, mode)
 
-    def misdirected(self, path: Path) -> str | None:
+    def deciding_mode(self, path: Path) -> Path | None:
+        """Return the point with the `mode` that :meth:`commanded` needs for `path`, if it needs one."""
+        thermostat = self._lookup.thermostat_at(path)
+        if thermostat is None or not thermostat.has_range:
+            return None
+        mode = thermostat.part("mode")
+        return None if mode is None else mode.path
+
+    def misdirected(self, path: Path, mode: object = None) -> str | None:
         """Describe the mistake if a command for `path` is meant for a device, but would only be written."""
         if not path or path in self.sources or not self._lookup.may_have_device(path):
             return None
+        rivals = self._lookup.candidates(path, 0, mode)
+        if len(rivals) > 1:
+            return f"{path} could mean several parts: name {' or '.join(str(part.path) for part in rivals)}"
         if parts := self._lookup.declared_parts(path):
             settable = [str(part.path) for part in parts if part.point.command is not None]
             return f"{path} is a device: set one of {', '.join(settable)}" if settable else f"{path} takes no commands"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -11,11 +11,15 @@ from kvnode.core.path import Path
 from .device_model import Devices, find_devices
 from .points import Point, Points, describe
 
+DIMMER: Final = ("brightness",)
+"""The parts of a group that Apple Home and Home Assistant show."""
+
 
 class WithGroups:
-    """Describes a group that no bus has as a point of its members' kind."""
+    """Describes a group that no bus has as a point of its members' kind, and likewise its `parts`."""
 
-    def __init__(self, points: Points) -> None:
+    def __init__(self, points: Points, parts: Collection[str] = ()) -> None:
+        self._parts: Final = parts
         self._points: Final = points
         self.sources: Final = points.sources
         self.abouts: Final = points.abouts
@@ -23,7 +27,8 @@ class WithGroups:
     def point(self, path: Path) -> Point:
         """Describe the value at `path`."""
         point = self._points.point(path)
-        group = self._points.group(path) if point.about.members else None
+        is_part = bool(path) and path[-1] in self._parts
+        group = self._points.group(path) if point.about.members or is_part else None
         if group is None or not group.points:
             return point
         about = replace(point.about, kind=group.kind, unit=group.points[0].unit)
@@ -35,5 +40,4 @@ class WithGroups:
 
     def devices(self, others: Iterable[Path] = ()) -> Devices:
         """Return the devices, with one for each group. See :func:`find_devices`."""
-        groups = (path for path, about in self.abouts.items() if about.members and self.point(path).is_group)
-        return find_devices(self, [*groups, *others])
+        return find_devices(self, [*self._points.groups(self._parts), *others])

@@ -88,3 +88,22 @@ def test_a_group_of_lamps_does_not_unlock_a_door() -> None:
 def test_a_blind_at_a_door_is_no_way_in(path: str, name: str, is_way_in: bool) -> None:
     (device,) = find_devices(points(bound(path, "cover", f"name: {name}"))).values()
     assert device.is_entrance == is_way_in
+
+
+def with_thermostat(rule: str) -> str:
+    parts = [bound(f"home.hall.heating.{name}", "setpoint") for name in ("setpoint_low", "setpoint_high")]
+    house = (*HOUSE, *parts, "home.hall.heating: {type: climate, area: Hall}", bound("home.bath.goal", "setpoint"))
+    rules = checked(*house, rules=f"{{it: {rule}}}").survey.plans[P("agent.rules.house")]
+    return "\n".join(meaning_of(*rules.plan.bindings.values()))
+
+
+@pytest.mark.parametrize("name", ["thermostat", "setpoint", "home.hall.heating", "home.hall.heating.setpoint"])
+def test_a_rule_must_name_one_of_two_setpoints(name):
+    with pytest.raises(Invalid, match=r"home\.hall\.heating\.setpoint_low"):
+        with_thermostat(f"{{in: Hall, when: home.go, do: {{{name}: 21}}}}")
+
+
+def test_a_selection_does_not_heat_and_cool_to_one_temperature():
+    meaning = with_thermostat("{when: home.go, do: {setpoint in home: 17}}")
+    assert "home.bath.goal" in meaning
+    assert meaning.count("home.hall.heating.") == meaning.count("leaves out home.hall.heating.") == 2

@@ -5,19 +5,20 @@ which points are one device, what it is called, and what its parts are for. Page
 use its answer.
 
 A person's annotations in ``@.about`` come first, then what the agents declare in ``@.sources``. Guesses from names come
-last, and each device lists those that were made for it.
+last, and each device lists those that were made for it. Of two points that it cannot tell apart, it picks neither.
 
-========= ==========================================================================================
-module    decides
-========= ==========================================================================================
-roles     whether a point is a control, a reading, a setting or a diagnostic
-functions which points are one light, cover, thermostat or fan
-grouping  which functions and other points are one device, and which are channels of their own
-types     a device's type and main part, and whether it is a way into the house
-doors     which relay and contacts are one door
-naming    its name and room, and the labels of its parts
-lookup    which part a single path stands for
-========= ==========================================================================================
+=========== ==========================================================================================
+module      decides
+=========== ==========================================================================================
+roles       whether a point is a control, a reading, a setting or a diagnostic
+functions   which points are one light, cover, thermostat or fan
+grouping    which functions and other points are one device, and which are channels of their own
+types       a device's type and main part, and whether it is a way into the house
+doors       which relay and contacts are one door
+thermostats which setpoint counts in which mode
+naming      its name and room, and the labels of its parts
+lookup      which part a single path stands for
+=========== ==========================================================================================
 """
 
 from .finding import find_devices

@@ -15,6 +15,7 @@ from .grouping import Group, Grouping
 from .model import Device, Devices, Part
 from .naming import declaration_of, default_name, given_name, label_of, room_of
 from .roles import GATEWAY, PartRole, is_of_gateway, role_of
+from .thermostats import LABELS
 from .types import Names, importance, main_of, may_let_in, part_names, surely_lets_in, type_of, words_of
 
 _NOTHING: Final = About()
@@ -116,12 +117,13 @@ def _part(point: Point, group: Group, known_as: Mapping[Path, str], role: PartRo
     is_inside = function is not None and point.path != function.path and point.path.is_below(function.path)
     base = function.path if function is not None and is_inside else group.path
     name = known_as.get(point.path)
+    label = point.about.name or LABELS.get(name or "") or label_of(point, base)
     if name is None:
         below = point.path[len(base) :] if point.path.is_below(base) else ()
         name = ".".join(map(str, below or point.path[-1:]))
         if name in known_as.values():
             name = str(point.path)
-    return Part(point, name, point.about.name or label_of(point, base), role)
+    return Part(point, name, label, role)
 
 
 def _with_members(device: Device, devices: Devices) -> Device:

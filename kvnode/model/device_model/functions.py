@@ -10,6 +10,8 @@ from kvnode.model.kinds import DeviceType, device_types
 from kvnode.model.point import Point
 from kvnode.model.sources import PartOf
 
+from .thermostats import RANGE, SETPOINT, has_range
+
 FUNCTIONS: Final = frozenset({"light", "cover", "climate", "fan"})
 """The types that are also kinds of values, and platforms of Home Assistant. Such a value can have parts below it."""
 _UNMISTAKABLE: Final = {
@@ -61,10 +63,26 @@ def named_parts(type: DeviceType, path: Path, points: Iterable[Point]) -> dict[s
         name = type.aliases.get(str(point.path[-1]), str(point.path[-1]))
         if name in type.parts and (type.parts[name] or not part_of_kind(type, point)):
             parts.setdefault(name, point)
-    for point in below:
-        found = part_of_kind(type, point)
-        if found is not None and all(point is not taken for taken in parts.values()):
-            parts.setdefault(found, point)
+    return completed_by_kind(type, parts, below)
+
+
+def completed_by_kind(type: DeviceType, named: Mapping[str, Point], points: Iterable[Point]) -> dict[str, Point]:
+    """Add to the `named` parts those that only one of the other points can be. A control outranks a reading."""
+    parts = dict(named)
+    if not has_range(parts):  # half of a range is a plain setpoint
+        parts = {name: point for name, point in parts.items() if name not in RANGE}
+    taken = {point.path for point in parts.values()}
+    candidates: dict[str, list[Point]] = {}
+    for point in points:
+        name = part_of_kind(type, point)
+        if name is not None and point.path not in taken:
+            candidates.setdefault(name, []).append(point)
+    if has_range(parts):
+        candidates.pop(SETPOINT, None)
+    for name, alike in candidates.items():
+        rivals = [point for point in alike if point.command is not None] or alike
+        if len(rivals) == 1:
+            parts.setdefault(name, rivals[0])
     return parts
 
 

@@ -11,6 +11,7 @@ from .doors import POSITION, TRIGGER, is_for_relay, names_an_end
 from .finding import devices_among
 from .functions import FUNCTIONS
 from .model import Device, Devices, Part
+from .thermostats import SETPOINT
 
 _NO_DEVICES: Final = Devices(())
 
@@ -55,16 +56,33 @@ class DeviceLookup:
         above = None if self._points.is_point(path) else self.device_above(path)
         return None if above is None or path[-1] not in above.type.parts else above.part(str(path[-1]))
 
-    def commanded(self, path: Path, value: Any) -> Path:
+    def commanded(self, path: Path, value: Any, mode: object = None) -> Path:
         """See :meth:`Points.commanded`."""
         if path in self._points.sources and names_an_end(value):  # a door may have its relay at its own path
             position = self._points.sources.get(path / (POSITION,))
             if position is not None and position.relay == path:
                 return path / (POSITION,)
+        parts = self.candidates(path, value, mode)
+        if len(parts) != 1 or parts[0].point.command is None:
+            return path
+        return parts[0].path
+
+    def candidates(self, path: Path, value: Any, mode: object = None) -> list[Part]:
+        """Return the parts that a command for a path may be meant for, if they lie elsewhere."""
         part = self.part_at(path)
-        if part is not None and (device := self._below(path).get(path)) is not None:
-            part = commanded_part(device, value)
-        return path if part is None or part.point.command is None else part.path
+        if part is None:
+            thermostat = self.thermostat_at(path)
+            return [] if thermostat is None else thermostat.setpoints(mode)
+        device = self._below(path).get(path)
+        return [part] if device is None else commanded_parts(device, value, mode)
+
+    def thermostat_at(self, path: Path) -> Device | None:
+        """Return the thermostat that a path stands for, as ``hall`` and ``hall.setpoint`` may."""
+        if not path or path in self._points.sources or not self.may_have_device(path):
+            return None
+        is_part = path[-1] == SETPOINT and not self._points.is_point(path)
+        device = self.device_above(path) if is_part else self._below(path).get(path)
+        return device if device is not None and device.type.name == "climate" else None
 
     def device_above(self, path: Path) -> Device | None:
         """Return the device directly above a path, if an agent provides it and the names of its parts are fixed."""
@@ -124,13 +142,30 @@ def shown_part(device: Device) -> Part | None:
 
 
 def commanded_part(device: Device, value: Any) -> Part | None:
-    """Return the part that takes a command for the whole device. `value` is None if it is not known yet."""
+    """Return the part that takes a command for the whole device, or None unless there is exactly one."""
+    parts = commanded_parts(device, value)
+    return parts[0] if len(parts) == 1 else None
+
+
+def commanded_parts(device: Device, value: Any, mode: object = None) -> list[Part]:
+    """Return the parts that a command for the whole device may be meant for. `value` is None if it is not known yet."""
+    main = device.main
+    if main is None:
+        return []
     if device.wiring is not None and is_for_relay(value):
-        return device.part(TRIGGER)
-    mode = device.part("mode")
-    if device.type.name != "climate" or mode is None:
-        return device.main
-    if value is None:
-        return mode if mode.path.parent == device.path else device.main
+        return [part for part in device.parts if part.name == TRIGGER]
+    if device.type.name == "climate":
+        return _of_thermostat(device, main, value, mode)
+    if device.type.name in FUNCTIONS and main.name not in device.type.parts:
+        return device.controls(main.point.kind_name) or [main]
+    return [main]
+
+
+def _of_thermostat(device: Device, main: Part, value: Any, mode: object) -> list[Part]:
+    selector = device.part("mode")
     is_number = type(value) in (int, float) or (isinstance(value, str) and value.lstrip("+- ")[:1].isdigit())
-    return device.part("setpoint") or mode if is_number else mode
+    if is_number or selector is None:
+        return device.setpoints(mode) or [selector or main]
+    if value is None and selector.path.parent != device.path:
+        return [main]
+    return [selector]

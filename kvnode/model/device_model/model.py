@@ -11,6 +11,7 @@ from kvnode.model.kinds import DeviceType
 from kvnode.model.point import Point
 
 from .roles import PartRole
+from .thermostats import BY_MODE, SETPOINT, has_range, setpoints_in
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,9 +77,23 @@ class Device:
         """Return the part with this name, such as ``brightness``."""
         return next((part for part in self.parts if part.name == name), None)
 
+    @property
+    def has_range(self) -> bool:
+        """True for a thermostat with one setpoint for heating and one for cooling."""
+        return self.type.name == "climate" and has_range([part.name for part in self.parts])
+
+    def controls(self, kind: str | None) -> list[Part]:
+        """Return the controls of one kind."""
+        return [part for part in self.parts if part.role is PartRole.CONTROL and part.point.kind_name == kind]
+
+    def setpoints(self, mode: object = None) -> list[Part]:
+        """Return the setpoints that count in a mode, or all of them if their names do not say what they are for."""
+        by_name = {part.name: part for part in self.parts}
+        return [by_name[name] for name in setpoints_in(mode, by_name)] or self.controls(SETPOINT)
+
     def row(self) -> dict[str, Any]:
         """Return the device as JSON."""
-        return {
+        row: dict[str, Any] = {
             "path": str(self.path),
             "type": self.type.name,
             "name": self.name,
@@ -89,6 +104,9 @@ class Device:
             "whole": None if self.whole is None else str(self.whole),
             "parts": [part.row() for part in self.parts],
         }
+        if self.has_range:
+            row["setpoints"] = {mode: [part.name for part in self.setpoints(mode)] for mode in (*BY_MODE, "other")}
+        return row
 
 
 class Devices(Mapping[Path, Device]):

@@ -10,10 +10,11 @@ from kvnode.core.path import Path
 from kvnode.model.kinds import DeviceType, device_types
 from kvnode.model.point import Point
 
-from .functions import named_parts, part_of_kind
+from .functions import completed_by_kind, named_parts, part_of_kind
 from .grouping import Group
 from .model import Device
 from .roles import PartRole
+from .thermostats import HEATING
 
 _DOOR: Final = re.compile(
     r"\b(gates?|doors?|opener|(garagen|hof|schiebe|roll|garten|einfahrts?|eingangs|scheunen|hallen|sektional)?tor)\b"
@@ -93,8 +94,7 @@ def main_of(group: Group, roles: Mapping[Path, PartRole]) -> Point | None:
             return parts["setpoint"]
         if function.type.main in parts:
             return parts[function.type.main]
-        controls = (point for kind in _NEXT_IN_LINE for point in own if point.kind_name == kind)
-        return next(controls, None) or min(own, key=lambda point: importance(point, roles), default=None)
+        return parts.get(HEATING) or _next_in_line(own, roles)
     own_value = next((point for point in everyday if point.path == group.path), None)
     setpoints = [point for point in everyday if point.kind_name == "setpoint" and roles[point.path] is PartRole.CONTROL]
     if own_value is not None or len(setpoints) == 1:
@@ -104,6 +104,16 @@ def main_of(group: Group, roles: Mapping[Path, PartRole]) -> Point | None:
     if group.has_channels:  # their status reports are no reason for a further device
         candidates = [point for point in candidates if point.kind_name not in (None, "text") or point.is_event]
     return min(candidates, key=lambda point: importance(point, roles), default=None)
+
+
+def _next_in_line(points: Sequence[Point], roles: Mapping[Path, PartRole]) -> Point | None:
+    """Return the point that stands for a function without its usual main part."""
+    for kind in _NEXT_IN_LINE:
+        alike = [point for point in points if point.kind_name == kind]
+        rivals = [point for point in alike if point.path[-1] == kind] or alike
+        if len(rivals) == 1:
+            return rivals[0]
+    return min(points, key=lambda point: importance(point, roles), default=None)
 
 
 def importance(point: Point, roles: Mapping[Path, PartRole]) -> tuple[int, int, bool, int]:
@@ -253,16 +263,13 @@ def part_names(type: DeviceType, group: Group, main: Point | None, everyday: Seq
     parts: dict[str, Point] = {}
     if function is not None and function.type is not None:
         parts = named_parts(function.type, function.path, function.points)
-    elif main is not None and type.main:
+    elif main is not None and type.main and (type.name, main.kind_name) != ("climate", "setpoint"):
         is_trigger = "trigger" in type.parts and main.kind_name in ("switch", "button")
         parts["trigger" if is_trigger else part_of_kind(type, main) or type.main] = main
-    names = {point.path: name for name, point in parts.items()}
-    for by_name in (True, False):
-        for point in everyday:
-            name = type.aliases.get(str(point.path[-1]), str(point.path[-1])) if by_name else part_of_kind(type, point)
-            if name is None or name not in type.parts or type.parts[name] not in (None, point.kind_name):
-                continue
-            is_vague = not by_name and point.kind_name in ("button", "percent", "switch")
-            if not is_vague and point.path not in names and name not in names.values():
-                names[point.path] = name
-    return names
+    taken = {point.path for point in parts.values()}
+    for point in everyday:
+        name = type.aliases.get(str(point.path[-1]), str(point.path[-1]))
+        if point.path not in taken and name in type.parts and type.parts[name] in (None, point.kind_name):
+            parts.setdefault(name, point)
+    distinctive = [point for point in everyday if point.kind_name not in ("button", "percent", "switch")]
+    return {point.path: name for name, point in completed_by_kind(type, parts, distinctive).items()}

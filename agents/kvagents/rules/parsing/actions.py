@@ -230,8 +230,7 @@ class Actions:
                 return [names.catalogue.point(path) for path in outputs]
             path = names.target(self._key, name)
             if group := names.catalogue.group(path):
-                also_stored = [names.catalogue.point(path)] if path in names.catalogue and not whole else []
-                return [*group.points, *also_stored]
+                return list(group.points if whole else group.targets)
             main = names.catalogue.commanded(path, value)
             is_device = whole and bool(names.catalogue.parts(path))
             if not is_device and (mistake := names.missing_part(str(name)) or names.catalogue.misdirected(main)):
@@ -247,11 +246,19 @@ class Actions:
             example = f"{kinds[0]} in {selection.pattern.prefix}"
             names.report(self._key, f"{name} matches several kinds ({', '.join(kinds)}): name one, as in {example}")
             return []
+        points = points if whole else self._without_ranges(name, points)
         allowed = self._without_ways_in(name, points, value)
         if not allowed:
             hint = ", except a way into the house: name it, or its type" if points else ""
             names.report(self._key, f"{name} matches no value that can be set{hint}", UNMATCHED)
         return allowed
+
+    def _without_ranges(self, text: str, selected: list[Point]) -> list[Point]:
+        """Leave out the thermostats that would get the same value for heating and for cooling."""
+        ends = self._names.catalogue.ends_of_ranges({point.path for point in selected})
+        for path in ends:
+            self._names.left_out[f"{text} leaves out {path}: its thermostat has two setpoints, so name one"] = None
+        return [point for point in selected if point.path not in ends]
 
     def _without_ways_in(self, text: str, selected: Iterable[Point], value: Any) -> list[Point]:
         """Leave out the ways into the house that `value` may open, unless the selection asks for them."""

@@ -106,6 +106,15 @@ class Catalogue:
         group = self._index.group(path)
         return group if group is not None and group.points else None
 
+    def ends_of_ranges(self, paths: Collection[Path]) -> list[Path]:
+        """Return the heating and cooling setpoints of the thermostats that have both among these paths."""
+        ends = []
+        for device in self._devices.values():
+            pair = [part.path for part in device.setpoints("auto")] if device.has_range else []
+            if all(path in paths for path in pair):
+                ends += pair
+        return ends
+
     def place(self, point: Point) -> tuple[Path, Habits]:
         """Return the device with which a point shares the answer to who decides, and its habits as a part of it."""
         name = str(point.path[-1])

@@ -31,7 +31,7 @@ from kvagents.rules.parsing.rule import (
 )
 from kvnode.core.path import Path
 from kvnode.model.device_model import Device
-from kvnode.model.device_model.lookup import commanded_part
+from kvnode.model.device_model.lookup import commanded_parts
 from kvnode.model.kinds import COUNTER, kinds
 from kvnode.model.literals import ANYTHING, MISFIT, UNMATCHED, WORDS, Domain
 from kvnode.model.points import Point
@@ -331,8 +331,13 @@ class Names:
             return None
         if len(matches) > 1 and any(match.device.type.name != "light" for match in matches):
             raise self._ambiguous(key, str(name), matches)
-        parts = (commanded_part(match.device, value) if match.is_whole else match.part for match in matches)
-        return [part.path for part in parts if part is not None]
+        paths = []
+        for match in matches:
+            parts = commanded_parts(match.device, value) if match.is_whole else [match.part]
+            if len(parts) > 1:
+                raise self._ambiguous(key, str(name), [Match(match.device, part) for part in parts])
+            paths += [part.path for part in parts]
+        return paths
 
     def is_temperature(self, key: str, text: str, unit: str) -> bool:
         """Return True if an expression is certain to give a temperature, or a difference of two, in `unit`."""

@@ -11,6 +11,7 @@ from kvnode.core.path import Path
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.device_model import Device, Part
 from kvnode.model.device_model.lookup import shown_part
+from kvnode.model.device_model.thermostats import RANGE
 from kvnode.model.device_model.types import opening_of, types_called
 from kvnode.model.kinds import kinds
 
@@ -114,7 +115,8 @@ class Room:
             return [match for match in matches if opening_of(match.device) in (name, None)]
         if all(match.part.point.kind and match.part.point.kind.type == "boolean" for match in matches):
             return matches
-        return [match for match in matches if match.part is match.device.main] or matches  # a thermometer comes first
+        mains = [match for match in matches if match.part is match.device.main and match.part.name not in RANGE]
+        return mains or matches  # a thermometer comes first
 
     def _by_word(self, name: str) -> list[Match]:
         if name in _KINDS:  # "Window blind" is not a window
