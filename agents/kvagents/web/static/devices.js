@@ -8,8 +8,9 @@ import { language, locale, t } from "./words.js";
 /**
  * @typedef {{path: string, name: string, label: string, kind: string, source: import("./values.js").Source | null, isEveryday: boolean, isEvent: boolean}} Part
  *   `name` is the one that the device's type gives it, and `label` the one for people.
- * @typedef {{path: string, type: string, name: string, icon: string, room: string, parts: Part[], main: Part, members: string[], isEveryday: boolean, isSample: boolean}} Device
+ * @typedef {{path: string, type: string, name: string, icon: string, room: string, parts: Part[], main: Part, members: string[], setpoints?: Record<string, string[]>, isEveryday: boolean, isSample: boolean}} Device
  *   `parts` is sorted by importance, and `main` is the first. A device that is not for everyday use has only settings and diagnostics.
+ *   For a thermostat that heats and cools, `setpoints` has the names of the parts that count in each mode.
  * @typedef {{name: string, devices: Device[]}} Room
  */
 
@@ -40,8 +41,8 @@ export function deviceOf(row) {
     isEveryday: ["control", "reading"].includes(role),
     isEvent: !!point.event,
   }));
-  const { path, type, icon, members } = row;
-  const device = { path, type, icon, name: inLanguage(row.name, parts[0].kind), room: row.room ?? "", parts, main: parts[0], members, isEveryday: row.main !== null, isSample: !!row.sample };
+  const { path, type, icon, members, setpoints } = row;
+  const device = { path, type, icon, name: inLanguage(row.name, parts[0].kind), room: row.room ?? "", parts, main: parts[0], members, setpoints, isEveryday: row.main !== null, isSample: !!row.sample };
   parsed.set(row, device);
   return device;
 }

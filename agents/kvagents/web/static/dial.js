@@ -1,9 +1,9 @@
-// The one large control of a device's details: a dimmer for a level, or a dial for a temperature.
+// The large controls of a device's details: a dimmer for a level, or a dial for a temperature.
 
 import { partOf } from "./devices.js";
 import { changed, live } from "./live.js";
-import { awaited, command, control } from "./parts.js";
-import { freshValue } from "./states.js";
+import { awaited, command, control, href } from "./parts.js";
+import { freshValue, setpointsOf } from "./states.js";
 import { degreeOf, stepped, toShown, toStored } from "./units.js";
 import { about, spoken } from "./values.js";
 import { html, nothing, svg } from "./vendor/lit.js";
@@ -30,20 +30,26 @@ function drag(path, value) {
 /** @param {string} path */
 const shownValue = (path) => (dragged?.path === path ? dragged : (awaited(path) ?? live.get(path)))?.value;
 
-/** The part that gets the large control, if the user may set one. @param {Device} device */
-export function levelOf(device) {
+/** The parts that get a large control, as far as the user may set them. @param {Device} device */
+export function levelsOf(device) {
+  if (device.setpoints) return setpointsOf(device).filter(isAdjustable);
   const part = device.main.kind === "setpoint" ? device.main : partOf(device, LEVELS[device.type]);
-  if (!part || !about(part.path).writes || about(part.path).options.length) return undefined;
-  if (about(part.path).step === 100) return undefined; // it only opens and closes
-  const isNumber = typeof live.get(part.path)?.value === "number";
-  return isNumber || part.kind === "brightness" ? part : undefined;
+  return part && isAdjustable(part) ? [part] : [];
+}
+
+/** @param {Part} part */
+function isAdjustable(part) {
+  if (!about(part.path).writes || about(part.path).options.length) return false;
+  if (about(part.path).step === 100) return false; // it only opens and closes
+  return typeof live.get(part.path)?.value === "number" || part.kind === "brightness";
 }
 
 /** @type {(device: Device, part: Part) => unknown} */
 export function largeControl(device, part) {
-  const names = part === device.main ? { name: device.name, area: device.room } : { name: part.label, area: device.name };
+  const hasRival = part.kind === "setpoint" && part.name !== "setpoint" && device.type === "climate";
+  const names = part === device.main && !hasRival ? { name: device.name, area: device.room } : { name: part.label, area: device.name };
   const what = { ...about(part.path), ...names };
-  return part.kind === "setpoint" ? dial(part.path, what) : dimmer(part, what, freshValue(device.main) === false);
+  return part.kind === "setpoint" ? dial(part.path, what, hasRival ? part.label : "") : dimmer(part, what, freshValue(device.main) === false);
 }
 
 /** @type {(part: Part, what: About, isOff: boolean) => unknown} */
@@ -74,8 +80,8 @@ function shareAt({ target, clientX, clientY }) {
   return degrees / SWEEP_DEGREES + 0.5;
 }
 
-/** Only its knob can be dragged, so a finger that scrolls across it changes nothing. @type {(path: string, what: About) => unknown} */
-function dial(path, what) {
+/** Only its knob can be dragged, so a finger that scrolls across it changes nothing. @type {(path: string, what: About, caption: string) => unknown} */
+function dial(path, what, caption) {
   const value = shownValue(path);
   const reported = live.get(path)?.value;
   const usual = what.unit === "°F" ? ROOM_RANGES.fahrenheit : ROOM_RANGES.celsius;
@@ -101,6 +107,7 @@ function dial(path, what) {
   };
   return html`<div class="dial">
     <svg viewBox="-100 -100 200 200" aria-hidden="true">${svg`<path d=${arcTo(1)} /><path class="filled" d=${arcTo(share)} />`}</svg>
+    ${caption ? html`<a class="caption" href=${href(path)}>${caption}</a>` : nothing}
     <b>${spoken(value, what)}</b>
     <span class="knob" role="slider" tabindex="0" aria-label=${what.name} aria-valuemin=${toShown(min, what)} aria-valuemax=${toShown(max, what)} aria-valuenow=${toShown(value, what)} aria-valuetext=${spoken(value, what)}
       .style=${`left: ${50 + x / 2}%; top: ${50 + y / 2}%`} @keydown=${press}

@@ -195,7 +195,7 @@ export const GERMAN = {
   "Gas": "Gas", "Flow": "Durchfluss", "Volume": "Volumen", "Distance": "Abstand", "Weight": "Gewicht", "Duration": "Dauer", "Signal strength": "Signalstärke", "Share": "Anteil",
   "Count": "Anzahl", "Time": "Zeit", "Time of day": "Uhrzeit", "Text": "Text", "Choice": "Auswahl", "Window or door": "Fenster oder Tür", "Motion": "Bewegung", "Presence": "Anwesenheit", "Leak": "Leck",
   "Smoke": "Rauch", "Problem": "Problem", "Running": "Betrieb", "Switch": "Schalter", "Light": "Licht", "Brightness": "Helligkeit", "Colour temperature": "Farbtemperatur",
-  "Lock": "Schloss", "Fan": "Lüfter", "Cover": "Rollladen", "Movement": "Fahrt", "Heating or cooling": "Heizen oder Kühlen", "Button": "Taster", "Mode": "Modus",
+  "Lock": "Schloss", "Fan": "Lüfter", "Cover": "Rollladen", "Movement": "Fahrt", "Heating or cooling": "Heizen oder Kühlen", "Heat to": "Heizen auf", "Cool to": "Kühlen auf", "Button": "Taster", "Mode": "Modus",
   "on": "an", "off": "aus", "open": "offen", "closed": "geschlossen", "clear": "nichts", "detected": "erkannt", "absent": "abwesend", "present": "anwesend", "dry": "trocken", "wet": "nass",
   "none": "keine", "stopped": "steht", "running": "läuft", "locked": "verriegelt", "unlocked": "entriegelt", "up": "auf", "down": "ab",
 

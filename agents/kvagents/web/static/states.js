@@ -16,7 +16,7 @@ const BESIDES = /** @type {Record<string, string[]>} */ ({
   fan: ["speed"],
   cover: ["movement"],
   door: ["movement", "contact"],
-  climate: ["setpoint", "temperature", "mode"],
+  climate: ["setpoint", "setpoint_low", "setpoint_high", "temperature", "mode"],
   meter: ["energy"],
   charger: ["power"],
   switch: ["power"],
@@ -69,13 +69,24 @@ function findShownParts(device) {
 /** The part that says what a device does. The relay of a door does not say whether it is open. @param {Device} device */
 export function statePart(device) {
   const contact = device.main.name === "trigger" ? partOf(device, "contact") : undefined;
-  return contact ?? shownParts(device)[0] ?? device.main;
+  const mode = device.setpoints ? partOf(device, "mode") : undefined;
+  return contact ?? mode ?? shownParts(device)[0] ?? device.main;
 }
 
 /** The value of a part, if it can be trusted. @param {Part | undefined} part */
 export function freshValue(part) {
   const row = part && live.get(part.path);
   return row?.quality === "fresh" ? plain(row.value) : undefined;
+}
+
+/**
+ * The setpoints that count in the present mode of a thermostat that heats and cools.
+ * @param {Device} device
+ * @returns {Part[]}
+ */
+export function setpointsOf(device) {
+  const names = device.setpoints?.[freshValue(partOf(device, "mode"))] ?? device.setpoints?.other ?? [];
+  return names.flatMap((name) => partOf(device, name) ?? []);
 }
 
 /**
@@ -144,11 +155,21 @@ function furtherWords(device, part) {
   return device.type === "climate" && part.name === "temperature" ? t("now {value}", { value: text }) : text;
 }
 
+/** The mode of a thermostat that heats and cools, the setpoints that count in it, and its temperature. @param {Device} device */
+function rangeWords(device) {
+  const mode = partOf(device, "mode");
+  const temperature = partOf(device, "temperature");
+  const setpoints = freshValue(mode) === "off" ? [] : setpointsOf(device);
+  const targets = setpoints.map((part) => (freshValue(part) === undefined ? "?" : mainWords(device, part)));
+  return [mode ? mainWords(device, mode) : "", targets.join(" – "), temperature ? furtherWords(device, temperature) : ""].filter(Boolean);
+}
+
 /**
  * The phrases that describe a device now. Further readings are left out unless they are fresh.
  * @param {Device} device
  */
 export function stateWords(device) {
+  if (device.setpoints) return rangeWords(device);
   const main = statePart(device);
   const countdown = isActive(device) ? timeLeft(main.path) : "";
   const further = shownParts(device).filter((part) => part !== main).map((part) => furtherWords(device, part));

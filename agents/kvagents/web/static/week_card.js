@@ -5,6 +5,7 @@ import { offerUndo } from "./edits.js";
 import { focusSoon, live } from "./live.js";
 import { attempt, confirm, entered, icon, lookOf, say } from "./parts.js";
 import { mayMakeRules } from "./session.js";
+import { setpointsOf } from "./states.js";
 import { about, spoken } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { localTime } from "./week.js";
@@ -22,9 +23,15 @@ const BACK_AT = "16:00";
 /** The day of the week of a local time, Monday being 0. @param {string} local */
 const dayOf = (local) => (new Date(`${local}Z`).getUTCDay() + 6) % 7;
 
-/** The part of a device that can follow a week. @param {Device | undefined} device */
-function followerOf(device) {
-  const part = device?.parts.find((one) => one.kind === "setpoint" && one.isEveryday) ?? device?.main;
+/**
+ * The part of a device that can follow a week. Among several setpoints, it is the one that is open, or that the mode chooses.
+ * @param {Device | undefined} device
+ * @param {string} path of the part that is open
+ */
+function followerOf(device, path) {
+  const all = device?.parts.filter((one) => one.kind === "setpoint" && one.isEveryday) ?? [];
+  const meant = device?.setpoints ? setpointsOf(device) : all.filter((one) => all.length === 1 || one.name === "setpoint");
+  const part = all.find((one) => one.path === path) ?? (meant.length === 1 ? meant[0] : device?.main);
   if (!device?.isEveryday || !part || !["setpoint", "light", "switch", "fan"].includes(part.kind)) return undefined;
   const { writes, letsIn, source } = about(part.path);
   return writes && !letsIn && source?.accepts !== "action" ? part : undefined;
@@ -53,6 +60,7 @@ export class WeekCard {
   /** The dots of the week that the grid was filled from. @type {string[] | null} */
   #dots = null;
   #isNew = false;
+  #follower = "";
   #hasChosenDay = false;
 
   /** The paths that must be watched. */
@@ -91,6 +99,13 @@ export class WeekCard {
     this.#path = made.path;
     this.#discard();
     offerUndo(t("Created {name}.", body), made.undo, t("Saved."));
+  }
+
+  /** Drop the week of a setpoint that the thermostat's mode no longer chooses. */
+  #forget() {
+    this.#path = "";
+    this.#dots = null;
+    this.#grid.isEdited = this.#isNew = false;
   }
 
   #discard() {
@@ -141,7 +156,10 @@ export class WeekCard {
    * @param {Device | undefined} device
    */
   draw(path, device) {
-    const follower = device?.parts.find((part) => live.judged(part.path)?.follows) ?? followerOf(device);
+    const following = device?.parts.find((part) => live.judged(part.path)?.follows);
+    const follower = device?.setpoints ? (followerOf(device, path) ?? following) : (following ?? followerOf(device, path));
+    if (device?.setpoints && this.#follower && follower?.path !== this.#follower) this.#forget();
+    this.#follower = follower?.path ?? "";
     const isOwnPage = about(path).kindName === "week";
     this.#path = isOwnPage ? path : (live.judged(follower?.path ?? "")?.follows ?? this.#path);
     const row = live.get(this.#path);

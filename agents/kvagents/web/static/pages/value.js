@@ -1,7 +1,7 @@
 // One value and its device: state, controls, cause and past. Versions and other technical matters are under "Details".
 
 import { deviceOf, partOf } from "../devices.js";
-import { largeControl, levelOf } from "../dial.js";
+import { largeControl, levelsOf } from "../dial.js";
 import { deletion, edit as editHouse } from "../edits.js";
 import { removeHelper, tieRemote } from "../helpers.js";
 import { deviceIcon } from "../icons.js";
@@ -118,7 +118,7 @@ export default function value(kv) {
    * @param {boolean} isEveryday
    */
   function otherParts(device, isEveryday) {
-    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && part !== level(device) && !(isMovable(device) && ["move", "stop", ...(isDoor(device) ? ["trigger", "movement"] : [])].some((name) => part === partOf(device, name)))) ?? [];
+    const others = device?.parts.slice(0, MOST_PARTS).filter((part) => part.path !== path && !levels(device).includes(part) && !(isMovable(device) && ["move", "stop", ...(isDoor(device) ? ["trigger", "movement"] : [])].some((name) => part === partOf(device, name)))) ?? [];
     const line = (/** @type {import("../devices.js").Part} */ part) => {
       const [row, what] = [live.get(part.path), { ...values.about(part.path), name: part.label, area: device?.name ?? "" }];
       const { quality } = values.verdict(part.path);
@@ -142,8 +142,8 @@ export default function value(kv) {
     return hasMeaning && !!live.get(part.path);
   }
 
-  /** The part with the large control, on the page of a device's main part. @param {Device | undefined} device */
-  const level = (device) => (device?.main.path === path ? levelOf(device) : undefined);
+  /** The parts with a large control, on the page of a device's main part. @param {Device | undefined} device */
+  const levels = (device) => (device?.main.path === path ? levelsOf(device) : []);
 
   /** @param {Device} device */
   function blindButtons(device) {
@@ -299,7 +299,7 @@ export default function value(kv) {
     const asked = parts.awaited(path);
     const look = parts.lookOf(what.kindName);
     const isOfDoor = !!device && isDoor(device) && ["position", "trigger"].some((name) => partOf(device, name)?.path === path);
-    const large = level(device);
+    const large = levels(device);
     const next = timeLeft(path) || nextOf(path);
     return html`<section class="card hero" data-colour=${look.colour}>
       <span class="symbol">${device?.main.path === path ? deviceIcon(device.icon, isActive(device)) : parts.icon(look.icon)}</span>
@@ -313,7 +313,7 @@ export default function value(kv) {
         ${what.source && reason ? parts.technical(html`<p class="quiet small reason">${reason}</p>`) : nothing}
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
-      ${large?.path === path || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device && large ? largeControl(device, large) : nothing}
+      ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part)) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what)}
     </section>`;
   }
