@@ -23,6 +23,11 @@ def signed(author: str, user: str, rights: Rights, trust: TrustSet) -> str:
     others = {name.casefold() for name in trust.names(USER) if name != user}
     if rights.is_child or (label != user and _poses(label, others, rights)):
         author = user + author.removeprefix(label)
+    return marked(author, rights)
+
+
+def marked(author: str, rights: Rights) -> str:
+    """Mark the author of a program's or a child's write, which never counts as a manual change."""
     return as_program(author) if rights.is_program or rights.is_child else author
 
 

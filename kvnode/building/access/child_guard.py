@@ -1,4 +1,4 @@
-"""Keeps children from overruling rules, and children and guests from pressing buttons that exceed their rights.
+"""Keeps children from overruling rules. Pure.
 
 A child's command is signed like a program's, so it never counts as a manual change; see :mod:`.authors`.
 That leaves the rule that is active at this moment, which would not act again until it ends.
@@ -6,22 +6,22 @@ That leaves the rule that is active at this moment, which would not act again un
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from kvnode.core.path import Path
-from kvnode.core.tree import Tree
 from kvnode.model.device_model import Device, Part
-from kvnode.model.effects import ANSWER, INBOX, effects_in
 from kvnode.security.rights import Rights
 
-from .device_index import DeviceIndex, value_at
-from .household import Consequence, refusal_of
+from .household import Consequence, Household, refusal
 
-_STATES: Final = Path(("@", "rules"))
+RULE_STATES: Final = Path(("@", "rules"))
+
+RuleStates = Iterable[tuple[Path, Any]]
+"""The entries below :data:`RULE_STATES`."""
 
 
 class _Want(msgspec.Struct):
@@ -50,37 +50,21 @@ class _Kept(NamedTuple):
         return "rules/" + ".".join(map(str, self.rule))
 
 
-def beyond_role(index: DeviceIndex, rights: Rights, path: Path, value: Any) -> str | None:
-    """Say why a child or a guest may not answer a question, or a child not overrule a rule.
-
-    The text completes "you may not". A `value` of None is not known.
-    """
-    if path[:2] == INBOX:
-        consequences = _of_answer(index, path, value)
-        if reason := refusal_of(index.household, rights, consequences):
-            return reason
-    elif path[:1] == ("@",):
-        return None
-    else:
-        consequences = index.household.consequences(path, value)
-    return _overruled_rule(index, consequences) if rights.is_child else None
+def refusal_of_value(household: Household, rights: Rights, path: Path, value: Any, *, states: RuleStates) -> str | None:
+    """Say why a person's role forbids a write outside ``@``. The node and the MQTT broker both decide with this."""
+    if reason := refusal(household, rights, path, value):
+        return reason
+    return overruled_rule(household, states, household.consequences(path, value)) if rights.is_child else None
 
 
-def _of_answer(index: DeviceIndex, entry: Path, written: Any) -> list[Consequence]:
-    """Return the consequences of writing the entry of a question, as it is stored now."""
-    question = value_at(index.tree, entry)
-    own_effects = effects_in(question.get("effects")) if isinstance(question, dict) else []
-    answer = written.get(ANSWER) if isinstance(written, dict) else None
-    return index.household.consequences(Path((*entry[2:-1], ANSWER)), answer, own_effects)
-
-
-def _overruled_rule(index: DeviceIndex, consequences: list[Consequence]) -> str | None:
-    commands = [(write, device) for write in consequences for device in index.household.commanded_by(write.path)]
+def overruled_rule(household: Household, states: RuleStates, consequences: list[Consequence]) -> str | None:
+    """Say which active rule these writes contradict. The text completes "you may not"."""
+    commands = [(write, device) for write in consequences for device in household.commanded_by(write.path)]
     if not commands:
         return None
     started_rules = {write.rule for write in consequences}
     kept_at: dict[str, list[_Kept]] = {}
-    for kept in _kept_by_rules(index.tree):
+    for kept in _kept_by_rules(states):
         if kept.author not in started_rules:
             kept_at.setdefault(kept.path, []).append(kept)
     for write, device in commands:
@@ -102,16 +86,15 @@ def _contradicts(write: Consequence, device: Device, part: Part, kept: Any) -> b
     return not (keeps_it_on and write.value)
 
 
-def _kept_by_rules(tree: Tree) -> Iterator[_Kept]:
+def _kept_by_rules(states: RuleStates) -> Iterator[_Kept]:
     """Yield the values that the rules with ``while`` or ``during`` have wanted since they became active."""
-    for key, _ in tree.scan(_STATES):
-        entry = Path.from_key(key)
+    for entry, stored in states:
         try:
-            state = msgspec.convert(value_at(tree, entry), _State)
+            state = msgspec.convert(stored, _State)
         except msgspec.ValidationError:
             continue
         if not state.active:
             continue
         for path, want in state.wants.items():
             if want.replaced is None and want.time >= (state.since or want.time):
-                yield _Kept(Path(entry[len(_STATES) :]), path, want.value)
+                yield _Kept(Path(entry[len(RULE_STATES) :]), path, want.value)

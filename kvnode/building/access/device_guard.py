@@ -15,14 +15,15 @@ from kvnode.core.tree import Tree
 from kvnode.model.about import ABOUT, About
 from kvnode.model.device_model import Device, Part, PartRole, find_devices
 from kvnode.model.device_model.roles import is_reported
+from kvnode.model.effects import ANSWER, INBOX, effects_in
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES
 from kvnode.node.clients.validation import checked_path
 from kvnode.security.rights import WRITE, Rights
 
-from .child_guard import beyond_role
+from .child_guard import RULE_STATES, RuleStates, overruled_rule, refusal_of_value
 from .device_index import DESCRIPTIONS, DeviceIndex, unpacked, value_at
-from .household import BRANCH_DEPTH, Household, refusal
+from .household import BRANCH_DEPTH, Consequence, Household, refusal_of, refusal_to_delete
 
 _ALARMS: Final = ("leak", "smoke", "problem")
 """Safety rules may find the sensors of these kinds by their room and name."""
@@ -45,8 +46,10 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
         path = checked_path(elements)
         if path[:2] in DESCRIPTIONS and not any(rule.covers(path, WRITE) for rule in rights.rules):
             described[path] = unpacked(value)
-        if value is None and _is_needed_helper(index, rights, path):
-            return "delete a helper that a rule reads; an admin can"
+        helper = Path(path[len(ABOUT) :]) if path.is_below(ABOUT) else path
+        deletes_helper = value is None and rights.is_for_everyday_use(helper)
+        if deletes_helper and (reason := refusal_to_delete(index.household, helper)):
+            return reason
         if rights.depends_on_devices and (reason := _refusal(index, rights, path, unpacked(value))):
             return reason
     for entry in described:
@@ -59,15 +62,37 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
 
 
 def _refusal(index: DeviceIndex, rights: Rights, path: Path, value: Any) -> str | None:
-    is_value = path[:1] != ("@",)
-    if is_value and (reason := refusal(index.household, rights, path, value)):
+    if path[:1] != ("@",):
+        return refusal_of_value(index.household, rights, path, value, states=_rule_states(index.tree))
+    if path[:2] == INBOX and not rights.is_adult:
+        return _refusal_of_answer(index, rights, path, value)
+    return None
+
+
+def _rule_states(tree: Tree) -> RuleStates:
+    """Yield the states of the rules from a node's tree."""
+    for key, _ in tree.scan(RULE_STATES):
+        entry = Path.from_key(key)
+        yield entry, value_at(tree, entry)
+
+
+def _refusal_of_answer(index: DeviceIndex, rights: Rights, entry: Path, value: Any) -> str | None:
+    """Say why a child or a guest may not answer a question.
+
+    The text completes "you may not". A `value` of None is not known.
+    """
+    consequences = _of_answer(index, entry, value)
+    if reason := refusal_of(index.household, rights, consequences):
         return reason
-    return None if rights.is_adult else beyond_role(index, rights, path, value)
+    return overruled_rule(index.household, _rule_states(index.tree), consequences) if rights.is_child else None
 
 
-def _is_needed_helper(index: DeviceIndex, rights: Rights, path: Path) -> bool:
-    helper = Path(path[len(ABOUT) :]) if path.is_below(ABOUT) else path
-    return rights.is_for_everyday_use(helper) and helper in index.household.found_by_rules("helpers")
+def _of_answer(index: DeviceIndex, entry: Path, written: Any) -> list[Consequence]:
+    """Return the consequences of writing the entry of a question, as it is stored now."""
+    question = value_at(index.tree, entry)
+    own_effects = effects_in(question.get("effects")) if isinstance(question, dict) else []
+    answer = written.get(ANSWER) if isinstance(written, dict) else None
+    return index.household.consequences(Path((*entry[2:-1], ANSWER)), answer, own_effects)
 
 
 def _lost_protection(index: DeviceIndex, rights: Rights, described: Mapping[Path, Any]) -> str | None:

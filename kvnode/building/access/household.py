@@ -11,7 +11,6 @@ guest  sees only the devices of some rooms, without people and ways into the hou
 
 A command for a group counts as one for each member, and the edit of a week as one for each device that follows it.
 A scene or a helper counts as all that it makes the rules set; see :mod:`kvnode.model.effects`.
-The node and the MQTT broker both decide with :func:`refusal`.
 """
 
 from __future__ import annotations
@@ -193,6 +192,11 @@ def refusal_of(household: Household, rights: Rights, consequences: list[Conseque
             if device.is_entrance and not rights.opens_entrances and not _closes(household, write):
                 return f"open {device.name}, which is a way into the house"
     return None
+
+
+def refusal_to_delete(household: Household, helper: Path) -> str | None:
+    """Say why the family may not delete a helper."""
+    return "delete a helper that a rule reads; an admin can" if helper in household.found_by_rules("helpers") else None
 
 
 def _is_beyond_visit(visit: Visit, device: Device, write: Consequence) -> bool:

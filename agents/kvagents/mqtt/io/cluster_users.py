@@ -9,18 +9,22 @@ from __future__ import annotations
 import logging
 import secrets
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from hashlib import blake2b
 from typing import Any, Final
 
 import anyio
 
 from kvagents.mqtt.codec import Connect, Reason
-from kvagents.mqtt.tree.paths import STATUSES, TopicError, path_of
+from kvagents.mqtt.tree.paths import STATUSES, TYPED, TopicError, path_of
+from kvagents.mqtt.tree.typed import TypedValues
 from kvagents.mqtt.tree.wills import Problem
-from kvnode.building.access.household import Household, refusal
-from kvnode.client import Client, KvError
+from kvnode.building.access.authors import marked
+from kvnode.building.access.child_guard import refusal_of_value
+from kvnode.building.access.household import Household, refusal_to_delete
+from kvnode.client import Client, Del, KvError, Put
 from kvnode.core.path import Path
-from kvnode.model.points import Points
+from kvnode.data.clock import SYSTEM
 from kvnode.security.identity import set_of
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.rights import READ, WRITE, Rights, rights_of
@@ -46,9 +50,10 @@ class ClusterUsers:
     """Follows the trust set. Once there is one, clients of `server` have to log in."""
 
     def __init__(
-        self, server: Server, problem: Problem, clock: Callable[[], float], points: Points | None = None
+        self, server: Server, problem: Problem, clock: Callable[[], float], values: TypedValues | None = None
     ) -> None:
-        self._household: Final = Household(points or Points())
+        self._values: Final = values or TypedValues(lambda kind: None, SYSTEM.now)
+        self._household: Final = Household(self._values.points)
         self._server: Final = server
         self._problem: Final = problem
         self._trust: TrustSet | None = None
@@ -110,29 +115,64 @@ class ClusterUsers:
                 connection.fail(Reason.NOT_AUTHORIZED, "the login was withdrawn")
         self._server.flush()
 
-    def may(self, user: str, topic: str, *, write: bool) -> bool:
-        """See :class:`~kvagents.mqtt.session.Access`."""
+    def _rights_of(self, user: str) -> Rights | None:
         if self._trust is None:
-            return False
-        rights = self._rights.get(user)
+            return None
+        if user not in self._rights:
+            self._rights[user] = rights_of(self._trust, user)
+        return self._rights[user]
+
+    def may(self, user: str, topic: str, *, write: bool) -> bool:
+        """See :class:`~kvagents.mqtt.session.Access`. The writes of a typed message also pass :meth:`refusal`."""
+        rights = self._rights_of(user)
         if rights is None:
-            rights = self._rights[user] = rights_of(self._trust, user)
+            return False
+        if not write and topic.startswith(f"{STATUSES}/"):
+            topic = topic.removeprefix("$")
         try:
-            if not write and topic.startswith(f"{STATUSES}/"):
-                return rights.may(path_of(topic.removeprefix("$")), READ)
             path = path_of(topic)
         except TopicError:
             return False
-        return self._may_write(rights, path) if write else rights.may(path, READ)
-
-    def _may_write(self, rights: Rights, path: Path) -> bool:
-        if not rights.may(path, WRITE):
+        if not rights.may(path, WRITE if write else READ):
             return False
-        if not rights.depends_on_devices:
+        if topic.startswith(TYPED):
+            return write or all(rights.may(member, READ) for member in self._values.groups.members(path))
+        if write and rights.depends_on_devices:
+            return self.refusal(user, Put(path, None)) is None
+        return True
+
+    def may_leave(self, user: str, topic: str, payload: bytes) -> bool:
+        """See :class:`~kvagents.mqtt.session.Access`. Any rule may be active by the time that a child's will is due."""
+        rights = self._rights_of(user)
+        if rights is None or not self.may(user, topic, write=True):
+            return False
+        if not topic.startswith(TYPED):
             return True
-        points = self._household.points
-        written = points.point(points.commanded(path)).command or path  # a message for a point becomes its command
-        return refusal(self._household, rights, written) is None
+        if not rights.is_adult:
+            return False
+        path = path_of(topic)
+        writes: list[Put | Del] = [Del(path)]
+        if payload:
+            with suppress(ValueError):  # that is reported when the will is due
+                writes = [*self._values.writes(path, payload)]
+        return all(rights.may(Path(write.path), WRITE) and not self.refusal(user, write) for write in writes)
+
+    def refusal(self, user: str, write: Put | Del) -> str | None:
+        """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
+        rights = self._rights_of(user)
+        if rights is None or not rights.depends_on_devices:
+            return None
+        path = Path(write.path)
+        deletes_helper = isinstance(write, Del) and rights.is_for_everyday_use(path)
+        if deletes_helper and (reason := refusal_to_delete(self._household, path)):
+            return reason
+        value = write.value if isinstance(write, Put) else None
+        return refusal_of_value(self._household, rights, path, value, states=self._values.rule_states.items())
+
+    def marked(self, user: str, author: str) -> str:
+        """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
+        rights = self._rights_of(user)
+        return author if rights is None else marked(author, rights)
 
     async def __call__(self, packet: Connect, peer: str, *, overheard: bool = False) -> str | None:
         """See :class:`~.server.Login`. Tokens and known passwords do not queue behind passwords being checked."""

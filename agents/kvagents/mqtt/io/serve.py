@@ -80,6 +80,7 @@ class Parts:
         )
         self.broker: Final = Broker(upstream, options.limits, _new_id, wants_login=wants_login)
         upstream.broker = self.broker
+        self._upstream: Final = upstream
         self.broker.on_denied = lambda client, why: self._problem(client, "not_authorized", why)
         self.server: Final = Server(self.broker, clock, login)
         self.server.next_due = upstream.presence.next_due
@@ -91,7 +92,8 @@ class Parts:
 
     def cluster_users(self, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""
-        users = ClusterUsers(self.server, self._problem, SYSTEM.steady, self._view.typed.points)
+        users = ClusterUsers(self.server, self._problem, SYSTEM.steady, self._view.typed)
+        self._upstream.roles = users
         if now:
             users.take_over()
         return users

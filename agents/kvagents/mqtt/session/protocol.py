@@ -129,7 +129,7 @@ class ClientProtocol(Connection):
     def admit(self, packet: Connect, user: str, now: float) -> None:
         """Accept the client as `user`, unless it may not publish its will or another user holds its client id."""
         access, will = self.broker.access, packet.will
-        if access is not None and will is not None and not access.may(user, will.topic, write=True):
+        if access is not None and will is not None and not access.may_leave(user, will.topic, will.payload):
             self.broker.on_denied(packet.client_id, f"{user} cannot connect: it may not write its will to {will.topic}")
             self.refuse(Reason.NOT_AUTHORIZED, f"{user} may not publish the will")
             return

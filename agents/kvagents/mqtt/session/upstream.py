@@ -18,6 +18,9 @@ class Access(Protocol):
     def may(self, user: str, topic: str, *, write: bool) -> bool:
         """Return True if a user may publish to a topic, or receive from it."""
 
+    def may_leave(self, user: str, topic: str, payload: bytes) -> bool:
+        """Return True if a user may leave this will, which is published later without a further check."""
+
 
 class TopicRules(Protocol):
     """Access control that may also depend on the client id, as in mosquitto's ``acl_file``."""

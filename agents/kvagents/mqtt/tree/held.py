@@ -20,8 +20,6 @@ class IncomingMessage(NamedTuple):
     user: str
     present: Present | None
     answer: Answer | None
-    is_command: bool = False
-    """True if it was published to a point, and now goes to that point's command path."""
 
     @property
     def size(self) -> int:

@@ -41,6 +41,17 @@ class RetainedIndex:
         self.count += node.message is None
         node.message = message
 
+    def update(self, message: Message) -> bool:
+        """Store a message, or remove its topic if it is empty. Return False if the payload is unchanged."""
+        old = self.get(message.topic)
+        if message.payload == (b"" if old is None else old.payload):
+            return False
+        if message.payload:
+            self.put(message)
+        else:
+            self.remove(message.topic)
+        return True
+
     def remove(self, topic: str) -> None:
         """Remove a topic's message, if any."""
         way = [self._top]

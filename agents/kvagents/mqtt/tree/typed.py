@@ -1,6 +1,6 @@
 """The typed topics below ``kv/``: the kinds of their values, their quality, and where their commands go.
 
-For each point, the retained topic ``$kv/PATH`` has its quality and the outcome of its last command, as JSON.
+For each point and group, the retained topic ``$kv/PATH`` has its quality and the outcome of its last command, as JSON.
 """
 
 from __future__ import annotations
@@ -14,13 +14,17 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kvagents.mqtt.session import Message
+from kvagents.mqtt.tree.groups import GroupTopics
 from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
 from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
 from kvagents.mqtt.tree.retained import RetainedIndex
-from kvnode.client import Change
+from kvnode.building.access.child_guard import RULE_STATES
+from kvnode.client import Change, Put, Refused
+from kvnode.client.points import group_writes
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
-from kvnode.model.literals import Domain
+from kvnode.data.text.scalars import plain_scalar
+from kvnode.model.literals import Domain, as_written
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.points import Points
 from kvnode.model.quality import LONGEST_VERDICT
@@ -28,6 +32,7 @@ from kvnode.model.sources import STATUS, Quality
 
 _SHOWN: Final = frozenset({Quality.FRESH, Quality.UNKNOWN})
 """A new subscriber gets only values of these qualities."""
+_LONGEST_MODE: Final = 32
 
 
 class TypedValues:
@@ -47,6 +52,9 @@ class TypedValues:
         self._reports: Final[dict[str, Any]] = {}
         self.statuses: Final = RetainedIndex()
         """The messages below ``$kv/``."""
+        self.groups: Final = GroupTopics(self._points, self._written)
+        self.rule_states: Final[dict[Path, Any]] = {}
+        """The states of the active rules, which a child may not overrule."""
 
     @property
     def points(self) -> Points:
@@ -65,6 +73,10 @@ class TypedValues:
             self._touch(Path(path[4:]))
         elif path.is_below(STATUS) or path[:2] == ERRORS:
             self._note_report(path)
+        elif path[:2] == RULE_STATES:
+            self.rule_states.pop(path, None)
+            if isinstance(change.value, dict) and change.value.get("active"):
+                self.rule_states[path] = change.value
 
     def _note_report(self, path: Path) -> None:
         """Judge an agent's points again, unless its status has only been renewed."""
@@ -87,11 +99,15 @@ class TypedValues:
         return None if kind is None else self._type_of_kind(kind)
 
     def is_event(self, path: Path) -> bool:
-        """Return True if the path stores no value, as for a button."""
-        return self._type(path) == "event"
+        """Return True if the path stores no value, as for a button, and a message for it is not a command."""
+        if self._type(path) != "event" or path in self.groups:
+            return False
+        return self._points.point(path).command in (None, path)
 
     def is_foreign(self, path: Path) -> bool:
         """Return True if the path is a point, or holds a value that was not published through a broker."""
+        if path in self.groups:
+            return True
         written = self._written.get(path)
         if written is None:
             return path in self._points.sources
@@ -101,27 +117,66 @@ class TypedValues:
         """Return True if an event is the twin of a write, which subscribers have received already."""
         return path in self._points.sources and self._points.point(path).repeats_a_write(author)
 
-    def command_topic(self, path: Path) -> str | None:
-        """Return the topic that takes the commands for a point, or None if the point uses its own topic.
+    def writes(self, path: Path, payload: bytes) -> list[Put]:
+        """Return the writes for a message: a value, the command for a device, or one for each member of a group.
 
-        Raises ValueError for a part that a device lacks.
+        Raises ValueError.
         """
-        point = self._points.commanded(path)
-        if (mistake := self._points.misdirected(point)) is not None:
-            raise ValueError(mistake)
+        group = self._points.group(path)
+        if group is not None:
+            value = self._parsed(group.paths[0] if group.points else path, payload)
+            try:
+                commands = group_writes(self._points, path, value) or {}
+            except Refused as error:
+                raise ValueError(error.message) from None
+            return list(commands.values())
+        point = self._commanded_point(path, payload)
         source = self._points.sources.get(point)
-        return None if source is None or source.set is None or source.set == path else topic_of(source.set)
+        if source is None or source.set is None:
+            return [Put(point, self.value(point, payload))]
+        return [Put(source.set, as_written(self._points.point(point), self._parsed(point, payload)))]
+
+    def check_will(self, path: Path) -> None:
+        """Raise ValueError for a group: it may have gained members since the rights to the will were checked."""
+        if self._points.group(path) is not None:
+            raise ValueError(f"{path} is a group, which a will cannot command")
+
+    def _commanded_point(self, path: Path, payload: bytes) -> Path:
+        """Return the point that a message is meant for. Raises ValueError if that is missing or ambiguous."""
+        mode_path = self._points.deciding_mode(path)
+        mode = self._written[mode_path].value if mode_path in self._written else None
+        word = plain_scalar(payload[:_LONGEST_MODE].decode(errors="replace").strip())
+        point = self._points.commanded(path, word, mode)
+        if (mistake := self._points.misdirected(point, mode)) is not None:
+            raise ValueError(mistake)
+        return point
+
+    def _parsed(self, path: Path, payload: bytes) -> Any:
+        """Read a payload as the type of a point, or else as ``kv set`` reads ``closed``. Raises ValueError."""
+        type_ = self._type(path)
+        try:
+            return typed_value(payload, type_ or self._types.get(path))
+        except ValueError as error:
+            if type_ in ("boolean", "number"):
+                with suppress(ValueError):
+                    return Domain.of(self._points.point(path)).fit(payload.decode())
+            raise error from None
 
     def value(self, path: Path, payload: bytes) -> Any:
         """Interpret a payload for this path. A command has the type of its point if it can. Raises ValueError."""
-        if path in self._commanded and (type_ := self._type(self._commanded[path])) is not None:
-            with suppress(ValueError):
-                return typed_value(payload, type_)
-        value = typed_value(payload, self._type(path) or self._types.get(path))
+        if path in self._commanded and self._commanded[path] in self._points.sources:
+            return self._command(path, payload)
+        value = self._parsed(path, payload)
         is_helper = path in self._points.abouts and path not in self._points.sources
-        if is_helper and type(value) in (int, float):
-            Domain.for_writing(self._points.point(path)).within_limits(value)
-        return value
+        return as_written(self._points.point(path), value) if is_helper else value
+
+    def _command(self, command_path: Path, payload: bytes) -> Any:
+        point = self._points.point(self._commanded[command_path])
+        try:
+            value = self._parsed(command_path if point.kind is None else point.path, payload)
+        except ValueError:  # a device may take more than its kind says
+            value = self._parsed(command_path, payload)
+        return as_written(point, value)
 
     def message(self, topic: str, change: Change, now: float) -> Message:
         """Convert a value to a retained message that expires when the value becomes stale."""
@@ -134,7 +189,8 @@ class TypedValues:
         if change.deleted:
             self._written.pop(path, None)
         else:
-            self._written[path] = replace(change, value=None, others=(), own=None)
+            self._written[path] = replace(change, value=_if_small(change.value), others=(), own=None)
+        self.groups.touch(path)
         if path in self._qualities and (change.deleted or change.expired or self._qualities[path] is not Quality.FRESH):
             self._due.add(path)
         self._touch(path)
@@ -146,6 +202,9 @@ class TypedValues:
 
     def is_withheld(self, path: Path) -> bool:
         """Return True if a new subscriber must not get this value: it cannot be trusted, or it is an old press."""
+        if path in self.groups:
+            _, verdict = self.groups.read(path, self._wall())
+            return verdict.quality not in _SHOWN
         if not self._points.is_rated(path):
             return False
         verdict = self._points.judge(path, self._written.get(path), self._wall())
@@ -160,25 +219,41 @@ class TypedValues:
             self._valid_until = now + LONGEST_VERDICT
         self._judged_at = now
 
-    def news(self) -> Iterator[tuple[Message, bool]]:
-        """Yield the messages below ``$kv/`` that have changed, each with True if its value is no longer withheld."""
-        if not self._due:
-            return
-        due, now = list(self._due), self._wall()
+    def news(self) -> tuple[list[tuple[Message, bool]], list[Message]]:
+        """Return the changed messages below ``$kv/``, and the values of the groups that may have changed.
+
+        Each of the former comes with True if its value is no longer withheld.
+        """
+        for path in self._due:
+            self.groups.touch(path)
+        groups = self.groups.pop_due()
+        due = self._due | groups
+        if not due:
+            return [], []
         self._due.clear()
+        now = self._wall()
+        statuses = []
         for path, topic in _with_topics(due):
-            before, payload = self._qualities.pop(path, None), self._status(path, now)
-            old = self.statuses.get(topic)
-            if payload == (b"" if old is None else old.payload):
-                continue
-            message = Message(topic, payload, 1, True)
-            if payload:
-                self.statuses.put(message)
-            else:
-                self.statuses.remove(topic)
-            yield message, before in (Quality.LOST, Quality.FAULT) and not self.is_withheld(path)
+            before = self._qualities.pop(path, None)
+            message = Message(f"${topic}", self._status(path, now), 1, True)
+            if self.statuses.update(message):
+                is_back = before in (Quality.LOST, Quality.FAULT) and not self.is_withheld(path)
+                statuses.append((message, is_back))
+        values = [Message(topic, self._payload_of_group(path, now), 1, True) for path, topic in _with_topics(groups)]
+        return statuses, values
+
+    def _payload_of_group(self, path: Path, now: datetime) -> bytes:
+        """Return the value of a group. Once it is gone, that is the value stored at its path, if any."""
+        reading = self._written.get(path)
+        if path in self.groups:
+            reading, _ = self.groups.read(path, now)
+        return b"" if reading is None or reading.value is None else payload_of(reading.value)
 
     def _status(self, path: Path, now: datetime) -> bytes:
+        if path in self.groups:
+            _, verdict = self.groups.read(path, now)
+            self._qualities[path] = verdict.quality
+            return json.dumps(verdict.row() | self.groups.status(path, now), ensure_ascii=False).encode()
         source = self._points.origin(path)
         if source is None:
             return b""
@@ -191,8 +266,15 @@ class TypedValues:
         return json.dumps(row, ensure_ascii=False).encode()
 
 
+def _if_small(value: Any) -> Any:
+    """Return a value that a group or a thermostat may depend on. Any other is kept only as a payload."""
+    if isinstance(value, str):
+        return value if len(value) <= _LONGEST_MODE else None
+    return value if isinstance(value, int | float) else None
+
+
 def _with_topics(paths: Iterable[Path]) -> Iterator[tuple[Path, str]]:
     for path in paths:
         topic = topic_of(path) if path else None
         if topic is not None and topic.startswith(TYPED):
-            yield path, f"${topic}"
+            yield path, topic

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Broker, Connection, Message
@@ -37,6 +37,20 @@ MAX_IN_FLIGHT: Final = 20_000
 MAX_IN_FLIGHT_BYTES: Final = 4 << 20
 
 
+class Roles(Protocol):
+    """The part of a user's rights that depends on what a write does."""
+
+    def refusal(self, user: str, write: Put | Del) -> str | None:
+        """Say why a user may not make a write. The text completes "may not"."""
+
+    def marked(self, user: str, author: str) -> str:
+        """Add the marks that a node gives to this user's own writes."""
+
+
+class _Denied(Exception):
+    """The sender of a message may not make one of its writes."""
+
+
 class TreeUpstream:
     """The upstream backed by the tree. See the package docstring for the rules.
 
@@ -60,6 +74,7 @@ class TreeUpstream:
         """A cheaper way to send an event that no client waits for."""
         self.mended: Callable[[str], None] = lambda client: None
         """Called when a client may publish to the topic that it was last refused."""
+        self.roles: Roles | None = None
         self._refused: Final[dict[str, str]] = {}
         self._view: Final = view
         self._run: Final = run
@@ -162,22 +177,39 @@ class TreeUpstream:
                 self._problem(message.source, "not_cleared", f"{path} was kept, because it is not an MQTT message")
                 if item.answer is not None:
                     item.answer(0)
-            elif message.payload and not item.is_command and (target := self._view.typed.command_topic(path)):
-                self._view.typed.value(path, message.payload)  # refuses a payload of the wrong type
-                command = Message(target, message.payload, message.qos, retain=True, source=message.source)
-                self._publish(item._replace(message=command, is_command=True))
             elif stored and topic.startswith(TYPED) and self._view.typed.is_event(path):
-                self._live(item, path, self._view.typed.value(path, message.payload))
+                value = self._view.typed.value(path, message.payload)
+                self._check_rights(item, [Put(path, value)])
+                self._live(item, path, value)
             elif stored:
                 self._retain(item, path)
             else:
                 self._live(item, path, event_value(message))
+        except _Denied as error:
+            self._refuse(item, Reason.NOT_AUTHORIZED, str(error))
         except TopicError as error:
             self._refuse(item, Reason.TOPIC_NAME_INVALID, str(error))
         except ValueError as error:
             self._refuse(item, Reason.PAYLOAD_FORMAT_INVALID, str(error))
         if was_refused and message.source not in self._refused:
             self.mended(message.source)
+
+    def _check_rights(self, item: IncomingMessage, writes: Sequence[Put | Del]) -> None:
+        """Raise _Denied unless the sender of a typed message could make each of its writes directly."""
+        if item.present is None:  # a will was checked when its client connected
+            self._view.typed.check_will(path_of(item.message.topic))
+            return
+        sender = item.user or "this client"
+        for write in writes:
+            topic = topic_of(Path(write.path))
+            if topic is None or not self.broker.may(item.user, item.message.source, topic, write=True):
+                raise _Denied(f"{sender} may not write {write.path}")
+            if self.roles is not None and (reason := self.roles.refusal(item.user, write)):
+                raise _Denied(f"{sender} may not {reason}")
+
+    def _author(self, user: str) -> str:
+        author = author_of(user)
+        return author if self.roles is None else self.roles.marked(user, author)
 
     def _refuse(self, item: IncomingMessage, reason: Reason, why: str) -> None:
         """Refuse a message. MQTT 3.1.1 cannot signal this, so it is acknowledged and only reported."""
@@ -207,7 +239,7 @@ class TreeUpstream:
             item.answer(0)
 
     def _send(self, node: Node, item: IncomingMessage, path: Path, value: Any) -> None:
-        author = author_of(item.user)
+        author = self._author(item.user)
         if item.answer is None and self.post is not None:
             refused = partial(
                 self._report_refusal, item.message.source, item.message.topic, Reason.IMPLEMENTATION_ERROR
@@ -232,30 +264,37 @@ class TreeUpstream:
         """Write a retained message (R2), or hold it while the node is unreachable (R5)."""
         message = item.message
         if self._node is None:
+            if message.topic.startswith(TYPED):
+                self._check_rights(item, self._view.writes(message, path))
             self._wait(item)
             return
         if message.payload or self._lanes.is_busy(message.topic) or self._view.index.get(message.topic) is not None:
             self._write(item, path, [])
         else:  # nothing to delete, but subscribers still receive the message
+            if message.topic.startswith(TYPED):
+                self._check_rights(item, [Del(path)])
             self._waiting.supersede(message.topic)
             self._live(item, path, event_value(message))
 
     def _write(self, item: IncomingMessage, path: Path, guard: list[Put | Del]) -> None:
-        """Raises ValueError."""
+        """Write a message to the tree. Raises ValueError or _Denied."""
         assert self._node is not None
         self._written_count += 1
         writes = self._view.writes(item.message, path, f"{self._run}-{self._written_count}")
+        if item.message.topic.startswith(TYPED):
+            self._check_rights(item, writes)
         self._waiting.supersede(item.message.topic)
         while len(writes) > 1 and writes[0].path[:3] == PARTS:  # together they may exceed the size of a request
             self._node.write([writes.pop(0)], EXACT, _ignore)
         last = writes[-1]
         value = last.value if isinstance(last, Put) else ABSENT
-        sent = self._lanes.sent(item.message.topic, value, item.message.source)
+        source = item.message.source if last.path == path else ""  # the answer to a command is not the sender's own
+        sent = self._lanes.sent(item.message.topic, value, source)
         self._count(item, 1)
         if not guard and len(writes) == 1 and self._view.is_reading(item.message):
-            self._node.write(LazyWrites(writes), author_of(item.user), partial(self._written, item, sent))
+            self._node.write(LazyWrites(writes), self._author(item.user), partial(self._written, item, sent))
         else:
-            self._node.write(guard + writes, author_of(item.user), partial(self._written, item, sent))
+            self._node.write(guard + writes, self._author(item.user), partial(self._written, item, sent))
 
     def _written(self, item: IncomingMessage, sent: Sent, outcome: WriteResult, why: str) -> None:
         self._count(item, -1)
@@ -286,6 +325,8 @@ class TreeUpstream:
                 continue
             try:
                 self._write(item, path_of(item.message.topic), guard)
+            except _Denied as error:
+                self._refuse(item, Reason.NOT_AUTHORIZED, str(error))
             except ValueError as error:
                 self._refuse(item, Reason.PAYLOAD_FORMAT_INVALID, str(error))
         goodbyes, self._goodbyes = self._goodbyes, {}
@@ -322,7 +363,7 @@ class TreeUpstream:
         if EVERYTHING in patterns and not self.demand.has_values:
             self.demand.has_values = True
             if self.demand.is_awaited:
-                list(self._view.typed.news())  # the replay delivers these
+                list(self._view.news())  # the replay delivers these
             self.demand.release()
         if not self._is_caught_up:  # just started: the first clients have received no retained messages yet
             self._is_caught_up = True
@@ -350,10 +391,8 @@ class TreeUpstream:
         """Publish changes of quality and outcome. Subscribers that came while a value was withheld get it now."""
         if not self.demand.has_values:
             return
-        for status, is_back in self._view.typed.news():
-            self.broker.deliver(status)
-            if is_back and (message := self._view.index.get(status.topic.removeprefix("$"))) is not None:
-                self.broker.deliver(message)
+        for message in self._view.news():
+            self.broker.deliver(message)
 
     def _changed(self, change: Change) -> None:
         is_news = bool(self._waiting) and self._view.dots.get(topic_of(change.path) or "") != change.dot

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from kvagents.mqtt.session import Message
@@ -56,6 +56,8 @@ class TreeView:
             message = self._exact(topic, payload, change)
         else:
             message = self.typed.message(topic, change, self._clock())
+            if change.path in self.typed.groups:  # its members say what it is
+                return None
         if message.payload:
             self.index.put(message)
             self.dots[topic] = change.dot
@@ -68,6 +70,17 @@ class TreeView:
         else:
             self._by_will.discard(topic)
         return message
+
+    def news(self) -> Iterator[Message]:
+        """Yield the changes that no write stands for: statuses, the values of groups, and values that are back."""
+        statuses, of_groups = self.typed.news()
+        for message in of_groups:
+            if self.index.update(message):
+                yield message
+        for status, is_back in statuses:
+            yield status
+            if is_back and (value := self.index.get(status.topic.removeprefix("$"))) is not None:
+                yield value
 
     def _exact(self, topic: str, payload: bytes, change: Change) -> Message:
         qos, more = read_meta(None if change.deleted else self._metas.get(topic))
@@ -101,7 +114,7 @@ class TreeView:
         Raises ValueError if the payload is invalid for a typed value.
         """
         if message.topic.startswith(TYPED):
-            return [Put(path, self.typed.value(path, message.payload)) if message.payload else Del(path)]
+            return [*self.typed.writes(path, message.payload)] if message.payload else [Del(path)]
         if not message.payload:
             return [*self._meta_writes(message.topic, path, None), Del(path)]
         ttl_ms = None if message.expires is None else max(int((message.expires - self._clock()) * 1000), 1)

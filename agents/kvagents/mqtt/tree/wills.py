@@ -48,6 +48,7 @@ class Wills:
         try:
             path = None if will is None else path_of(will.topic)
             if will is not None and path is not None and will.retain:
+                self._view.typed.check_will(path)
                 writes = [*self._view.writes(will, path), *writes]
         except ValueError as error:
             self._problem(client, "bad_will", f"a will cannot be published: {error}")
