@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework.toolbox.topics import AVAILABILITY, levels, message_path
+from kvagents.framework.toolbox.topics import AVAILABILITY, levels, message_path, value_topic
 from kvagents.hass.values import Value
 from kvnode.core.path import Path
 from kvnode.model.points import Points
@@ -21,10 +21,13 @@ from kvnode.model.sources import Source, agent_path
 AGENTS: Final = AVAILABILITY
 TROUBLED: Final = "troubled"
 _ROOT: Final = "agent"
+_ANY_MEMBER: Final = "{{ 'online' if value and value_json.reachable else 'offline' }}"
 
 
 def availability(value: Value) -> dict[str, Any]:
     """Return the component keys that point to its availability topics."""
+    if value.is_group:
+        return {"avty_t": f"${value_topic(value.path)}", "avty_tpl": _ANY_MEMBER}
     source = value.origin
     if source is None:
         return {}

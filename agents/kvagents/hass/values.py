@@ -10,8 +10,9 @@ from kvagents.framework.toolbox.topics import value_topic
 from kvnode.core.path import Path, Pattern
 from kvnode.model.about import About
 from kvnode.model.kinds import Kind, KindError, kind
-from kvnode.model.points import Limits, Point, describe
+from kvnode.model.points import Limits, Point, Points, describe
 from kvnode.model.sources import Source
+from kvnode.model.with_groups import DIMMER, WithGroups
 
 ANNOUNCED: Final = ("mqtt/", "hass/")
 """Agents whose devices Home Assistant has already: they announce themselves to it, or they come from it."""
@@ -36,6 +37,8 @@ class Value:
     """True if its device is a garage door or a gate."""
     computed: Source | None = None
     """The rule that computes it."""
+    is_group: bool = False
+    """True for a group that no bus has. The brokers read and command its members."""
 
     @property
     def origin(self) -> Source | None:
@@ -97,6 +100,26 @@ def read_values(
             continue
         values[path] = Value(path, found, about, source, _command(path, found, source), tuple(limits(path)))
     return values, hidden
+
+
+def group_values(points: Points, patterns: Collection[Pattern]) -> dict[Path, Value]:
+    """Return the selected groups that no bus has. One with a member that users have hidden needs ``hass: true``."""
+    if not patterns:
+        return {}
+    described = WithGroups(points, DIMMER)
+    values: dict[Path, Value] = {}
+    for path, group in points.groups(DIMMER).items():
+        point = described.point(path)
+        is_chosen = point.about.hass
+        if is_chosen is None:
+            is_selected = any(pattern.matches(path) for pattern in patterns)
+            if not point.about.members:
+                is_selected = path.parent in values and values[path.parent].kind.name == "light"
+            is_chosen = is_selected and all(member.about.hass is not False for member in group.points)
+        own_kind = points.point(path).kind or point.kind
+        if is_chosen and own_kind is not None and value_topic(path) is not None:
+            values[path] = Value(path, own_kind, replace(point.about, kind=own_kind.name), None, path, is_group=True)
+    return values
 
 
 def opt_in_values(sources: Sources, abouts: Abouts, patterns: Collection[Pattern]) -> list[Path]:

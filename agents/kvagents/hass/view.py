@@ -14,7 +14,7 @@ from kvagents.hass.config import Spec
 from kvagents.hass.devices import HassDevice, devices_of
 from kvagents.hass.messages import DEVICE, DiscoveryMessage, messages_of, read_message
 from kvagents.hass.removed import REMOVED, Removed, Sent, show_again
-from kvagents.hass.values import Hidden, opt_in_values, read_values
+from kvagents.hass.values import Hidden, group_values, opt_in_values, read_values
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
@@ -92,6 +92,8 @@ class View:
         if self._known is None:
             spec, points = self._spec, self._points
             values, hidden = read_values(points.sources, points.abouts, spec.patterns, points.limits)
+            values |= group_values(points, spec.patterns)
+            hidden = [item for item in hidden if item.path not in values]
             for path in values.keys() & points.computed.keys():
                 values[path] = replace(values[path], computed=points.computed[path])
             devices, more = devices_of(values, points.abouts, by_agent=spec.by_agent, is_old=spec.form != DEVICE)

@@ -6,7 +6,7 @@ An identity is stored only once a phone has paired, so a host that has not caugh
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from ipaddress import IPv4Address
 from typing import Any, ClassVar, Final
@@ -19,6 +19,7 @@ from kvagents.framework import (
     AgentKind,
     Config,
     Inputs,
+    Known,
     Link,
     Plan,
     Problem,
@@ -33,7 +34,9 @@ from kvagents.homekit.selection import MOST, Spec, Thing, select
 from kvnode.client import Change, parse_address
 from kvnode.core.path import Path, Pattern
 from kvnode.model.about import ABOUT
-from kvnode.model.points import TYPES, Points
+from kvnode.model.groups import Group, Member, reading_of
+from kvnode.model.points import TYPES
+from kvnode.model.quality import FRESH, Verdict
 from kvnode.model.sources import SOURCES
 from kvnode.service.needs import ListeningPort, Need
 
@@ -109,7 +112,8 @@ class _Session:
         self._inputs: Final = inputs
         self._stored = inputs.now()["identity"].value
         self._driver: Final = Driver(link, spec, self._stored)
-        self._points: Final = Points()
+        self._points: Final = self._driver.points
+        self._groups: dict[Path, Group] = {}
         self._select_at = anyio.current_time() + QUIET_S
         self._drop_at = math.inf
 
@@ -137,6 +141,7 @@ class _Session:
         """Bring the accessories and the stored identity up to date. Return False if another identity replaces it."""
         self._choose(now)
         known, own = self._inputs.now(), self._driver.identity()
+        known |= {str(path): _combined(group, known) for path, group in self._groups.items()}
         for tile in self._driver.tiles.values():
             for panel in tile.panels:
                 panel.refresh(known, now)
@@ -157,8 +162,11 @@ class _Session:
         if now < self._drop_at and not self._driver.aids <= {thing.aid for thing in things}:
             return False
         self._drop_at = math.inf
-        for point in (point for thing in things[:MOST] for point in thing.points):
-            self._inputs.add(str(point.path), point.path)
+        shown = [point.path for thing in things[:MOST] for point in thing.points]
+        self._groups = {path: group for path in shown if (group := self._points.group(path)) and group.points}
+        members = [member for group in self._groups.values() for member in group.paths]
+        for path in (*shown, *members):
+            self._inputs.add(str(path), path)
         self._driver.offer(things[:MOST])
         self._link.facts(not_in_doors=[str(path) for path in unnamed] or None)
         self._report(things)
@@ -176,6 +184,16 @@ class _Session:
             link.lacks(link.path / "doors", "config", f"doors: HomeKit has nothing to show for {', '.join(unknown)}")
         else:
             link.works(link.path / "doors")
+
+
+def _combined(group: Group, known: Mapping[str, Known]) -> Known:
+    """Return the state of a group, given those of its members."""
+    members = {}
+    for path in group.paths:
+        state = known[str(path)]
+        members[path] = Member(state.value, FRESH if state.is_fresh else Verdict(state.freshness, state.reason))
+    value, verdict = reading_of(group, members)
+    return Known(value, None, verdict.quality)
 
 
 def _id_of(identity: Any) -> Any:

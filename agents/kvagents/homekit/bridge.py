@@ -28,6 +28,7 @@ from kvagents.homekit.writes import NO_RESPONSE, write
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.system.listeners import stop_accepting
+from kvnode.model.points import Points
 
 IDENTITIES: Final = Path(("@", "homekit"))
 ANNOUNCE_S: Final = 2.0
@@ -44,6 +45,7 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
         self.aio_stop_event = asyncio.Event()
         self.accessory = Bridge(self, clean(f"kvnode {link.path[-1]}"))
         self.accessory.set_info_service("1.0", "kvnode", "Bridge", str(link.path[-1]))
+        self.points: Final = Points()
         self.tiles: dict[int, Tile] = {}
         self.aids: set[int] = set()
         self._saved = saved
@@ -183,7 +185,7 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
         return expiry is not None and time.time() <= expiry  # the library's clock
 
     async def _answer(self, items: list[dict[str, Any]], phone: object, response: Any) -> bytes:
-        statuses = await write(self._link, self.tiles, items, phone)
+        statuses = await write(self._link, self.tiles, items, phone, self.points)
         if not any(statuses):
             return b""
         response.status_code = HTTPStatus.MULTI_STATUS.value

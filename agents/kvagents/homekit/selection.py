@@ -19,8 +19,11 @@ from unicodedata import category
 from kvagents.homekit import services
 from kvagents.homekit.services import PRESS, SENSORS, Service, Trait
 from kvnode.core.path import Path, Pattern
-from kvnode.model.device_model import Device, Part, PartRole, find_devices
+from kvnode.model.device_model import Device, Devices, Part, PartRole
+from kvnode.model.device_model.roles import role_of
+from kvnode.model.device_model.thermostats import has_range
 from kvnode.model.points import Point, Points
+from kvnode.model.with_groups import DIMMER, WithGroups
 
 MOST: Final = 149  # HomeKit takes 150 accessories from a bridge, which is one of them
 MOST_FUNCTIONS: Final = 98  # and 100 services in an accessory, two of which describe it
@@ -85,7 +88,10 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
     named = {pattern.prefix for pattern in spec.patterns if pattern.is_exact} | set(spec.doors)
     chosen: list[tuple[Device, list[Function]]] = []
     unnamed: list[Path] = []
-    for device in find_devices(points).values():
+    devices = WithGroups(points, DIMMER).devices()
+    for device in devices.values():
+        if device.path not in named and _has_hidden_member(points, devices, device, spec):
+            continue
         functions = []
         for part, function in _functions(points, device, spec.doors):
             if not named.isdisjoint(function.paths):
@@ -111,6 +117,19 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
             thing = replace(thing, aid=thing.aid + 1)
         numbered[thing.aid] = thing
     return sorted(numbered.values(), key=lambda thing: thing.aid not in shown), unnamed
+
+
+def _has_hidden_member(points: Points, devices: Devices, device: Device, spec: Spec) -> bool:
+    """Return True for a group that would let phones set a setting, or a device that the bridge leaves out."""
+    group = points.group(device.path)
+    if group is None:
+        return False
+    for point in group.points:
+        owner = devices.owner(point.path)
+        paths = {point.path} if owner is None else {point.path, owner.path}
+        if not _is_selected(spec, paths) or not role_of(point, points.abouts).is_everyday:
+            return True
+    return False
 
 
 def _was_renamed(thing: Thing) -> bool:
@@ -218,7 +237,7 @@ def _compound(type: str, parts: services.Parts, *, is_door: bool) -> Service | N
         return services.gate(parts) if is_door else services.cover(parts)
     if type == "fan" and parts.keys() & {"switch", "speed"}:
         return services.fan(parts)
-    if type == "climate" and "setpoint" in parts:
+    if type == "climate" and ("setpoint" in parts or has_range(parts)):
         return services.climate(parts)
     return None
 

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from kvagents.framework.toolbox.checks import CHANNELS
 from kvagents.homekit.travel import Motion
 from kvnode.core.path import Path
+from kvnode.model.device_model.thermostats import COOLING, HEATING, SETPOINT, has_range, setpoints_in
 from kvnode.model.points import Point
 from kvnode.model.units import conversion
 
@@ -19,6 +20,7 @@ Parts = Mapping[str, Point]
 
 PRESS: Final = "ProgrammableSwitchEvent"
 TRAVEL_TARGETS: Final = ("TargetPosition", "TargetDoorState")
+_TARGET_MODE: Final = "TargetHeatingCoolingState"
 _ARMED: Final = {"armed_home": 0, "armed_away": 1, "armed_night": 2, "disarmed": 3}
 _MODES: Final = {"off": 0, "heat": 1, "cool": 2, "auto": 3, "heat_cool": 3}
 _OFF, _HEAT, _COOL, _AUTO = range(4)
@@ -75,6 +77,12 @@ class Trait(NamedTuple):
     """The value to show while the point has no reading, if HomeKit has one for that."""
     substitutes: Mapping[int, int] | None = None
     """The nearest values to those that Siri may write although the device lacks them."""
+    by_mode: Mapping[int, Trait] | None = None
+    """For the target temperature of a thermostat with a range, the setpoint of each mode that has a single one."""
+
+    def in_mode(self, shown: Mapping[str, Any]) -> Trait | None:
+        """Return the trait that takes a write, given all characteristics. Return None if the mode leaves that open."""
+        return self if self.by_mode is None else self.by_mode.get(shown[_TARGET_MODE])
 
     def shown(self, readings: Readings) -> Any:
         """Return the value to show. Raises ValueError or TypeError if a point has one of the wrong type."""
@@ -195,41 +203,79 @@ def travel_target(written: Mapping[str, Any]) -> float | None:
 
 def climate(parts: Parts) -> Service:
     """A thermostat. Without modes it is set to heat, and without a thermometer it shows its setpoint."""
-    setpoint = parts["setpoint"]
+    setpoint = parts.get(SETPOINT) or parts[HEATING]
     modes = {_MODES[name]: name for name in parts.get("mode", setpoint).options if name in _MODES}
     mode = parts["mode"] if modes else None
-    offered = modes or {_HEAT: "heat"}
+    offered = modes or ({_AUTO: "auto"} if has_range(parts) else {_HEAT: "heat"})
     valid = {"ValidValues": {name: number for number, name in offered.items()}}
     nearest = [(_AUTO, _COOL), (_AUTO, _HEAT), (_HEAT, _AUTO)]  # of two for one mode, the later wins
     substitutes = {asked: other for asked, other in nearest if asked not in offered and other in offered}
-    limits = {"minValue": _in_usual_unit(setpoint, setpoint.min), "maxValue": _in_usual_unit(setpoint, setpoint.max)}
-    limits = {"minValue": 5, "maxValue": 35} | {key: round(one, 1) for key, one in limits.items() if one is not None}
-    wish = Trait("TargetHeatingCoolingState", mode, _MODES.get, mode, modes.get, rest=_HEAT, properties=valid)
+    wish = Trait(_TARGET_MODE, mode, _MODES.get, mode, modes.get, rest=min(offered), properties=valid)
     traits = [
         Trait("CurrentHeatingCoolingState", mode, derive=lambda now: _activity(parts, mode, now)),
         wish._replace(substitutes=substitutes),
         Trait("CurrentTemperature", parts.get("temperature", setpoint)),
-        _setting("TargetTemperature", setpoint, float, conversion("°C", setpoint.unit) or float, **limits),
     ]
+    if has_range(parts):
+        traits += _range(parts, mode, offered)
+    else:
+        traits.append(_setpoint("TargetTemperature", setpoint))
     if "humidity" in parts:
         traits.append(Trait("CurrentRelativeHumidity", parts["humidity"]))
     return Service("Thermostat", setpoint, traits, inputs=(parts.get("action"),))
 
 
+def _setpoint(name: str, point: Point) -> Trait:
+    return _setting(name, point, float, conversion("°C", point.unit) or float, **_limits(point, point))
+
+
+def _limits(lowest: Point, highest: Point) -> dict[str, float]:
+    low = _in_usual_unit(lowest, lowest.min)
+    high = _in_usual_unit(highest, highest.max)
+    return {"minValue": 5 if low is None else round(low, 1), "maxValue": 35 if high is None else round(high, 1)}
+
+
+def _range(parts: Parts, mode: Point | None, offered: Mapping[int, str]) -> Iterator[Trait]:
+    """Yield the two thresholds, which the Home app shows in the mode auto, and the target for the other modes."""
+    yield _setpoint("HeatingThresholdTemperature", parts[HEATING])
+    yield _setpoint("CoolingThresholdTemperature", parts[COOLING])
+    by_mode = {}
+    for number, name in offered.items():
+        meant = setpoints_in(name, parts)
+        if len(meant) == 1:
+            by_mode[number] = _setpoint("TargetTemperature", parts[meant[0]])
+    yield Trait(
+        "TargetTemperature",
+        mode or parts[HEATING],
+        properties=_limits(parts[HEATING], parts[COOLING]),
+        derive=lambda now: _setpoints(parts, mode, now)[0],
+        by_mode=by_mode,
+    )
+
+
+def _setpoints(parts: Parts, mode: Point | None, now: Readings) -> list[Any]:
+    """Return the values of the setpoints that count now, the lower one first."""
+    return [now.of(parts[name]) for name in setpoints_in(now.of(mode), parts)]
+
+
 def _activity(parts: Parts, mode: Point | None, now: Readings) -> int:
-    """Return whether a thermostat heats or cools. If it does not say, its temperature and setpoint decide."""
-    chosen = _HEAT if mode is None else _MODES.get(now.of(mode), _OFF)
+    """Return whether a thermostat heats or cools. If it does not say, its temperature and setpoints decide."""
     if (action := now.of(parts.get("action"))) is not None:
         return _ACTIONS.get(action, _OFF)
-    temperature, setpoint = now.of(parts.get("temperature")), now.of(parts["setpoint"])
-    if temperature is None or setpoint is None:
+    chosen = _AUTO if has_range(parts) else _HEAT
+    options: tuple[str, ...] = ("heat", "cool")
+    if mode is not None:
+        chosen = _MODES.get(now.of(mode), _OFF)
+        options = options if has_range(parts) else mode.options
+    temperature = now.of(parts.get("temperature"))
+    setpoints = _setpoints(parts, mode, now)
+    if temperature is None or None in setpoints:
         return _OFF if chosen == _AUTO else chosen
-    options = () if mode is None else mode.options
-    if temperature < setpoint and (
-        chosen == _HEAT or (chosen == _AUTO and ("heat" in options or "cool" not in options))
-    ):
+    may_heat = chosen == _HEAT or (chosen == _AUTO and ("heat" in options or "cool" not in options))
+    may_cool = chosen == _COOL or (chosen == _AUTO and "cool" in options)
+    if may_heat and temperature < setpoints[0]:
         return _HEAT
-    if temperature > setpoint and (chosen == _COOL or (chosen == _AUTO and "cool" in options)):
+    if may_cool and temperature > setpoints[-1]:
         return _COOL
     return _OFF
 
@@ -281,7 +327,8 @@ def commands(service: Service, written: Mapping[str, Any], shown: Mapping[str, A
     elif level in wanted and service.main.source is not None:  # a device switches on by its level, without a flash
         wanted.pop(power, None)
     found: dict[Path, Any] = {}
-    for trait in service.traits:
+    for listed in service.traits:
+        trait = listed.in_mode(shown) or listed
         if trait.target is None or trait.target.command is None or trait.name not in wanted:
             continue
         if trait.name in ("Hue", "Saturation"):

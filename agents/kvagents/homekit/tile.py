@@ -180,11 +180,24 @@ class Panel:
         """Return the commands for characteristics that were accepted together, and begin to wait for the device."""
         written = {name: self.chars[name].value for name in names}
         for name in written:
-            if self.traits[name].derive is None:
+            if self._trait(name).derive is None:
                 self._awaited[name] = now + self._patience_s
         if (target := travel_target(written)) is not None:
             self._travel.command(target, now, self._patience_s)
-        return commands(self.service, written, {name: char.value for name, char in self.chars.items()})
+        return commands(self.service, written, self._shown())
+
+    def _shown(self) -> dict[str, Any]:
+        return {name: char.value for name, char in self.chars.items()}
+
+    def _trait(self, name: str) -> Trait:
+        return self.traits[name].in_mode(self._shown()) or self.traits[name]
+
+    def is_undecided(self, names: Iterable[str]) -> bool:
+        """Return True if a phone has written only a target temperature, and the mode does not say which one.
+
+        A scene writes one along with any mode, and that is ignored.
+        """
+        return all(self.traits[name].in_mode(self._shown()) is None for name in names)
 
     def settle(self, results: Mapping[Path, Result]) -> set[str]:
         """Return the characteristics whose commands have failed.
@@ -192,7 +205,7 @@ class Panel:
         One that the device has yet to answer counts as working, unless the device ignored the previous one.
         """
         failed = {path for path, result in results.items() if not self._has_worked(result)}
-        names = {name for name, trait in self.traits.items() if trait.target and trait.target.path in failed}
+        names = {trait.name for trait in map(self._trait, self.traits) if trait.target and trait.target.path in failed}
         if failed and failed == results.keys():  # some writes have no command of their own, such as On with a level
             names = set(self.traits)
         for name in names:

@@ -13,8 +13,12 @@ from pyhap.const import HAP_SERVER_STATUS
 
 from kvagents.framework import Failed, Link
 from kvagents.homekit.tile import Panel, Rejected, Tile
+from kvnode.client import Refused
+from kvnode.client.points import group_writes
 from kvnode.core.path import Path
+from kvnode.model.groups import result_of_all
 from kvnode.model.outcomes import Outcome, Result
+from kvnode.model.points import Points
 
 ANSWER_S: Final = 1.0
 NO_RESPONSE: Final = HAP_SERVER_STATUS.SERVICE_COMMUNICATION_FAILURE
@@ -24,8 +28,15 @@ _NOT_SENT: Final = Result(Outcome.FAILED)
 Commands = Mapping[Panel, Mapping[Path, Any]]
 
 
-async def write(link: Link, tiles: Mapping[int, Tile], items: Sequence[Mapping[str, Any]], phone: object) -> list[int]:
-    """Command the devices, and return the HAP status of each item."""
+async def write(
+    link: Link,
+    tiles: Mapping[int, Tile],
+    items: Sequence[Mapping[str, Any]],
+    phone: object,
+    points: Points | None = None,
+) -> list[int]:
+    """Command the devices, and return the HAP status of each item. `points` describes the groups."""
+    points = points or Points()
     statuses = [HAP_SERVER_STATUS.SUCCESS] * len(items)
     accepted: dict[Panel, dict[int, str]] = {}
     for at, item in enumerate(items):
@@ -41,11 +52,13 @@ async def write(link: Link, tiles: Mapping[int, Tile], items: Sequence[Mapping[s
     async with anyio.create_task_group() as tasks:
         for is_lost in (False, True):
             group = {panel: values for panel, values in commands.items() if panel.is_lost == is_lost}
-            tasks.start_soon(_send, link, group, 0 if is_lost else ANSWER_S, results)
+            tasks.start_soon(_send, link, points, group, 0 if is_lost else ANSWER_S, results)
     for panel, names in accepted.items():
         failed = panel.settle({path: results.get(path, _NOT_SENT) for path in commands[panel]})
         for at, name in names.items():
-            if name in failed:
+            if panel.is_undecided(names.values()):
+                statuses[at] = HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST
+            elif name in failed:
                 statuses[at] = NO_RESPONSE
     return statuses
 
@@ -65,15 +78,35 @@ def _accept(tiles: Mapping[int, Tile], item: Mapping[str, Any], phone: object) -
     return panel, char.display_name
 
 
-async def _send(link: Link, commands: Commands, wait_s: float, results: dict[Path, Result]) -> None:
+async def _send(link: Link, points: Points, commands: Commands, wait_s: float, results: dict[Path, Result]) -> None:
     """Send the commands as one batch. If the node refuses that, send each device's own, so that the others work."""
     values = {path: value for own in commands.values() for path, value in own.items()}
     if not values or not link.kv.is_connected:
         return
     try:
-        results.update(await link.command(values, timeout=wait_s) or {})
-    except Failed:  # the framework reports missing rights
+        results.update(await _command(link, points, values, wait_s))
+    except (Failed, Refused):  # the framework reports missing rights
         if len(commands) > 1:
             async with anyio.create_task_group() as tasks:
                 for panel, own in commands.items():
-                    tasks.start_soon(_send, link, {panel: own}, wait_s, results)
+                    tasks.start_soon(_send, link, points, {panel: own}, wait_s, results)
+
+
+async def _command(link: Link, points: Points, values: Mapping[Path, Any], wait_s: float) -> dict[Path, Result]:
+    """Command points and the members of groups together. A member's own value outranks that of its group."""
+    groups = {}
+    commands = {}
+    for path, value in values.items():
+        writes = group_writes(points, path, value)
+        if writes is None:
+            commands[path] = value
+            continue
+        groups[path] = list(writes)
+        for member, write in writes.items():
+            commands.setdefault(member, write.value)
+    results = await link.command(commands, timeout=wait_s)
+    if not results:
+        return {}
+    for path, members in groups.items():
+        results[path] = result_of_all({member: results[member] for member in members if member != path})
+    return results
