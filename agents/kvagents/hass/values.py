@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from kvagents.framework.toolbox.topics import value_topic
@@ -31,6 +31,8 @@ class Value:
     command: Path | None
     types: tuple[Limits, ...] = ()
     """The limits that ``@.types`` sets."""
+    template: str | None = field(default=None, kw_only=True)
+    """Converts the numbers in its text to the household's unit."""
     is_whole: bool = False
     """True if it stands for a device that has no value of its own."""
     is_door: bool = False

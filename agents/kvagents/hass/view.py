@@ -15,11 +15,14 @@ from kvagents.hass.devices import HassDevice, devices_of
 from kvagents.hass.messages import DEVICE, DiscoveryMessage, messages_of, read_message
 from kvagents.hass.removed import REMOVED, Removed, Sent, show_again
 from kvagents.hass.values import Hidden, group_values, opt_in_values, read_values
+from kvagents.hass.weeks import week_template
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS
+from kvnode.model.locale import LOCALE, Locale
 from kvnode.model.points import SUBTREES, TYPES, Points
 from kvnode.model.sources import STATUS
+from kvnode.model.weeks import WEEK
 
 OURS: Final = message_path(AGENTS)
 
@@ -30,6 +33,7 @@ class View:
     def __init__(self, spec: Spec) -> None:
         self._spec: Final = spec
         self._points: Final = Points()
+        self._locale = Locale()
         self._messages: Final[dict[Path, DiscoveryMessage]] = {}
         self._removed: Final[dict[Path, Removed]] = {}
         self._agents: Final[dict[Path, Any]] = {}
@@ -38,6 +42,7 @@ class View:
         """Cached devices and hidden values. Reset when sources or annotations change."""
         self._takers: Final[Mapping[Path, Callable[[Path, Any], None]]] = {
             **dict.fromkeys((*SUBTREES, TYPES), self._take_point),
+            LOCALE: self._take_locale,
             REMOVED: self._take_removed,
             OURS: lambda path, value: _keep(self._agents, path, value),
             message_path(spec.prefix): lambda path, value: _keep(self._messages, path, read_message(path, value)),
@@ -59,6 +64,11 @@ class View:
     def _take_point(self, path: Path, value: Any) -> None:
         self._points.take(path, value)
         if not path.is_below(STATUS) and not path.is_below(ERRORS):
+            self._known = None
+
+    def _take_locale(self, path: Path, value: Any) -> None:
+        if path == LOCALE:
+            self._locale = Locale.from_value(value) or Locale()
             self._known = None
 
     def _take_removed(self, path: Path, value: Any) -> None:
@@ -96,6 +106,9 @@ class View:
             hidden = [item for item in hidden if item.path not in values]
             for path in values.keys() & points.computed.keys():
                 values[path] = replace(values[path], computed=points.computed[path])
+            for path, value in values.items():
+                if value.kind.name == WEEK:
+                    values[path] = replace(value, template=week_template(value.point, self._locale))
             devices, more = devices_of(values, points.abouts, by_agent=spec.by_agent, is_old=spec.form != DEVICE)
             self._known = devices, [*hidden, *more]
         return self._known

@@ -20,8 +20,9 @@ const withoutNoise = (value) => Number(value.toPrecision(12));
  */
 export function shownAs(point) {
   const isTemperature = TEMPERATURES.includes(point?.kind ?? "");
-  const shown =
-    point?.shown ?? (household?.fahrenheit && isTemperature && point?.unit === "°C" ? FAHRENHEIT : undefined);
+  const isChosen = point?.kind !== "week" || point.shown?.unit !== point.unit; // a week has to name the unit that it stores
+  const usual = household?.fahrenheit && isTemperature && point?.unit === "°C" ? FAHRENHEIT : undefined;
+  const shown = (isChosen ? point?.shown : undefined) ?? usual;
   if (!shown || shown.unit === point?.unit) return undefined;
   if (!isTemperature) return { ...shown, digits: null };
   return { ...shown, digits: shown.unit === "°F" && point?.kind !== "temperature" ? 0 : 1 };

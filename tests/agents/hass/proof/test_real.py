@@ -65,6 +65,16 @@ def test_values_appear_with_names_units_and_areas(house: House, hass: HomeAssist
     hass.shows({"home.attic.temp": "22.5"})
 
 
+def test_a_week_has_the_households_unit(house: House, hass: HomeAssistant):
+    week = "mon-fri 06:00 21, 22:00 17; sat-sun 08:00 22.5"
+    house.write({"@.about.home.den.week": {"kind": "week", "unit": "°C"}, "home.den.week": week})
+    hass.shows({"home.den.week": week})
+    house.write({"@.locale": "en-US"})
+    hass.shows({"home.den.week": "mon-fri 06:00 70 °F, 22:00 63 °F; sat-sun 08:00 73 °F"})
+    house.write({"@.locale": ABSENT})
+    hass.shows({"home.den.week": week})
+
+
 def test_nothing_is_found_missing(house: House, hass: HomeAssistant):
     house.add("home.attic.temp", 21.46, "temperature", stale_after=660)
     hass.shows({"home.attic.temp": "21.46"})
