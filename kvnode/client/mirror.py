@@ -327,7 +327,7 @@ def _lowered(err: Exception) -> str:
 
 
 def _put(tree: dict[Any, Any], path: Sequence[str | int], value: Any) -> None:
-    """Insert a value under its path elements. An entry's children take precedence over its own value."""
+    """Insert a reading under its path elements. An entry's children take precedence over its own value."""
     for element in path[:-1]:
         below = tree.get(element)
         if not isinstance(below, _Below):

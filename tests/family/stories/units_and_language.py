@@ -51,7 +51,7 @@ def american(home: Family, owner: Visit) -> None:
     until(lambda: "The bath is set to 70.7 °F" in str(home.phone.messages), "the message in °F")
     (message,) = [message for message in home.phone.messages if "The bath is set" in message]
     assert "freezer 23 °F" in message
-    assert "urgent" in message
+    until(lambda: "urgent" in home.kv("get", "@.notify.house.phone"), "the priority of the last message")
     home.kv("delete", "@.locale")
 
 
@@ -96,7 +96,7 @@ def report_the_freezer(tab: Tab) -> None:
     condition.get_by_label("Value").fill("-4")
     text = page.get_by_role("textbox", name="Message")
     text.fill(f"{text.input_value()}, freezer")
-    page.get_by_label("Insert a value").select_option("home.freezer")
+    page.get_by_label("Insert a reading").select_option("home.freezer")
     expect(text).to_have_value(re.compile(r", freezer \[Kitchen freezer\] °F$"))
     page.get_by_label("Urgent").check()
     expect(page.locator(".sentence")).to_contain_text("as urgent")

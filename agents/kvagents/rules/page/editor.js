@@ -274,7 +274,7 @@ export function ruleFields(kv, form, fields, inWords) {
     const urgent = html`<label class="urgent"><input type="checkbox" .checked=${kv.bound(item.is_urgent)} @input=${on((_, box) => (item.is_urgent = box.checked))} />${t("Urgent, also in quiet hours")}</label>`;
     const adder = html`<button type="button" class="plain optional" @click=${on(() => addButton(item, list))}>${parts.icon("add")}${t("Button")}</button>`;
     return html`${word(t("Message"))}${fields.textField(t("Message"), item.text, (text) => (item.text = text))}
-      ${fields.partMenu(t("Insert a value"), canBeShown, (path, title) => insertValue(item, path, title))}${urgent}
+      ${fields.partMenu(t("Insert a reading"), canBeShown, (path, title) => insertValue(item, path, title))}${urgent}
       ${item.buttons.map((_, at) => buttonField(item, at))}${item.buttons.length < MOST_BUTTONS ? adder : nothing}`;
   }
 

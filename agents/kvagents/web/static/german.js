@@ -178,7 +178,7 @@ export const GERMAN = {
   "all blinds in {place}": "alle Rollläden in {place}", "Language and units": "Sprache und Einheiten", "As each browser prefers": "Wie im jeweiligen Browser",
   "Changed the language and units.": "Sprache und Einheiten geändert.",
   "the agent has stopped reporting": "der Agent meldet sich nicht mehr", "cannot reach a node": "kein Knoten ist erreichbar",
-  "Insert a value": "Wert einfügen", "Urgent, also in quiet hours": "Dringend, auch in Ruhezeiten", "{action} as urgent": "{action} (dringend)",
+  "Insert a reading": "Wert einfügen", "Urgent, also in quiet hours": "Dringend, auch in Ruhezeiten", "{action} as urgent": "{action} (dringend)",
   "For all pages and messages. The United States have °F and twelve hours. Rules keep their meaning.": "Für alle Seiten und Nachrichten. In den USA gelten °F und zwölf Stunden. Regeln behalten ihre Bedeutung.",
   // Messages to phones; see notify/language.py
   "The problem with {name} is over.": "Das Problem mit {name} ist behoben.", "The house is running.": "Das Haus läuft.",
