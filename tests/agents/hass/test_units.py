@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
@@ -10,7 +12,7 @@ from kvagents.hass.config import read_plan
 from kvagents.hass.view import View
 from kvnode.client import ABSENT
 from kvnode.model.locale import LOCALE
-from tests.agents.hass.house import P, entities
+from tests.agents.hass.house import P, entities, show, source
 
 AGENT = P("agent.hass.house")
 
@@ -32,3 +34,11 @@ def test_a_week_follows_the_households_locale(unit, stored, shown):
         assert view.take(LOCALE, tag)
         template = entities(list(view.devices))["home.week"]["val_tpl"]
         assert ImmutableSandboxedEnvironment().from_string(template).render(value=stored) == state
+
+
+def test_a_thermostat_in_fahrenheit_is_announced_as_one():
+    target = replace(source("setpoint", "home.den.set.target"), unit="°F")
+    room = {"home.den.temp": source("temperature"), "home.den.target": target}
+    climate = entities(show(room, {"home.den": {"kind": "climate"}}))["home.den"]
+    assert (climate["temp_unit"], climate["min_temp"]) == ("F", 32)
+    assert ImmutableSandboxedEnvironment().from_string(climate["curr_temp_tpl"]).render(value="20") == "68.0"
