@@ -178,21 +178,23 @@ class Client:
         latest: bool = False,
         keys: bool = False,
         wait_s: float = RESUME_WAIT_S,
-        unknown_as_deleted: bool = True,
+        unknown_as_deleted: bool | None = None,
     ) -> WatchStream:
         """Stream a :class:`Change` for each entry of :meth:`tree`, then :class:`Uptodate`, then every change.
 
         A reader that falls too far behind gets a :class:`Gap`. With `latest`, it gets only the newest value of each
         path instead. After a reconnect, the node has `wait_s` seconds to catch up with what the watch has already seen;
-        otherwise there is a Gap. Paths that the node never got then read as deleted, or without `unknown_as_deleted`
-        are left out.
+        otherwise there is a Gap. The watch then reports only new writes, until the node has caught up or no member has
+        the missing changes. Paths that are lost then read as deleted, unless `unknown_as_deleted` is False. If it is
+        True, the watch follows a node that is behind right after the Gap.
         """
         from .guarded_watch import GuardedWatch
 
         scope = scope_of(path, pattern, depth)
-        if unknown_as_deleted:
-            return WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s)
-        return GuardedWatch(self._session, scope, strict=False, latest=latest, keys=keys, wait_s=wait_s)
+        if unknown_as_deleted is False:
+            return GuardedWatch(self._session, scope, strict=False, latest=latest, keys=keys, wait_s=wait_s)
+        allow_older = bool(unknown_as_deleted)
+        return WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s, allow_older=allow_older)
 
     def follow(
         self,
@@ -204,12 +206,14 @@ class Client:
         keys: bool = False,
         wait_s: float = RESUME_WAIT_S,
         batch: float = 0.0,
+        allow_older: bool = False,
     ) -> FollowStream:
         """Stream the changes and events that match any of `patterns`, each once.
 
         Works like :meth:`watch`, but patterns can be added and removed while it runs. A :class:`Path` matches only
         itself. ``initial=False`` skips existing values, and ``events=False`` skips events. The client never receives
         its own events here. With `batch`, the node gathers changes for up to that many seconds, which saves CPU time.
+        With `allow_older`, the stream follows a node that is behind.
         """
         from .follow import FollowStream
 
@@ -222,6 +226,7 @@ class Client:
             keys=keys,
             wait_s=wait_s,
             batch=batch,
+            allow_older=allow_older,
         )
 
     def link_changes(self) -> LinkChanges:
@@ -238,17 +243,21 @@ class Client:
         *,
         type: type[V] | None = None,
         types: Mapping[str, Any] | None = None,
+        wait_s: float = RESUME_WAIT_S,
+        allow_older: bool = False,
     ) -> LiveMirror[V]:
         """Keep a copy of a subtree in memory, as a :class:`LiveMirror`.
 
         Values are converted to `type`: a dataclass, a msgspec struct, ``float``, ``list[str]`` and so on. `types` maps
-        path patterns to other types.
+        path patterns to other types. `wait_s` and `allow_older` are those of :meth:`follow`.
         """
         from .mirror import LiveMirror
 
         types = types or {}
         patterns = dict(zip(patterns_of(list(types)), types.values(), strict=True))
-        return LiveMirror(self, self._session, scope_of(path, pattern, depth), type, patterns)
+        return LiveMirror(
+            self, self._session, scope_of(path, pattern, depth), type, patterns, wait_s=wait_s, allow_older=allow_older
+        )
 
     async def conflicts(self, path: Path | str = ROOT) -> list[Reading]:
         """List the entries at and below `path` that have concurrent versions."""
@@ -425,8 +434,9 @@ class Client:
 
         scope = scope_of(path, pattern, depth)
         if allow_older:
-            return SavedWatch(WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s), scope, file)
-        stream = GuardedWatch(self._session, scope, strict=True, latest=latest, keys=keys, wait_s=wait_s)
+            stream = WatchStream(self._session, scope, latest=latest, keys=keys, wait_s=wait_s, allow_older=True)
+        else:
+            stream = GuardedWatch(self._session, scope, strict=True, latest=latest, keys=keys, wait_s=wait_s)
         return SavedWatch(stream, scope, file)
 
     # -- points ----------------------------------------------------------------------------------------------

@@ -30,9 +30,9 @@ from kvnode.data.system.bounded_queue import value_bytes
 from .arguments import Patterns, patterns_of
 from .errors import KvError, refused
 from .items import Change, EventItem, EventsLost, Gap, Uptodate, event_of
-from .resume import WatchState, key_of_row
+from .resume import key_of_row
 from .session import Session
-from .streams import RESUME_WAIT_S, WINDOW, Stream
+from .streams import RESUME_WAIT_S, WINDOW, ResumingStream
 
 MOST_MISSED: Final = 100_000
 """The maximum number of changes delivered as one group after a reconnect. More are reported as a gap."""
@@ -43,7 +43,7 @@ _MOST_HANDED_BYTES: Final = 4 << 20
 FollowItem = Change | EventItem | Uptodate | Gap | EventsLost
 
 
-class FollowStream(Stream[FollowItem]):
+class FollowStream(ResumingStream[FollowItem]):
     """The stream from :meth:`Client.follow`. Open it with ``async with``."""
 
     def __init__(
@@ -58,15 +58,15 @@ class FollowStream(Stream[FollowItem]):
         wait_s: float = RESUME_WAIT_S,
         window: int = WINDOW,
         batch: float = 0.0,
+        allow_older: bool = False,
     ) -> None:
-        super().__init__(session, window, key=_path_of if latest else None)
+        super().__init__(session, window, key=_path_of if latest else None, allow_older=allow_older)
         self._latest: Final = latest
         self._initial: Final = initial
         self._events: Final = events
         self._keys: Final = keys
         self._wait_ms: Final = int(wait_s * 1000)
         self._batch_ms: Final = round(batch * 1000)
-        self._mirror: Final = WatchState()
         self._patterns: Final[dict[str, bool]] = {}
         """The current patterns, each mapped to whether its snapshot is complete."""
         self._index: Final[PatternIndex[None]] = PatternIndex()
@@ -76,11 +76,16 @@ class FollowStream(Stream[FollowItem]):
         """Patterns whose snapshot is pending, by the number of the request that added them."""
         self._complete: Final[PatternIndex[None]] = PatternIndex()
         """Without `initial`, the patterns whose snapshot is complete. Changes for other patterns are dropped."""
+        self._guarded: PatternIndex[None] = PatternIndex()
+        self._guarded_texts: set[str] = set()
+        """While the node is behind, the patterns whose snapshot was complete before."""
         self._has_removed = False
         self._is_open = False
         """True once the stream has been requested on the current connection."""
         self._full_snapshot = True
         """True if the next Uptodate covers all patterns, as it does at the start and after a gap."""
+        self._has_caught_up = False
+        """True from the end of the node's lag until the Uptodate that says so."""
         self._resync = False
         self._part: list[p.Row] = []
         """The rows received so far of a group that spans several messages."""
@@ -126,6 +131,9 @@ class FollowStream(Stream[FollowItem]):
                 texts.pop(text, None)
             self._index.remove(pattern, None)
             self._room.give(text)
+            if text in self._guarded_texts:
+                self._guarded_texts.remove(text)
+                self._guarded.remove(pattern, None)
             if self._patterns.pop(text) and not self._initial:
                 self._complete.remove(pattern, None)
         self._has_removed = True
@@ -194,6 +202,7 @@ class FollowStream(Stream[FollowItem]):
             wait_ms=self._wait_ms,
             batch_ms=self._batch_ms,
             tag=self.tag,
+            had_peers=self._had_peers(),
         )
 
     def broken(self) -> None:
@@ -233,12 +242,25 @@ class FollowStream(Stream[FollowItem]):
         self._reset_handover()
         self._drop_part()
         self._resync = False
+        was_behind = self._mirror.is_behind
+        if self._mirror.is_node_behind and not was_behind:
+            self._guard_complete_patterns()
         gaps = self._mirror.begin(message)
         self._full_snapshot = self._full_snapshot or bool(gaps)
         self._catching_up = not self._full_snapshot
+        if was_behind and not self._mirror.is_behind:
+            self._has_caught_up = True
         if gaps:
             self._put([*self._missed, *gaps], 0, 0)
             self._missed = []
+
+    def _guard_complete_patterns(self) -> None:
+        """Limit the guard to what the reader knows. A pattern that is added later gets whatever the node has."""
+        self._guarded_texts = {text for text, is_complete in self._patterns.items() if is_complete}
+        guarded = self._guarded = PatternIndex()
+        for text in self._guarded_texts:
+            guarded.add(Pattern(text), None)
+        self._mirror.had_snapshot = lambda key: bool(guarded.of(key))
 
     def _rows(self, message: p.Rows, size: int) -> None:
         rows, cost = message.rows, cost_of(len(message.rows), size)
@@ -312,11 +334,13 @@ class FollowStream(Stream[FollowItem]):
             self._patterns[text] = True
             if not self._initial:
                 self._complete.add(Pattern(text), None)
-        if self._full_snapshot:
-            self._full_snapshot = False
-            self._put([Uptodate(tuple(text for text, is_complete in self._patterns.items() if is_complete))], 0, 0)
+        is_current = not self._mirror.is_behind
+        if self._full_snapshot or self._has_caught_up:
+            self._full_snapshot = self._has_caught_up = False
+            patterns = tuple(text for text, is_complete in self._patterns.items() if is_complete)
+            self._put([Uptodate(patterns, is_current)], 0, 0)
         else:
-            self._put([Uptodate(texts) for texts in complete if texts], 0, 0)
+            self._put([Uptodate(texts, is_current) for texts in complete if texts], 0, 0)
 
 
 def _path_of(item: FollowItem) -> Path | None:

@@ -1,4 +1,7 @@
-"""A watch that does not take a node's word for what that node does not know.
+"""A watch for scripts, which does not take a node's word even for changes that are lost for good.
+
+Every stream keeps what it knew while its node can still catch up (see :mod:`.guard`). This one also judges the reset
+that comes when it cannot. A watch with a state file must be able to end, so it asks for that reset at once.
 
 When a node resets the watch, its snapshot is first only compared with what the watch has seen. If the watch may go on,
 it asks for the snapshot again and delivers that one, so nothing has to be held in memory.
@@ -45,7 +48,7 @@ class GuardedWatch(WatchStream):
         keys: bool = False,
         wait_s: float = RESUME_WAIT_S,
     ) -> None:
-        super().__init__(session, scope, latest=latest, keys=keys, wait_s=wait_s)
+        super().__init__(session, scope, latest=latest, keys=keys, wait_s=wait_s, allow_older=strict)
         self._time: Final = loop_clock()  # messages arrive outside any task
         self._strict: Final = strict
         self._wait_s: Final = wait_s
@@ -103,7 +106,7 @@ class GuardedWatch(WatchStream):
 
     def _begin(self, message: p.Begin) -> None:
         self._awaits_pass = False
-        if message.kind == p.RESET:
+        if message.kind == p.RESET and not self.state.is_node_behind:
             self._reset = message
         if self._reset is None:
             super()._message(message, 0)

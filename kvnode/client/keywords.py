@@ -72,6 +72,7 @@ class FollowOptions(TypedDict, total=False):
     keys: bool
     wait_s: float
     batch: float
+    allow_older: bool
 
 
 class HoldOptions(TypedDict, total=False):

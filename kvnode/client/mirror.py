@@ -35,7 +35,7 @@ from .inbox import NewestInbox
 from .items import ABSENT, NO_DOT, Absent, Change, Gap, Uptodate, Written
 from .resume import Item
 from .session import Session
-from .streams import Scope, WatchStream
+from .streams import RESUME_WAIT_S, Scope, WatchStream
 from .time_limits import time_left, time_limit
 
 if not TYPE_CHECKING:
@@ -77,8 +77,16 @@ class _Writer(Protocol):
 class _Feed(WatchStream):
     """A watch that applies items as they arrive instead of queueing them."""
 
-    def __init__(self, session: Session, scope: Scope, take: Callable[[Sequence[Item]], None]) -> None:
-        super().__init__(session, scope, latest=True)
+    def __init__(
+        self,
+        session: Session,
+        scope: Scope,
+        take: Callable[[Sequence[Item]], None],
+        *,
+        wait_s: float,
+        allow_older: bool,
+    ) -> None:
+        super().__init__(session, scope, latest=True, wait_s=wait_s, allow_older=allow_older)
         self._take: Final = take
 
     def _put(self, items: Sequence[Item], rows: int, size: int) -> None:
@@ -101,11 +109,19 @@ class LiveMirror(Generic[V]):
     """A subtree in memory, from :meth:`Client.mirror`. It is complete once ``async with`` is entered.
 
     ``mirror[path]``, ``in`` and ``len`` work as for a dict, with full paths as keys. Iterating waits for the next
-    :class:`Update`. While disconnected, the mirror keeps its last values.
+    :class:`Update`. While disconnected, or while its node is behind, the mirror keeps its last values.
     """
 
     def __init__(
-        self, client: _Writer, session: Session, scope: Scope, type: type[V] | None, types: Mapping[Pattern, Any]
+        self,
+        client: _Writer,
+        session: Session,
+        scope: Scope,
+        type: type[V] | None,
+        types: Mapping[Pattern, Any],
+        *,
+        wait_s: float = RESUME_WAIT_S,
+        allow_older: bool = False,
     ) -> None:
         self._client: Final = client
         self._grace_s: Final = session.options.grace
@@ -113,7 +129,7 @@ class LiveMirror(Generic[V]):
         self._pattern: Final = None if scope.pattern is None else Pattern(scope.pattern)
         self._type: Final = type
         self._types: Final = sorted(types.items(), key=lambda item: item[0].fixed, reverse=True)
-        self._feed: Final = _Feed(session, scope, self._take)
+        self._feed: Final = _Feed(session, scope, self._take, wait_s=wait_s, allow_older=allow_older)
         self._values: dict[Path, V | Unfit] = {}
         self._readings: dict[Path, Change] = {}
         self._updates: Final[NewestInbox[Update[V]]] = NewestInbox(lambda cost: None, lambda update: update.path)
@@ -141,6 +157,15 @@ class LiveMirror(Generic[V]):
         """Stop updating the mirror. Tasks that wait for an update raise Closed."""
         self._feed.close()
 
+    @property
+    def is_current(self) -> bool:
+        """False while disconnected, and while the node lacks changes that the mirror has seen."""
+        return self._feed.is_current
+
+    def accept_older(self) -> None:
+        """If the node is behind, follow it now. Values may then revert or vanish."""
+        self._feed.accept_older()
+
     # -- reading ---------------------------------------------------------------------------------------------
 
     def __getitem__(self, path: Path | str) -> V:
@@ -159,7 +184,8 @@ class LiveMirror(Generic[V]):
 
     def reading(self, path: Path | str) -> Change:
         """The entry at `path`, with its author and time. Raises KeyError if it has no value."""
-        return self._readings[_path_of(path)]
+        reading = self._readings[_path_of(path)]
+        return msgspec.structs.replace(reading, stale=True) if self._feed.state.is_behind else reading
 
     def view(self, path: Path | str, type: type[W]) -> W:
         """Build one object of `type` from the subtree at `path`. Field names are path elements, and nested classes are

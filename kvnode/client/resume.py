@@ -7,25 +7,44 @@ context. An entry whose delete was forgotten meanwhile leaves no such trace, so 
 readings, and on a mismatch the watch asks for everything and passes on the differences.
 
 Every row is compared with the delivered state, so a resent row never produces a duplicate.
+
+A node that does not catch up in time says so, and serves what it has. Its rows then go through a :class:`.guard.Guard`,
+and its contexts are ignored. A full pass ends that state.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from kvnode.codec.client import known_of, ranges_of, reading_print
-from kvnode.codec.client_messages import CONFLICT, DELTA, EXPIRED, GAP, RESET, Begin, Marker, Ranges, Row, Sib
+from kvnode.codec.client_messages import (
+    CONFLICT,
+    DELTA,
+    EXPIRED,
+    GAP,
+    RESET,
+    Begin,
+    Lag,
+    Marker,
+    Ranges,
+    Row,
+    Sib,
+    Standing,
+)
 from kvnode.core.path import Path, path_key
 from kvnode.core.ticks import Known, Ticks
 
+from .guard import Dots as Dots
+from .guard import Guard, Stamps
 from .items import Change, Gap, Uptodate, change_of, gone
 
 Item = Change | Uptodate | Gap
-Dots = tuple[tuple[str, int], ...]
 
 _FOLD_ABOVE = 4_096
 """Delivered dots are merged into the context once there are more than this."""
+_MAX_BOUNDS = 20_000
+"""A context with ever more holes keeps an incarnation's first range and this many last bounds."""
 
 
 class ReadingExtras(NamedTuple):
@@ -61,6 +80,42 @@ class WatchState:
         self._unvisited: list[bytes] = []
         self._at = 0
         self._announce = True
+        self._stamps = Stamps()
+        self._has_snapshot = False
+        self._lag: Lag | None = None
+        """What the node has last said. It takes effect with the next pass."""
+        self._guard: Guard | None = None
+        self._guarded_lag: Lag | None = None
+        self._accepts_older = False
+        self._is_synced = False
+        self.had_peers = False
+        """True if the last node had other members. A node that has lost its store cannot tell."""
+        self.had_snapshot: Callable[[bytes], bool] | None = None
+        """Returns whether a complete snapshot has covered a key, for a stream whose scope changes."""
+
+    @property
+    def is_behind(self) -> bool:
+        """True while the rows go through a guard."""
+        return self._guard is not None
+
+    @property
+    def is_node_behind(self) -> bool:
+        """True if the next pass will go through a guard."""
+        return self._lag is not None
+
+    @property
+    def is_current(self) -> bool:
+        """True once a pass on this connection is complete, unless the node is behind."""
+        return self._is_synced and self._guard is None
+
+    def disconnected(self) -> None:
+        """Forget what the last node has said of its lag."""
+        self._lag = None
+        self._is_synced = False
+
+    def accept_older(self) -> None:
+        """Take the next pass as it is. It must be a full one."""
+        self._accepts_older = True
 
     def __len__(self) -> int:
         """The number of entries that have a value."""
@@ -106,17 +161,28 @@ class WatchState:
         for key in keys:
             self._dots.pop(key, None)
             self._extras.pop(key, None)
+            self._stamps.live.pop(key, None)
 
     # -- messages from the node ------------------------------------------------------------------------------
+
+    def standing(self, message: Standing) -> None:
+        """Note whether the node is behind, and has other members."""
+        self.had_peers = message.has_peers
+        self._lag = message.lag
 
     def begin(self, message: Begin) -> list[Item]:
         """Begin a pass."""
         self._end_pass()
+        if self._accepts_older:
+            self._accepts_older = False
+            self._lag = None
+            message = Begin(message.id, RESET, "older values were accepted: values may have reverted")
+        self._update_guard()
         self._pass = message.kind
         if message.kind == DELTA:
             return []
         self._unvisited = sorted(self._dots)
-        if message.kind == RESET:
+        if message.kind == RESET and self._guard is None:
             self._context = Known()
             self._delivered.clear()
             self._mirrored = False
@@ -133,6 +199,8 @@ class WatchState:
             key = key_of_row(row)
             if self._unvisited:
                 self._skip_to(key, items)
+            if self._guard is not None and not self._guard.admit(key, row, self._dots.get(key, ())):
+                continue
             if len(siblings) == 1 and row.live and not row.flags & _READING_FLAGS and row.value is None:
                 is_news = self._is_plain_news(key, siblings[0])
             else:
@@ -148,12 +216,8 @@ class WatchState:
         items: list[Item] = []
         if self._unvisited:
             self._skip_to(None, items)
-        context = known_of(message.context)
-        if message.whole:
-            self._context = context
-        else:
-            for inc, ticks in context.map.items():
-                self._context.union(inc, ticks)
+        if self._guard is None:
+            self._take_context(message)
         self._fold()
         if self._pass is None:
             return items, False
@@ -161,13 +225,41 @@ class WatchState:
         if message.fingerprint is not None and message.fingerprint != self.fingerprint():
             self._mirrored = False
             return items, True
-        self._mirrored = True
+        self._mirrored = self._guard is None
+        self._is_synced = True
+        if not self._has_snapshot:
+            self._has_snapshot = True
+            self._stamps.end_first_snapshot()
         if self._announce:
             self._announce = False
-            items.append(Uptodate())
+            items.append(Uptodate(is_current=self.is_current))
         return items, False
 
     # -- helpers ---------------------------------------------------------------------------------------------
+
+    def _update_guard(self) -> None:
+        """Put the node's last standing into effect."""
+        lag = self._lag
+        if lag is self._guarded_lag:
+            return
+        self._guarded_lag = lag
+        self._mirrored = False
+        self._is_synced = False
+        self._announce = True
+        if lag is None:
+            self._guard = None
+            return
+        self._fold()
+        has_snapshot = self._has_snapshot
+        self._guard = Guard(lag, self._context, self._stamps, self.had_snapshot or (lambda key: has_snapshot))
+
+    def _take_context(self, marker: Marker) -> None:
+        context = known_of(marker.context)
+        if marker.whole:
+            self._context = context
+            return
+        for inc, ticks in context.map.items():
+            self._context.union(inc, ticks)
 
     def _end_pass(self) -> None:
         self._pass = None
@@ -180,7 +272,10 @@ class WatchState:
         while self._at < len(unvisited) and (key is None or unvisited[self._at] < key):
             left_out = unvisited[self._at]
             self._at += 1
+            if self._guard is not None and not self._guard.node_knows(left_out, self._dots.get(left_out, ())):
+                continue
             if self._dots.pop(left_out, None) is not None:
+                self._stamps.delete(left_out)
                 self._extras.pop(left_out, None)
                 items.append(gone(Path.from_key(left_out)))
         if self._at < len(unvisited) and unvisited[self._at] == key:
@@ -203,15 +298,19 @@ class WatchState:
         if self._dots.get(key) == dots and key not in self._extras:
             return False
         self._dots[key] = dots
+        self._stamps.live[key] = only.body.stamp
         if self._extras:
             self._extras.pop(key, None)
         return True
 
     def _is_news(self, key: bytes, row: Row, dots: Dots) -> bool:
         """Record the row, and return True if it reads differently from the one last delivered."""
+        stamp = max((version.body.stamp for version in row.siblings), default=0)
         if not dots:
+            self._stamps.delete(key, stamp)
             self._extras.pop(key, None)
             return self._dots.pop(key, None) is not None
+        self._stamps.live[key] = stamp
         extras = _PLAIN
         if row.flags & _READING_FLAGS or row.value is not None:
             extras = ReadingExtras(row.flags & _READING_FLAGS, row.value)
@@ -231,6 +330,9 @@ class WatchState:
             delivered.setdefault(inc, []).append(tick)
         for inc, ticks in delivered.items():
             self._context.union(inc, Ticks.of_sorted(sorted(set(ticks))))
+            bounds = self._context[inc].bounds
+            if len(bounds) > 2 + _MAX_BOUNDS:
+                self._context.replace(inc, Ticks(bounds[:2] + bounds[-_MAX_BOUNDS:]))
         self._delivered.clear()
 
 

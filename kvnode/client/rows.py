@@ -89,7 +89,7 @@ def written_row(path: Path, written: Written) -> dict[str, Any]:
 def change_row(change: Change | Uptodate | Gap, *, keys: bool = False) -> dict[str, Any]:
     """Build the row for a change. It names no writer if the entry vanished while the watch was disconnected."""
     if isinstance(change, Uptodate):
-        return {"uptodate": True}
+        return {"uptodate": True} if change.is_current else {"uptodate": True, "current": False}
     if isinstance(change, Gap):
         return {"gap": change.reason}
     row: dict[str, Any] = {"path": str(change.path)}

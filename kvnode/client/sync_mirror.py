@@ -56,6 +56,15 @@ class SyncMirror(Generic[V]):
         """See :meth:`LiveMirror.close`."""
         self._finalizer()
 
+    @property
+    def is_current(self) -> bool:
+        """See :attr:`LiveMirror.is_current`."""
+        return self._read(lambda: self._mirror.is_current)
+
+    def accept_older(self) -> None:
+        """See :meth:`LiveMirror.accept_older`."""
+        self._read(self._mirror.accept_older)
+
     def get(self, path: Path | str, default: V | None = None) -> V | None:
         """See :meth:`LiveMirror.get`."""
         return self._read(lambda: self._mirror.get(path, default))

@@ -109,7 +109,7 @@ def decode_answer(payload: bytes) -> Answer | None:
         raise WireError(f"not an answer: {err}") from None
 
 
-_ANSWER_TAGS: Final = frozenset({65, *range(96, 107)})
+_ANSWER_TAGS: Final = frozenset({65, *range(96, 107), 116})
 
 
 def id_of(payload: bytes) -> int:

@@ -155,7 +155,8 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
     `context` describes what the client has already seen, on any node; the node waits up to `wait_ms` to catch up with
     it. If `mirrored`, the client holds all of those readings and needs only newer changes. `keys` omits the values.
     With `batch_ms`, the node holds changes back for up to that time, and sends them together. With `strict`, a user
-    who is not an operator gets contexts that also cover forgotten deletes.
+    who is not an operator gets contexts that also cover forgotten deletes. A client that understands
+    :class:`Standing` sets `had_peers` to the last `has_peers` that it has got, or to False.
     """
 
     id: int
@@ -170,6 +171,7 @@ class Watch(Message, frozen=True, array_like=True, tag=69):
     keys: bool = False
     batch_ms: int = 0
     strict: bool = False
+    had_peers: bool | None = None
 
 
 class SendEvent(Message, frozen=True, array_like=True, tag=70):
@@ -456,4 +458,25 @@ class Chunk(Message, frozen=True, array_like=True, tag=106):
     data: bytes
 
 
-Answer = ServerHello | Got | Wrote | Done | Fail | Rows | EventRows | Begin | Marker | DumpRows | Pong | Chunk
+class Lag(msgspec.Struct, frozen=True, array_like=True):
+    """Describes a node that is behind a reader.
+
+    `shared` is the part of the reader's context that the node knows. `new_after` has a tick for each of the node's
+    running incarnations: the reader cannot have seen later writes replaced.
+    """
+
+    shared: Ranges
+    new_after: dict[str, int]
+
+
+class Standing(Message, frozen=True, array_like=True, tag=116):
+    """Says whether the node has other members, and whether it is behind the reader. `lag` holds from the next Begin."""
+
+    id: int
+    has_peers: bool
+    lag: Lag | None = None
+
+
+Answer = (
+    ServerHello | Got | Wrote | Done | Fail | Rows | EventRows | Begin | Marker | DumpRows | Pong | Chunk | Standing
+)

@@ -60,6 +60,7 @@ class Follow(Message, frozen=True, array_like=True, tag=107):
     wait_ms: int = 10_000
     batch_ms: int = 0
     tag: int = 0
+    had_peers: bool | None = None
 
 
 class Changes(Message, frozen=True, array_like=True, tag=108):

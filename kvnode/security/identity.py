@@ -6,6 +6,7 @@ file        holds
 key.pem     the private key; only its owner can read it. It is in no backup
 trust       the statements of the set, replaced as a whole, on disk before they take effect
 invitation  both in one text, for joining unattended; it replaces the other two and is then deleted
+members     on a node, the addresses of the other members
 =========== ====================================================================================
 """
 
@@ -25,6 +26,7 @@ from .trustset import Taken, TrustSet
 
 KEY: Final = "key.pem"
 TRUST: Final = "trust"
+MEMBERS: Final = "members"
 INVITATION: Final = "invitation"
 _BEGIN: Final = b"-----BEGIN KVNODE TRUST-----"
 _END: Final = b"-----END KVNODE TRUST-----"

@@ -45,6 +45,30 @@ def test_a_node_that_starts_dials_the_members_and_says_if_it_is_alone(tmp_path: 
         assert "reset has not reached cellar" in reset.err
 
 
+def test_a_node_with_keys_and_an_empty_store_dials_its_members(tmp_path: Path, kv_here: Kv) -> None:
+    with (
+        NodeProcess("attic", tmp_path, socket=tmp_path / "a.sock") as attic,
+        NodeProcess("cellar", tmp_path, socket=tmp_path / "c.sock", peers=[attic.listen]) as cellar,
+    ):
+        admin = {"XDG_CONFIG_HOME": str(tmp_path / "admin")}
+        run_kv("cluster", "provision", str(attic.socket), str(cellar.socket), "--timeout", "60", env=admin)
+        kv_here("set", "door", "open", "--node", cellar.address)
+        wait_for((attic.data / "members").exists, "the addresses are saved")
+        cellar.kill()
+        attic.kill()
+        for file in attic.data.iterdir():
+            if file.name not in ("key.pem", "trust", "members"):
+                file.unlink()
+        with NodeProcess("attic", tmp_path, socket=attic.socket) as moved:  # the cellar cannot dial its new port
+            wait_for(lambda: not status(moved)["starting"], "it has tried the cellar")
+            alone = status(moved)
+            assert (alone["current"], alone["members_away"]) == (False, 1)
+            assert [peer["name"] for peer in alone["peers"]] == ["cellar"]
+            cellar.start()
+            kv_here("wait", "--current", "--timeout", "60", "--node", moved.address)
+            assert kv_here("get", "door", "--node", moved.address).out == "open\n"
+
+
 def test_the_far_node_of_a_chain_is_relayed(tmp_path: Path) -> None:
     def state_of_c() -> list[str]:
         return [peer["state"] for peer in status(a)["peers"] if peer["name"] == "c"]

@@ -44,6 +44,8 @@ class Feeds:
         feed.flush()
         listener.update(feed.rows)
         if feed.is_complete:
+            if not feed.is_current:
+                listener.mark("current", False)
             listener.mark("uptodate", True)
         feed.listeners[listener] = None
 

@@ -70,7 +70,7 @@ class Watching:
         self._wake()
 
     def mark(self, name: str, value: Any) -> None:
-        """Receive ``uptodate``, ``gap`` or ``problem``."""
+        """Receive ``uptodate``, ``current``, ``gap`` or ``problem``."""
         self._marks[name] = value
         self._wake()
 
@@ -97,6 +97,7 @@ class Feed:
     rows: dict[str, bytes] = field(default_factory=dict)
     listeners: dict[Watching, None] = field(default_factory=dict)
     is_complete: bool = False
+    is_current: bool = True
     stop: Callable[[], None] = lambda: None
     _changes: dict[Path, Change] = field(default_factory=dict)
     _changed: anyio.Event = field(default_factory=anyio.Event)
@@ -116,8 +117,15 @@ class Feed:
         self.flush()
         if isinstance(item, Uptodate):
             self.is_complete = True
+            self._set_current(item.is_current)
         for listener in list(self.listeners):
             listener.mark(*(("uptodate", True) if isinstance(item, Uptodate) else ("gap", item.reason)))
+
+    def _set_current(self, is_current: bool) -> None:
+        if is_current != self.is_current:
+            self.is_current = is_current
+            for listener in list(self.listeners):
+                listener.mark("current", is_current)
 
     def _collect(self, change: Change) -> None:
         if not self._changes:

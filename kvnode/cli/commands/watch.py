@@ -204,7 +204,7 @@ def _human(change: Change | Uptodate | Gap) -> str:
     from kvnode.client import MISSING, OMITTED, Gap, Uptodate
 
     if isinstance(change, Uptodate):
-        return "-- up to date --"
+        return "-- up to date --" if change.is_current else "-- not current: the node is behind --"
     if isinstance(change, Gap):
         return f"-- gap: {change.reason} --"
     if not change.node:

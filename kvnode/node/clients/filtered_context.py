@@ -16,20 +16,26 @@ from typing import Final
 from kvnode.codec.client import ranges_of
 from kvnode.codec.client_messages import Ranges
 from kvnode.core.entry import Siblings
+from kvnode.core.path import Pattern
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Incarnation, Known
 
-from .rows import Scope
+from .rows import Scope, View
 from .streams import Cursor
+from .sweep import Sweep
 
 MAX_HOLES: Final = 10_000
 """The dots of the deletes are cut off after this many gaps between them."""
 
 
 class FilteredContext:
-    """Collects what one watch may be told. `named` lists the incarnations in the context that its client has sent."""
+    """Collects what one watch may be told. `named` lists the incarnations in the context that its client has sent.
 
-    def __init__(self, *, is_strict: bool = False, named: Iterable[Incarnation] = ()) -> None:
+    With `extends`, markers add to the client's context, which thus keeps the deletes that the node has forgotten.
+    """
+
+    def __init__(self, *, is_strict: bool = False, named: Iterable[Incarnation] = (), extends: bool = False) -> None:
+        self.extends: Final = extends
         self._is_strict: Final = is_strict
         self._writers: Final = set(named)
         self._deletes = Known()
@@ -39,17 +45,24 @@ class FilteredContext:
         self._deletes = Known()
         return _NotingCursor(scope, self)
 
+    def sweep(self, patterns: Iterable[Pattern], view: View | None) -> Sweep:
+        """Return a scan of some patterns of a follow stream."""
+        return _NotingSweep(patterns, view, self)
+
     def note_change(self, siblings: Siblings) -> None:
         """Record the writers of an entry in the scope."""
         if self._is_strict:
             self._writers.update(version.inc for version in siblings)
 
-    def note_scanned(self, siblings: Siblings) -> None:
+    def note_scanned(self, siblings: Siblings, known: Known) -> None:
         """Record an entry that the pass has reached."""
         self.note_change(siblings)
         for version in siblings:
             if version.is_tombstone:
                 self._deletes.add(version.inc, version.tick)
+                for replaced in version.extra.vector.items():
+                    if replaced in known:
+                        self._deletes.add(*replaced)
 
     def end_pass(self, known: Known) -> Ranges:
         """Return the marker's context, given the one that an operator would get."""
@@ -61,6 +74,18 @@ class FilteredContext:
         return ranges_of(context)
 
 
+class _NotingSweep(Sweep):
+    def __init__(self, patterns: Iterable[Pattern], view: View | None, context: FilteredContext) -> None:
+        super().__init__(patterns, view)
+        self._context: Final = context
+
+    def next(self, replica: Replica) -> Iterator[tuple[bytes, Siblings]]:
+        """See :meth:`Sweep.next`."""
+        for key, siblings in super().next(replica):
+            self._context.note_scanned(siblings, replica.known)
+            yield key, siblings
+
+
 class _NotingCursor(Cursor):
     def __init__(self, scope: Scope, context: FilteredContext) -> None:
         super().__init__(scope)
@@ -69,5 +94,5 @@ class _NotingCursor(Cursor):
     def next(self, replica: Replica) -> Iterator[tuple[bytes, Siblings]]:
         """See :meth:`Cursor.next`."""
         for key, siblings in super().next(replica):
-            self._context.note_scanned(siblings)
+            self._context.note_scanned(siblings, replica.known)
             yield key, siblings

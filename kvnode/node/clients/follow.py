@@ -27,6 +27,7 @@ from kvnode.core.pattern_index import PatternIndex
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import Known
 
+from .filtered_context import FilteredContext
 from .passes import Entry, Pass, bytes_of, news_for, send_rows
 from .rows import RowEncoder, View
 from .streams import FRAME_BYTES, MAX_QUEUE_BYTES, TURN_KEYS, Emit, Stream
@@ -70,6 +71,7 @@ class FollowStream(Stream):
         owner: object = None,
         tag: int = 0,
         view: View | None = None,
+        filtered: FilteredContext | None = None,
         max_queue: int = MAX_QUEUE,
         refresh_after: int = REFRESH_AFTER,
     ) -> None:
@@ -78,6 +80,7 @@ class FollowStream(Stream):
         self.owner: Final = owner
         self.tag: Final = tag or None
         self._view: Final = view
+        self._filtered: Final = filtered
         self._index: Final = index
         self._replica: Final = replica
         self._encoder: Final = encoder
@@ -119,8 +122,8 @@ class FollowStream(Stream):
         for text, pattern in added.patterns.items():
             self._patterns[text] = added
             self._index.add(pattern, added)
-        if self._sent_context is not None or self._pass is not None:
-            self._adding.append((added, Sweep(added.patterns.values(), self._view)))
+        if self.has_begun:
+            self._adding.append((added, self._sweep(added.patterns.values())))
             if len(self._adding) > MOST_ADDED:
                 self.begin(FULL)
 
@@ -144,8 +147,13 @@ class FollowStream(Stream):
         self._newest.clear()
         self._adding.clear()
         self._begin = Begin(self.id, kind, reason)
-        sweep = Sweep([added.patterns[text] for text, added in self._patterns.items()], self._view)
+        sweep = self._sweep([added.patterns[text] for text, added in self._patterns.items()])
         self._pass, self._pass_number = Pass(kind, sweep, self._replica.known, context), self._number
+
+    def _sweep(self, patterns: Iterable[Pattern]) -> Sweep:
+        if self._filtered is None:
+            return Sweep(patterns, self._view)
+        return self._filtered.sweep(patterns, self._view)
 
     # -- input -----------------------------------------------------------------------------------------------
 
@@ -232,6 +240,11 @@ class FollowStream(Stream):
     # -- output ----------------------------------------------------------------------------------------------
 
     @property
+    def has_begun(self) -> bool:
+        """False while the stream waits for the node to catch up."""
+        return self._pass is not None or self._sent_context is not None
+
+    @property
     def backlog(self) -> int:
         """The number of items that are waiting to be sent."""
         return len(self._queue) + len(self._newest)
@@ -274,7 +287,7 @@ class FollowStream(Stream):
         """Finish the pass. Changes behind its cursor follow immediately as one group, ahead of later ones."""
         self._pass = None
         marker, self._sent_context = current_pass.end(self.id, self._replica, filtered=self._view is not None)
-        emit(marker)
+        emit(marker if self._filtered is None else self._marker())
         events = [item for item in self._queue if isinstance(item, EventRow)]
         self._clear()
         if current_pass.behind:
@@ -299,6 +312,8 @@ class FollowStream(Stream):
     def _marker(self, complete: int = 0) -> Marker:
         """Build a marker confirming that all the node knows has been sent. Its context holds only what is new."""
         self._since_marker = 0
+        if self._filtered is not None:
+            return Marker(self.id, self._filtered.end_pass(self._replica.known), False, None, complete)
         if self._sent_context is None or not self._replica.is_current or self._view is not None:
             return Marker(self.id, {}, False, None, complete)
         told, self._sent_context = self._sent_context, self._replica.known.copy()

@@ -22,6 +22,7 @@ from .filtered_context import FilteredContext
 from .follow import FollowStream
 from .gate import Gate
 from .outline import OutlineStream
+from .resuming import Resumption, has_peers
 from .rows import RowEncoder, Scope
 from .shared import Shared
 from .streams import BackupStream, ConflictCursor, Cursor, DumpStream, Emit, EventStream, Stream, TreeStream
@@ -41,6 +42,10 @@ MAX_BATCH_MS: Final = 60_000
 """The longest time for which a stream's changes are held back."""
 BATCH_ROWS: Final = 1_000
 """A batch is sent early once it has this many changes."""
+RECHECK_S: Final = 0.25
+"""How often a node that is behind a reader checks whether it still is. A check in every turn would slow its writes."""
+BEHIND: Final = "the node lacks changes that this watch has already seen: only new writes follow until it has caught up"
+LOST: Final = "no member has all the changes that this watch has already seen: values may have reverted"
 
 
 class OpenStreams:
@@ -65,6 +70,8 @@ class OpenStreams:
         self._dirty: dict[Stream, None] = {}
         self._held: Final[set[Stream]] = set()
         """The streams whose batch is waiting for its time."""
+        self._standings: Final[dict[Stream, p.Standing]] = {}
+        """The standing that each guarded stream's client knows."""
         self._pump: Final = callback(self._produce)
         self._output_full = anyio.Event()
         self.handlers: Final[Mapping[type[p.Message], Callable[[Any], None]]] = {
@@ -94,9 +101,14 @@ class OpenStreams:
         """Restart watch and follow streams, because what the client may see has changed."""
         self._shared.watches.routes.clear()
         for stream in self._streams.values():
-            if isinstance(stream, (WatchStream, FollowStream)):
+            if isinstance(stream, (WatchStream, FollowStream)) and stream.has_begun:
                 stream.begin(p.FULL)
                 self._touch(stream)
+
+    def peers_changed(self) -> None:
+        """Notify the guarded streams that the node has got its first fellow member, or lost its last."""
+        for stream, standing in list(self._standings.items()):
+            self._send_standing(stream, standing.lag)
 
     def close(self) -> None:
         """Unsubscribe all streams from notifications."""
@@ -171,6 +183,7 @@ class OpenStreams:
         stream = self._streams.pop(id, None)
         if stream is not None:
             self._dirty.pop(stream, None)
+            self._standings.pop(stream, None)
             self._forget(stream)
 
     def _forget(self, stream: Stream) -> None:
@@ -231,7 +244,8 @@ class OpenStreams:
         context = _context_of(request)
         filtered = None
         if self._gate.view is not None:
-            filtered = FilteredContext(is_strict=request.strict, named=request.context or ())
+            is_guarded = request.had_peers is not None
+            filtered = FilteredContext(is_strict=request.strict, named=request.context or (), extends=is_guarded)
         watch = WatchStream(
             request.id,
             request.credits,
@@ -252,6 +266,9 @@ class OpenStreams:
             self._touch(stream)
             return
         context = _context_of(request)
+        filtered = None
+        if self._gate.view is not None and request.had_peers is not None:
+            filtered = FilteredContext(extends=True)
         stream = FollowStream(
             request.id,
             request.credits,
@@ -263,6 +280,7 @@ class OpenStreams:
             owner=self._owner,
             tag=request.tag,
             view=self._gate.view,
+            filtered=filtered,
         )
         self._open(stream)
         self._change_patterns(stream, request)
@@ -283,35 +301,73 @@ class OpenStreams:
         replica = self._driver.replica
         if request.batch_ms > 0:
             stream.hold = partial(self._hold, stream, min(request.batch_ms, MAX_BATCH_MS) / 1000)
-        if self._gate.view is not None and isinstance(request, Follow):
+        if request.had_peers is not None:
+            self._standings[stream] = p.Standing(stream.id, request.had_peers)
+        elif self._gate.view is not None and isinstance(request, Follow):
             context = None  # it always starts with a full snapshot
         if context is None and replica.is_current:
+            self._send_standing(stream, None)
             stream.begin(p.FULL)
+        else:
+            self._tasks.start_soon(self._resume, stream, request, context)
+
+    async def _resume(
+        self, stream: WatchStream | FollowStream, request: p.Watch | Follow, context: Known | None
+    ) -> None:
+        """Give the node time to catch up, and begin a pass. If it is still behind, begin another when that ends."""
+        seen = Known() if context is None else context
+        resumption = Resumption(self._driver, self._shared.membership, seen, had_peers=bool(request.had_peers))
+        wait_s = self._time_to_catch_up(request, seen)
+        condition = resumption.has_caught_up if isinstance(request, p.Watch) else resumption.is_ready
+        is_ready = await self._driver.wait_until(condition, wait_s)
+        if not self._is_open(stream):
             return
+        is_behind = stream in self._standings and not resumption.has_caught_up() and resumption.can_catch_up()
+        self._send_standing(stream, resumption.lag() if is_behind else None)
+        if is_ready:
+            is_delta = request.mirrored and self._gate.view is None and not is_behind
+            stream.begin(p.DELTA if is_delta else p.FULL, context)
+        else:
+            stream.begin(p.RESET, reason=BEHIND if is_behind else behind(resumption.knows_context(), wait_s))
+        stream.wake()
+        if is_behind:
+            await self._end_lag(stream, resumption)
 
-        wanted = Known() if context is None else obtainable(context, replica)
-        is_returning = self._driver.is_starting or not replica.settle.has_caught_up
-        needs_comparison = is_returning and isinstance(request, p.Watch)
+    def _time_to_catch_up(self, request: p.Watch | Follow, context: Known) -> float:
+        replica = self._driver.replica
+        if is_lost(obtainable(context, replica), replica):
+            return 0
+        if self._gate.view is not None and isinstance(request, Follow) and replica.is_current:
+            return 0  # an agent would miss commands and events meanwhile
+        return min(max(request.wait_ms, 0), self._limits.wait_ms) / 1000
 
-        def is_ready() -> bool:
-            if needs_comparison and not replica.is_reconciled():
-                return False
-            return replica.is_current and wanted <= replica.known
-
-        async def begin_later() -> None:
-            wait_s = min(max(request.wait_ms, 0), self._limits.wait_ms) / 1000
-            if is_lost(wanted, replica):
-                wait_s = 0
-            has_caught_up = await self._driver.wait_until(is_ready, wait_s)
-            if self._streams.get(request.id) is not stream:
+    async def _end_lag(self, stream: WatchStream | FollowStream, resumption: Resumption) -> None:
+        """Wait until the node has caught up or never will, and let the reader follow it again."""
+        while resumption.can_catch_up() and not resumption.has_caught_up():
+            await anyio.sleep(RECHECK_S)
+            if not self._is_open(stream):
                 return
-            if not has_caught_up:
-                stream.begin(p.RESET, reason=behind(wanted <= replica.known, wait_s))
-            else:
-                stream.begin(p.DELTA if request.mirrored and self._gate.view is None else p.FULL, context)
-            stream.wake()
+        if stream.backlog and stream.ready:
+            stream.produce(self._send)  # a new pass would drop these
+        self._send_standing(stream, None)
+        if not resumption.has_caught_up():
+            stream.begin(p.RESET, reason=LOST)
+        elif stream.backlog:
+            stream.begin(p.GAP, reason="the node has caught up")
+        else:
+            stream.begin(p.FULL)
+        stream.wake()
 
-        self._tasks.start_soon(begin_later)
+    def _is_open(self, stream: Stream) -> bool:
+        return self._streams.get(stream.id) is stream
+
+    def _send_standing(self, stream: Stream, lag: p.Lag | None) -> None:
+        """Send the node's standing if it has changed, and the client has asked for it."""
+        last = self._standings.get(stream)
+        standing = p.Standing(stream.id, lag is not None or has_peers(self._driver.replica), lag)
+        if last is not None and standing != last:
+            self._standings[stream] = standing
+            self._send(standing)
 
     def _grant(self, request: p.Grant) -> None:
         stream = self._streams.get(request.id)

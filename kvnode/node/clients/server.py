@@ -21,6 +21,7 @@ from kvnode.transport.frame_reader import Frames
 
 from .admin import Inspector
 from .limits import ClientLimits
+from .resuming import has_peers
 from .session import ClientSession
 from .shared import Shared
 from .streams import event_row
@@ -48,10 +49,12 @@ class ClientServer(Shared):
         )
         self._sessions: Final[dict[ClientSession, None]] = {}
         self._health: Final = application.health
+        self._has_peers = has_peers(driver.replica)
         self.membership.on_change(lambda news: self._rights_changed())
         self._remove: Final = (
             driver.on_notify(self._notify),
             driver.on_system_notify(self._update_policy),
+            driver.on_system_notify(self._update_peers),
             driver.on_deliver(self._deliver),
         )
 
@@ -93,6 +96,12 @@ class ClientServer(Shared):
         if self.access.update(changes):
             for session in list(self._sessions):
                 session.policy_changed()
+
+    def _update_peers(self, changes: Sequence[Notify]) -> None:
+        if has_peers(self.driver.replica) != self._has_peers:
+            self._has_peers = not self._has_peers
+            for session in list(self._sessions):
+                session.peers_changed()
 
     def close(self) -> None:
         """Unsubscribe from the driver."""

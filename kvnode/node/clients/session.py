@@ -157,6 +157,10 @@ class ClientSession:
         if rights.rules != before.rules:
             self._streams.begin_anew()
 
+    def peers_changed(self) -> None:
+        """See :meth:`OpenStreams.peers_changed`."""
+        self._streams.peers_changed()
+
     def policy_changed(self) -> None:
         """Restart a visitor's streams, since the access policy may now allow other paths."""
         if self._gate.rights.visit is not None:

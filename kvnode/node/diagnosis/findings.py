@@ -112,7 +112,7 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
         way = "follow the advice in the message; writes wait in memory and are lost if the node stops"
         yield Finding("error", "disk", f"the store cannot be written: {store['error']}", way)
     if not status["current"] and not status.get("starting"):
-        what = "this node has not finished its first session with a peer after its store was in doubt"
+        what = "this node has not finished its first session with a peer after its store was in doubt or lost"
         yield Finding("warning", "links", what, "link it to a peer that has all the data; it then recovers by itself")
     elif behind := status.get("behind"):
         yield Finding("warning", "links", f"this node is {catching_up(behind)}", "wait for it with kv wait --current")

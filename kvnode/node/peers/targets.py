@@ -23,7 +23,7 @@ from kvnode.transport.address import Address
 from kvnode.transport.base import DialFailed
 
 from .dial import Backoff, DialLimits, Target
-from .discovery import NODES_KEY, learned
+from .discovery import NODES_KEY
 from .link import PeerLink
 
 NUDGE_EVERY_MS: Final = 5_000
@@ -33,7 +33,7 @@ _log: Final = logging.getLogger(__name__)
 
 
 class Targets:
-    """A node's dial targets: `seeds` and, with `discover`, the nodes it learns of.
+    """A node's dial targets: `seeds` and, with `discover`, the addresses that `members` returns.
 
     `connect` dials an address and runs the link until it closes; it raises DialFailed. `linked` returns the names of
     the nodes with a network link; call :meth:`look` whenever they change. Serial lines do not count, so the network
@@ -50,7 +50,7 @@ class Targets:
         clock: Callable[[], Now],
         random: Callable[[], float],
         discover: bool,
-        loopback: bool,
+        members: Callable[[], dict[str, tuple[Address, ...]]],
         limits: DialLimits | None,
     ) -> None:
         self._driver: Final = driver
@@ -60,13 +60,12 @@ class Targets:
         self._clock: Final = clock
         self._random: Final = random
         self._discover: Final = discover
-        self._loopback: Final = loopback
+        self._members: Final = members
         self._limits: Final = limits or DialLimits()
         self._targets: list[Target] = [self._target((seed,)) for seed in seeds]
         self._has_seeds: Final = bool(self._targets)
         if discover:
-            members = learned(driver.replica.tree, self._name, loopback=loopback)
-            self._targets += [self._target(addresses, name) for name, addresses in members.items()]
+            self._targets += [self._target(addresses, name) for name, addresses in members().items()]
         self._known_at_start: Final = tuple(self._targets)
         self._engaged: dict[str, Target] = {}
         self._changed = anyio.Event()
@@ -123,6 +122,10 @@ class Targets:
 
     # -- learning addresses ----------------------------------------------------------------------------------
 
+    def members_changed(self) -> None:
+        """Read the members' addresses again."""
+        self._records_changed.set()
+
     def _on_notify(self, changes: Sequence[Notify]) -> None:
         for change in changes:
             if change.key.startswith(NODES_KEY):
@@ -133,7 +136,7 @@ class Targets:
         """Keep the discovered targets in line with the node records."""
         while True:
             self._records_changed = anyio.Event()
-            self._retarget(learned(self._driver.replica.tree, self._name, loopback=self._loopback), tasks)
+            self._retarget(self._members(), tasks)
             await self._records_changed.wait()
 
     def _retarget(self, wanted: dict[str, tuple[Address, ...]], tasks: TaskGroup) -> None:

@@ -35,7 +35,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Tree(7, ("a",), "a.+", 2, 10, b"k", True), [68, 7, ["a"], "a.+", 2, 10, b"k", True, False, False]),
     (
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
-        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False],
+        [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False, None],
     ),
     (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False, []]),
     (p.Events(7, ("a",), None, None, 10, 9), [71, 7, ["a"], None, None, 10, 9]),
@@ -70,11 +70,12 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Begin(7, p.GAP, "slow"), [102, 7, 2, "slow"]),
     (p.Marker(7, {INC: (1, 3)}, True, 99, 4), [103, 7, {INC: [1, 3]}, True, 99, 4]),
     (p.DumpRows(7, ((b"k", b"r"),)), [104, 7, [[b"k", b"r"]]]),
+    (p.Standing(7, True, p.Lag({INC: (1, 3)}, {INC: 4})), [116, 7, True, [{INC: [1, 3]}, {INC: 4}]]),
     (p.Pong(7), [105, 7]),
     (p.Chunk(7, b"d"), [106, 7, b"d"]),
     (
         fm.Follow(7, 2, ("a.#",), 10, ("b",), True, False, True, {INC: (1, 3)}, True, 50),
-        [107, 7, 2, ["a.#"], 10, ["b"], True, False, True, {INC: [1, 3]}, True, 50, 0, 0],
+        [107, 7, 2, ["a.#"], 10, ["b"], True, False, True, {INC: [1, 3]}, True, 50, 0, 0, None],
     ),
     (fm.Changes(7, ("a.#",), 50, 10, b"p"), [108, 7, ["a.#"], 50, 10, b"p"]),
     (tm.TrustGet(7, b"h"), [109, 7, b"h", 0]),
@@ -217,7 +218,7 @@ def test_fields_that_a_later_version_appends_are_ignored(message: p.Message, fie
     assert decode(payload) == message
 
 
-ANSWERS = {65, *range(96, 107)}
+ANSWERS = {65, *range(96, 107), 116}
 
 
 def test_a_request_of_a_later_version_is_told_from_nonsense() -> None:

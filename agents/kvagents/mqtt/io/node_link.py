@@ -26,6 +26,8 @@ BATCHES: Final = 3
 CALLS: Final = 64
 """Maximum number of calls in flight, including events."""
 WRITE_TIMEOUT_S: Final = 30.0
+CATCH_UP_S: Final = 1.0
+"""How long a node that is behind may keep the broker waiting. No retained message is delivered meanwhile."""
 
 
 class _Write(NamedTuple):
@@ -62,7 +64,7 @@ class NodeLink:
         self._jobs: deque[_Write | _Event] = deque()
         self._batches = 0
         self._idle: list[anyio.Event] = []
-        self._stream: Final = kv.follow(ALWAYS)
+        self._stream: Final = kv.follow(ALWAYS, wait_s=CATCH_UP_S)
         upstream.demand.through(self._stream.add)
         upstream.post = self._post
         upstream.broker.on_filter = lambda parsed: upstream.uses(parsed.levels[0])

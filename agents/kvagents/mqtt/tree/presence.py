@@ -160,6 +160,12 @@ class Presence:
             return ""
         return "write"
 
+    def forget_local_entries(self) -> None:
+        """Forget the entries of the clients that this broker has, or has just lost."""
+        for client in (*self.clients, *self._lost):
+            if not self.is_elsewhere(client):
+                self.entries.pop(client, None)
+
     def host_seen(self, host: str, now: float) -> None:
         """Record a sign of life from a host's broker."""
         self._alive[host] = now

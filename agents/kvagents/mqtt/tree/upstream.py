@@ -370,6 +370,12 @@ class TreeUpstream:
             for connection in self.broker.connections:
                 self.broker.replay_all(connection)
 
+    def _register_again(self) -> None:
+        """Write the local clients' entries to a node that may lack them. A will needs its entry there (R7)."""
+        self.presence.forget_local_entries()
+        for client in list(self.presence.clients):
+            self._judged(client, self.presence.judge(client))
+
     def apply(self, items: Sequence[Any]) -> None:
         """Process updates from :meth:`kvnode.client.Client.follow`."""
         for item in items:
@@ -384,6 +390,8 @@ class TreeUpstream:
                     self.broker.deliver(event_message(topic, item.value, item.author))
             elif isinstance(item, Uptodate):
                 self._caught_up(item.patterns)
+                if not item.is_current:
+                    self._register_again()
         if self._is_caught_up:
             self._report_points()
 
@@ -395,14 +403,19 @@ class TreeUpstream:
             self.broker.deliver(message)
 
     def _changed(self, change: Change) -> None:
-        is_news = bool(self._waiting) and self._view.dots.get(topic_of(change.path) or "") != change.dot
+        topic = topic_of(change.path) or ""
+        is_news = self._view.dots.get(topic) != change.dot
+        delivered = None if is_news else self._view.index.get(topic)
         message = self._view.take(change)
         if message is None:
             return
         if is_news and change.author != WILL:
             self._waiting.changed_elsewhere(message.topic)
         message.source = self._lanes.echoed(message.topic, change.value)
-        if self._is_caught_up and not (self.demand.is_awaited and change.path[0] != EXACT):
+        # An entry also changes when it gains or loses a concurrent version. A command would then act twice.
+        is_repeat = delivered is not None and delivered.payload == message.payload and change.author != WILL
+        awaits_replay = self.demand.is_awaited and change.path[0] != EXACT
+        if self._is_caught_up and not awaits_replay and not is_repeat:
             self._show(message, change)
         self._lanes.release(message.topic)
 

@@ -72,6 +72,8 @@ export class Watch {
     /** @type {Map<string, Description>} The descriptions of its values, or of the parts of its devices. */
     this.points = new Map();
     this.isComplete = false;
+    /** False while the node lacks changes that these rows reflect. */
+    this.isCurrent = true;
     /** @type {{code: string, detail: string} | null} */
     this.problem = null;
     /** @type {Set<Hear>} */
@@ -98,6 +100,7 @@ export class Watch {
       this.problem = message.problem;
       for (const path of this.paths()) this.#put({ path, deleted: true }); // they would never change again
     }
+    this.isCurrent = message.current ?? this.isCurrent;
     if (message.uptodate) {
       for (const path of this.unseen ?? []) this.#put({ path, deleted: true });
       this.unseen = null;
@@ -158,9 +161,9 @@ class Live {
     this.previewPoints = new Map();
   }
 
-  /** False while the rows may be behind: without a node, after a sleep, and until a new connection has caught up. */
+  /** False while the rows may be behind: without a node, after a sleep, and until a new connection or the node has caught up. */
   get isCurrent() {
-    return !!this.node && !this.doubt && [...this.watches.values()].every((watch) => !watch.unseen?.size);
+    return !!this.node && !this.doubt && [...this.watches.values()].every((watch) => watch.isCurrent && !watch.unseen?.size);
   }
 
   /** Check the connection after a sleep, in which it may have died without being closed. */
@@ -306,6 +309,7 @@ class Live {
 
   /** @param {Watch} watch */
   #ask(watch) {
+    watch.isCurrent = true;
     this.#send({ watch: watch.number, ...watch.scope, points: true });
   }
 
