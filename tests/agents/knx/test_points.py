@@ -236,3 +236,28 @@ async def test_the_relay_of_a_gate_gets_one_telegram_although_it_reports_nothing
         gate.put("set", True, author="rules/house.gate [wish]")
         await anyio.sleep(600)
         assert (wire.sent, gate.errors()) == ([write("1.001", True)], ["1/1/1 does not report a new state"])
+
+
+@pytest.mark.parametrize("entry", [{}, {"dest": "v"}, {"dest": "v", "state_address": "1/0/2"}])
+async def test_repeat_does_not_undo_a_wall_switch(wire: Wire, entry: Any):
+    on = write("1.001", True)
+    off = write("1.001", False)
+    async with running(kv := point("1.001", src="set", repeat=10, **entry)):
+        await command(kv, True)
+        await wire.say("1/0/2", on)
+        await anyio.sleep(25)
+        assert wire.sent.count(on) == 3
+        await wire.say("1/0/1", off)
+        await wire.say("1/0/2", off)
+        await anyio.sleep(100)
+        assert wire.sent.count(on) == 3
+    async with running(kv):
+        await wire.say("1/0/2", off)
+        await anyio.sleep(100)
+        assert wire.sent.count(on) == 3
+        assert off not in wire.sent
+        await wire.say("1/0/1", off)
+        await command(kv, True)
+        await wire.say("1/0/2", on)
+        await anyio.sleep(25)
+        assert wire.sent.count(on) == 6

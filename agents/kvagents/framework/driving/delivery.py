@@ -77,6 +77,7 @@ class Sender:
             delivery.overtakes = old.value
         part.delivery = delivery
         part.repeat_at = math.inf
+        part.is_repeat_paused = False
 
     def give_up(self, part: PartState, why: str | None = None) -> None:
         """End the delivery, unless it protects the device. `why` is the outcome of a command without a final one."""
@@ -141,7 +142,12 @@ class Sender:
         part.repeat_at = math.inf
         if last is None or target is None:
             return
-        if part.delivery is last:
+        if part.is_repeat_paused and not part.slots.is_locked:
+            if part.slots.has_standing_request and part.delivery is None:
+                self.begin(part, Delivery(target, target.value, Cause.RESTORE))
+            else:
+                part.repeat_at = self.now + (part.traits.rules.repeat_s or math.inf)
+        elif part.delivery is last:
             last.phase = Phase.DUE
             last.due = self.now
         elif part.delivery is None and (last.cause is Cause.SAFETY) == part.slots.is_locked:

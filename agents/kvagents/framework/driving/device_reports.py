@@ -122,7 +122,7 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
         reconcile.restore(device, was_away=False)
     elif origin is Origin.RETURN:
         _react_to_return(device, part, is_free=is_free)
-    elif is_free and traits.rules.repeat_s is None:
+    elif is_free and (traits.rules.repeat_s is None or part.is_repeat_paused):
         _react_to_person(device, part)
 
 

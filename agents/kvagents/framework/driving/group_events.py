@@ -100,3 +100,4 @@ def follow_group(device: DeviceState, part: PartState) -> None:
             part.lost_to = Loss.GROUP
     elif device.safety.ruling is None and not part.slots.has_standing_request and not part.is_leased:
         request_slot.keep_reported_value(part)
+        part.is_repeat_paused = True

@@ -55,6 +55,7 @@ def choose_at_device(device: DeviceState, part: PartState) -> None:
         device.choices.make(DEVICE, unique, part.traits.src, 0, device.now, device.wall)
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
+        sibling.is_repeat_paused = True
     request_slot.keep_reported_value(part)
     wishes.judge(device)
 

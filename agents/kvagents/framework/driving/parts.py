@@ -211,6 +211,8 @@ class PartState:
     applied: Delivery | None = None
     tried_at: float = -math.inf
     repeat_at: float = math.inf
+    is_repeat_paused: bool = False
+    """True from a change by a wall switch or a group until the next delivery, since a repetition would undo it."""
     lost_to: Loss | None = None
     """Why the device has lost its value. It stays set until the value is sent again."""
     error: str | None = None

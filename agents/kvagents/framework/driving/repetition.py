@@ -9,6 +9,7 @@ from __future__ import annotations
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Loss, PartState
 from kvagents.framework.driving.target import Cause, Target
+from kvnode.model.holds import DEVICE
 from kvnode.model.outcomes import Outcome
 
 
@@ -32,6 +33,9 @@ def _earlier_target(device: DeviceState, part: PartState) -> Target | None:
     decision = part.earlier.decision
     if command is None or command.is_over or part.earlier.time is None:
         return None
+    choice = device.choices.current
+    if choice.by == DEVICE and choice.since is not None and choice.since > command.written:
+        return None  # a wall switch has ended the repetition
     result = part.result(command)
     if result is not None and result.outcome is Outcome.EXPIRED:
         return None
