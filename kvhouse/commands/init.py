@@ -53,14 +53,17 @@ async def init(
     texts: dict[str, str] = {}
     report: dict[str, Any] = {}
     lines: list[str] = []
-    secrets: Mapping[str, Any] = {}
+    private: dict[str, bytes] = {}
     if source is not None:
+        from kvhouse.files.folder import SECRETS
         from kvhouse.importing.house import REPORT, import_house
         from kvhouse.importing.source import read_source
 
         location = ({"zone": zone} if zone else {}) | ({"place": _place(place)} if place else {})
         found = import_house(read_source(source), location, _local_zone(), folder)
-        texts, secrets = found.texts, found.secrets
+        texts = found.texts
+        if found.secrets:
+            private = {SECRETS: f"{to_yaml(dict(found.secrets))}\n".encode(), **found.secret_files}
         report = {"imported": found.counts, "to_do": found.to_do, "left": found.left, "differences": found.differences}
         report |= {"automations": found.outcome.counts(), "command": found.command}
         lines = [*(f"{what}: {count}" for what, count in found.counts.items()), str(found.outcome)]
@@ -71,7 +74,7 @@ async def init(
         starter = (files("kvhouse") / "starter.yaml").read_text(encoding="utf-8")
         texts = {"house.yaml": starter.replace("ZONE", zone or _local_zone())}
         lines = [f"next: kv up {folder}"]
-    written = [str(file) for file in _write(folder, texts, secrets)]
+    written = [str(file) for file in _write(folder, texts, private)]
     lines = [*(f"wrote {file}" for file in written), *lines]
     console.output().one({"files": written} | report, lambda: "\n".join(map(printable, lines)))
 
@@ -97,24 +100,24 @@ def _place(text: str) -> list[float]:
     return [latitude, longitude]
 
 
-def _write(folder: FilePath, house: Mapping[str, str], secrets: Mapping[str, Any]) -> list[FilePath]:
+def _write(folder: FilePath, house: Mapping[str, str], private: Mapping[str, bytes]) -> list[FilePath]:
     """Write the files of a house, if any, with those that go with them. After a failure, none of them is left."""
     from kvhouse.files.folder import SECRETS
     from kvhouse.files.schema import house_schema
 
     texts = {**house, SCHEMA_FILE: json.dumps(house_schema(), indent=1, ensure_ascii=False) + "\n"}
     if house and not (folder / ".gitignore").exists():
-        texts[".gitignore"] = f"{SECRETS}\n*.invitation\n"
-    if secrets:
-        if (folder / SECRETS).exists():
-            raise usage(f"{folder / SECRETS} exists, but the keys of the ESPHome boards go there; move it away first")
-        texts[SECRETS] = to_yaml(dict(secrets)) + "\n"
+        texts[".gitignore"] = f"{SECRETS}\n*.invitation\n*.knxkeys\n"
+    for name in private:
+        if (folder / name).exists():
+            raise usage(f"{folder / name} exists, but the imported keys go there; move it away first")
+    contents = {name: text.encode() for name, text in texts.items()} | dict(private)
     folder.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=folder, prefix=".") as scratch:
-        for name, text in texts.items():
-            FilePath(scratch, name).touch(0o600 if name == SECRETS else 0o666)
-            FilePath(scratch, name).write_text(text, encoding="utf-8")
-        return [FilePath(scratch, name).replace(folder / name) for name in texts]
+        for name, content in contents.items():
+            FilePath(scratch, name).touch(0o600 if name in private else 0o666)
+            FilePath(scratch, name).write_bytes(content)
+        return [FilePath(scratch, name).replace(folder / name) for name in contents]
 
 
 def _local_zone() -> str:

@@ -65,6 +65,8 @@ class Draft:
     pending: dict[str, str] = field(default_factory=dict)
     """For each agent key, what has to be done before its devices work."""
     secrets: dict[str, dict[str, Any]] = field(default_factory=dict)
+    secret_files: dict[str, bytes] = field(default_factory=dict)
+    """The files that the secrets name, such as a keyring."""
     board_entities: dict[str, tuple[str, str, Mapping[str, Any]]] = field(default_factory=dict)
     """For each entity of an ESPHome board, the board's agent key and title, and its record in the registry."""
     staying_hubs: dict[str, str] = field(default_factory=dict)

@@ -63,6 +63,7 @@ class Imported:
     outcome: Outcome
     command: str | None
     secrets: Mapping[str, Any]
+    secret_files: Mapping[str, bytes]
 
 
 def import_house(source: Source, location: Mapping[str, Any], zone: str, folder: FilePath | None = None) -> Imported:
@@ -272,7 +273,7 @@ def _with_report(
     differences = _for_a_house(differences)
     texts = texts | {REPORT: report_text(outcome, counts, to_do, left, differences, staying)}
     lines = [[f"{subject}: {reason}" for subject, reason in pairs] for pairs in (left, differences)]
-    return Imported(texts, counts, to_do, lines[0], lines[1], outcome, gaps.command, draft.secrets)
+    return Imported(texts, counts, to_do, lines[0], lines[1], outcome, gaps.command, draft.secrets, draft.secret_files)
 
 
 def _for_a_house(reasons: list[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -18,6 +18,15 @@ from kvnode.model.device_classes import BINARY_KINDS, meaning_of
 from kvnode.model.kinds import kinds
 
 NO_GATEWAY: Final = "knx.invalid"
+KEYRING: Final = "house.knxkeys"
+_IP_SECURE_KEYS: Final = {
+    "user_id": "user_id",
+    "user_password": "user_password",
+    "device_authentication": "device_password",
+    "backbone_key": "backbone_key",
+    "sync_latency_tolerance": "latency_ms",
+}
+"""Home Assistant's names for the keys of KNX IP Secure, and those of the secrets file."""
 _COSMETIC: Final = {
     *("name", "unique_id", "default_entity_id", "device", "device_class", "state_class", "mode", "step"),
     *("temperature_step", "travelling_time_up", "travelling_time_down"),
@@ -65,6 +74,35 @@ def add_knx(draft: Draft) -> None:
     draft.left += [f"knx: {id}: it is not in the YAML files" for id in draft.unmatched("knx")]
     if settings or events or any(entity.section == "knx" for entity in draft.entities):
         draft.agents["knx"] = _bus(settings, draft.pending) | ({"events": events} if events else {})
+        _add_keys(draft, settings)
+
+
+def _add_keys(draft: Draft, settings: Mapping[str, Any]) -> None:
+    """Carry over the keyring and the passwords of KNX Secure, and note what is missing."""
+    bus = draft.agents["knx"]
+    name = bus.get("host", "routing")
+    tasks = [draft.pending["knx"]] if "knx" in draft.pending else []
+    secret = {}
+    if bus.get("secure"):
+        secret = {ours: settings[theirs] for theirs, ours in _IP_SECURE_KEYS.items() if settings.get(theirs)}
+    if stored_name := settings.get("knxkeys_filename"):
+        secret |= {"keyring": KEYRING, "keyring_password": settings.get("knxkeys_password")}
+        if keyring := draft.source.stored_file(str(stored_name)):
+            draft.secret_files[KEYRING] = keyring
+        else:
+            tasks.append(f"The KNX keyring .storage/{stored_name} is missing. Put it beside secrets.yaml as {KEYRING}.")
+        draft.to_do.append(
+            "Devices with KNX Data Secure obey only the senders that ETS has linked to them. Link a tunnel for this "
+            f"house, and export the keyring again as {KEYRING}; see KNX Secure in the KNX guide."
+        )
+    if secret:
+        draft.secrets["knx"] = {name: secret}
+        if name == NO_GATEWAY:
+            tasks.append("Replace it in secrets.yaml too, and add secure: true if the gateway demands keys.")
+    elif bus.get("secure"):
+        tasks.append("Put the keys for KNX IP Secure in secrets.yaml.")
+    if tasks:
+        draft.pending["knx"] = " ".join(tasks)
 
 
 def _events(given: Any, left: list[str]) -> dict[str, Any]:
@@ -92,7 +130,6 @@ def _bus(settings: Mapping[str, Any], pending: dict[str, str]) -> dict[str, Any]
         pending["knx"] = f"In house.yaml, replace {NO_GATEWAY} with the KNX gateway, which kv knx scan finds."
         return {"host": NO_GATEWAY}
     if how.endswith("secure"):
-        pending["knx"] = "Put the keys for KNX IP Secure in secrets.yaml."
         bus["secure"] = True
     return bus
 

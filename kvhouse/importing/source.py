@@ -28,6 +28,15 @@ class Source:
     integrations: list[dict[str, Any]]
     registry: list[dict[str, Any]]
     used_secrets: set[str] = field(default_factory=set)
+    place: FilePath | None = None
+
+    def stored_file(self, name: str) -> bytes:
+        """Return a file below ``.storage``, or nothing if it is not there. Raises CliError."""
+        if self.place is None:
+            return b""
+        storage = (self.place / ".storage").resolve()
+        file = (storage / name).resolve()
+        return _bytes_of(file) if file.is_relative_to(storage) else b""
 
     def items(self, integration: str) -> Iterator[tuple[str, Any]]:
         """Yield each key and value of an integration's sections, and its entities in the older ``platform:`` form."""
@@ -62,6 +71,7 @@ def read_source(place: FilePath) -> Source:
         secrets if isinstance(secrets, dict) else {},
         _stored(place, "core.config_entries", "entries"),
         _stored(place, "core.entity_registry", "entities"),
+        place=place,
     )
 
 

@@ -28,6 +28,7 @@ from kvagents.framework import (
 from kvagents.knx.bus import connected
 from kvagents.knx.config import EVENT, SEND, Binding, Bus, KnxPoint, TelegramExchange, TelegramLog, parse_host, plan
 from kvagents.knx.exchange import Exchange
+from kvagents.knx.keys import secrets_of
 from kvagents.knx.point import ServedPoint
 from kvagents.knx.special_points import served
 from kvagents.knx.telegrams import keep_log
@@ -64,7 +65,7 @@ class Knx(AgentKind[Binding]):
         """Connect to a bus."""
         bus = connection.spec
         assert isinstance(bus, Bus)
-        return connected(bus, machine.secret(bus.host or "routing") if bus.secure else {})
+        return connected(bus, secrets_of(bus, machine))
 
     def is_passive(self, spec: Binding) -> bool:
         """A point that sends nothing but read requests, and has no timer."""

@@ -1,4 +1,4 @@
-"""A KNX bus connection. Contains all use of xknx's connections, which need asyncio and start their own tasks.
+"""A KNX bus connection. It wraps xknx's connections, which need asyncio and start their own tasks.
 
 Outgoing telegrams wait in our own queue, commands first: reading a thousand states occupies the bus for most of a
 minute, and a lamp must not wait for that.
@@ -24,21 +24,23 @@ from xknx.exceptions import (
     CommunicationError,
     ConfirmationError,
     CouldNotParseAddress,
-    RequestResponseError,
     XKNXException,
 )
 from xknx.io import ConnectionConfig, ConnectionType, SecureConfig
 from xknx.io.request_response.connectionstate import ConnectionState
 from xknx.io.transport.tcp_transport import TCPTransport
 from xknx.io.transport.udp_transport import UDPTransport
-from xknx.knxip import ErrorCode
-from xknx.telegram import GroupAddress, Telegram
+from xknx.secure.keyring import Keyring
+from xknx.telegram import GroupAddress, IndividualAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
-from kvagents.framework import Failed, Lost, TurnedAway
+from kvagents.framework import Failed, Lost
 from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
+from kvagents.knx.gateways import explain
+from kvagents.knx.keys import load_keys, sender_address
+from kvagents.knx.unreadable import Unreadable
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.model.hosts import SILENCE_S
 
@@ -59,6 +61,7 @@ _DISCONNECT_REQUEST: Final = bytes.fromhex("06100209")
 """The start of that frame."""
 
 logging.getLogger("xknx.log").setLevel(logging.WARNING)  # it announces every attempt to connect
+logging.getLogger("xknx.data_secure").setLevel(logging.ERROR)  # dropped telegrams become errors
 
 
 class Urgency(IntEnum):
@@ -105,7 +108,7 @@ class _Poll:
 class KnxConnection:
     """An open bus, see :func:`connected`."""
 
-    def __init__(self, bus: Bus, xknx: XKNX) -> None:
+    def __init__(self, bus: Bus, xknx: XKNX, keyring: Keyring | None = None) -> None:
         self._bus: Final = bus
         self._xknx: Final = xknx
         self._listeners: Final[defaultdict[int | None, list[Hear]]] = defaultdict(list)
@@ -119,6 +122,7 @@ class KnxConnection:
         self._is_outdated = False
         self._answered_at = math.inf
         self._cut_at = -math.inf
+        self.unreadable: Final = Unreadable(bus, keyring)
         self.lost: Final = anyio.Event()
         self.roams: Callable[[], bool] = lambda: False
         """Returns True if another host could take over the bus."""
@@ -163,13 +167,23 @@ class KnxConnection:
         self._listeners[address].append(hear)
         return partial(self._listeners[address].remove, hear)
 
-    async def write(self, address: int, payload: Payload) -> None:
-        """Send a value; returns when the bus has taken it. Raises :class:`Failed`."""
+    async def write(self, address: int, payload: Payload, *, is_secured: bool = False) -> None:
+        """Send a value; returns when the bus has taken it. Raises :class:`Failed`.
+
+        Nothing goes unencrypted to an address that `is_secured`, or at which secured telegrams have been heard.
+        """
+        self._require_key(address, is_secured=is_secured)
         await self._send(address, GroupValueWrite(payload), Urgency.COMMAND)
 
-    async def answer(self, address: int, payload: Payload) -> None:
-        """Respond to a read request. Raises :class:`Failed`."""
+    async def answer(self, address: int, payload: Payload, *, is_secured: bool = False) -> None:
+        """Respond to a read request, under the conditions of :meth:`write`. Raises :class:`Failed`."""
+        self._require_key(address, is_secured=is_secured)
         await self._send(address, GroupValueResponse(payload), Urgency.ANSWER)
+
+    def _require_key(self, address: int, *, is_secured: bool) -> None:
+        refusal = self.unreadable.refusal(address, is_secured=is_secured)
+        if refusal is not None:
+            raise Failed("secrets", refusal)
 
     async def read(self, address: int) -> None:
         """Request the value at an address. Any response arrives like other telegrams. Raises :class:`Failed`."""
@@ -295,6 +309,10 @@ class KnxConnection:
         if not self.is_outdated():
             self._hear(telegram, str(telegram.source_address))
 
+    def on_dropped(self, telegram: Telegram) -> None:
+        """Handle a telegram that KNX Data Secure has rejected."""
+        self.unreadable.on_dropped(telegram, self._xknx.cemi_handler.data_secure)
+
     def _hear(self, telegram: Telegram, source: str, *, is_own: bool = False) -> None:
         address, payload = telegram.destination_address, telegram.payload
         if not isinstance(address, GroupAddress):
@@ -305,6 +323,8 @@ class KnxConnection:
             value, is_answer = None, False
         else:
             return
+        if value is not None and not is_own:
+            self.unreadable.on_read(address.raw, source)
         heard = Heard(source, address.raw, value, is_answer, is_own)
         points = () if is_own else self._listeners.get(address.raw, ())
         for hear in (*points, *self._listeners.get(None, ())):
@@ -339,8 +359,10 @@ class _Outlet:
 @asynccontextmanager
 async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxConnection]:
     """Connect to a bus for the block, which is cancelled if the bus is lost. Raises :class:`Failed`."""
-    xknx = XKNX(connection_config=_settings(bus, secrets))
-    connection = KnxConnection(bus, xknx)
+    keys = await load_keys(bus, secrets)
+    xknx = XKNX(connection_config=_settings(bus, keys, sender_address(bus, secrets)))
+    connection = KnxConnection(bus, xknx, keys.keyring)
+    xknx.telegram_queue.register_data_secure_group_key_issue_cb(connection.on_dropped)
     xknx.telegram_queue.register_telegram_received_cb(connection.take)
     xknx.connection_manager.register_connection_state_changed_cb(connection.state)
     try:
@@ -348,12 +370,12 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
             with anyio.fail_after(START_S):
                 await xknx.start()
         except (XKNXException, OSError) as error:  # OSError includes TimeoutError
-            if _is_full(error):
-                raise TurnedAway("unreachable", f"the KNX gateway {bus} has no free tunnel") from None
-            raise Failed("unreachable", f"KNX {bus}: {str(error) or 'no answer'}") from None
+            raise await explain(bus, error, has_secrets=bool(secrets)) from None
         interface: Any = xknx.knxip_interface._interface
         if isinstance(udp := interface.transport, UDPTransport) and udp.transport is not None:
             udp.transport = cast("Any", _Outlet(udp.transport, connection))
+            if bus.host is None:
+                connection.unreadable.watch_routing(udp)
         elif isinstance(tcp := interface.transport, TCPTransport) and tcp.transport is not None:
             discard_late_data(tcp.transport.get_extra_info("socket"))
         try:
@@ -375,22 +397,19 @@ async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxC
                 stopping.start_soon(_stop, xknx)
 
 
-def _is_full(error: BaseException) -> bool:
-    """Return True if a gateway has refused a tunnel because all are in use."""
-    cause = error.__cause__
-    refusals = (ErrorCode.E_NO_MORE_CONNECTIONS, ErrorCode.E_NO_MORE_UNIQUE_CONNECTIONS)
-    return isinstance(cause, RequestResponseError) and cause.error_code in refusals
-
-
 async def _stop(xknx: XKNX) -> None:
     """Needs a task of its own: before Python 3.11.3, as in Debian 12, xknx's time limits fail in a cancelled task."""
     with suppress(XKNXException, OSError):
         await xknx.stop()
 
 
-def _settings(bus: Bus, secrets: Mapping[str, Any]) -> ConnectionConfig:
-    secure = _secure(secrets) if bus.secure else None
-    shared: dict[str, Any] = {"local_ip": bus.local_ip, "auto_reconnect": False, "secure_config": secure}
+def _settings(bus: Bus, keys: SecureConfig, sender: IndividualAddress | None) -> ConnectionConfig:
+    shared: dict[str, Any] = {
+        "local_ip": bus.local_ip,
+        "auto_reconnect": False,
+        "secure_config": keys,
+        "individual_address": sender,
+    }
     try:
         if bus.host is None:
             kind = ConnectionType.ROUTING_SECURE if bus.secure else ConnectionType.ROUTING
@@ -401,26 +420,3 @@ def _settings(bus: Bus, secrets: Mapping[str, Any]) -> ConnectionConfig:
         return ConnectionConfig(connection_type=kind, gateway_ip=bus.host, gateway_port=bus.port, **shared)
     except (XKNXException, CouldNotParseAddress, ValueError) as error:
         raise Failed("config", f"KNX {bus}: {error}") from None
-
-
-SECRETS: Final = {
-    "keyring": "knxkeys_file_path",
-    "keyring_password": "knxkeys_password",
-    "backbone_key": "backbone_key",
-    "latency_ms": "latency_ms",
-    "user_id": "user_id",
-    "user_password": "user_password",
-    "device_password": "device_authentication_password",
-}
-"""Maps keys of the secrets file to xknx's parameter names."""
-
-
-def _secure(secrets: Mapping[str, Any]) -> SecureConfig:
-    unknown = sorted(set(secrets) - set(SECRETS))
-    if unknown or not secrets:
-        why = f"has the unknown key {unknown[0]}" if unknown else "has no entry for this bus"
-        raise Failed("secrets", f"the secrets file {why}; valid keys are {', '.join(SECRETS)}")
-    try:
-        return SecureConfig(**{SECRETS[key]: value for key, value in secrets.items()})
-    except (XKNXException, ValueError, TypeError):
-        raise Failed("secrets", "the keys for KNX in the secrets file are not valid") from None

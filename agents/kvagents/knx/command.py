@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from datetime import datetime
 from pathlib import Path as FilePath
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework import AttributeProblem, Config, checker_for, values_below
+from kvagents.framework import AttributeProblem, Config, Machine, checker_for, values_below
 from kvagents.framework.cli.agent_names import check_agent_name
 from kvagents.framework.cli.console import (
     AgentGroup,
@@ -34,13 +34,16 @@ from kvnode.model.about import ABOUT
 
 if TYPE_CHECKING:
     from kvagents.knx.bus import Heard, KnxConnection
+    from kvagents.knx.config import Bus
     from kvagents.knx.datapoints import Datapoint
     from kvagents.knx.ets import Group
 
 ANSWER_S: Final = 3.0
-FIND_S: Final = 3
 HOST: Final = click.Option(
     ["--host"], envvar="KV_KNX", metavar="HOST:PORT", help="The KNX/IP gateway (default: $KV_KNX, or else discovered)."
+)
+SECRETS: Final = click.Option(
+    ["--secrets"], type=FilePath, metavar="FILE", help="The secrets file of a house or an agent, for KNX Secure."
 )
 DPT: Final = click.Option(["--dpt"], metavar="TYPE", help="The data point type, such as 9.001 or temperature.")
 
@@ -56,12 +59,13 @@ knx: Final = AgentGroup(
 
 
 @asynccontextmanager
-async def _bus(host: str | None) -> AsyncIterator[KnxConnection]:
+async def _bus(host: str | None, secrets_file: FilePath | None) -> AsyncIterator[KnxConnection]:
     from kvagents.knx.bus import connected
     from kvagents.knx.config import Bus, parse_host
+    from kvagents.knx.gateways import describe, scan
 
     if host is None:
-        found = await _gateways()
+        found = await scan()
         if len(found) != 1:
             what = "no gateway was found" if not found else f"there are {len(found)} gateways"
             raise click.UsageError(f"{what}: name one with --host")
@@ -69,15 +73,37 @@ async def _bus(host: str | None) -> AsyncIterator[KnxConnection]:
     with usage_errors("--host"):
         place, port = parse_host(host)
     with failures_as(Unreachable):
-        async with connected(Bus(place, port), {}) as connection:
+        bus = Bus(place, port)
+        secrets = {} if secrets_file is None else _secrets(bus, secrets_file)
+        if secrets and (gateway := await describe(bus)) is not None:
+            transport = "tcp" if gateway.supports_tunnelling_tcp else "udp"
+            bus = Bus(place, port, transport, secure=bool(gateway.tunnelling_requires_secure))
+        async with connected(bus, secrets) as connection:
+
+            def warn(address: int | None) -> None:
+                if address is not None and (reason := connection.unreadable.reason(address)):
+                    click.echo(f"warning: {reason}", err=True)
+
+            connection.unreadable.watch(warn)
             yield connection
 
 
-async def _gateways() -> list[Any]:
-    from xknx import XKNX
-    from xknx.io import GatewayScanner
+class _HouseSecrets(Machine):
+    """Reads the part of a house's secrets file that belongs to the agent."""
 
-    return list(await GatewayScanner(XKNX(), timeout_in_seconds=FIND_S).scan())
+    def secret(self, name: str) -> Mapping[str, Any]:
+        part = super().secret("knx") or super().secret("knx.house")
+        secret = part.get(name)
+        return secret if isinstance(secret, dict) else {}
+
+
+def _secrets(bus: Bus, file: FilePath) -> dict[str, Any]:
+    from kvagents.knx.keys import secrets_of
+
+    secrets = secrets_of(bus, Machine(file.parent, file)) or secrets_of(bus, _HouseSecrets(file.parent, file))
+    if not secrets:
+        raise click.UsageError(f"{file} has no entry for {bus.host}: give --host as it is written there")
+    return secrets
 
 
 def _datapoint(dpt: str | None) -> Datapoint | None:
@@ -96,13 +122,13 @@ def _number(address: str) -> int:
 
 @knx.subcommand("read", examples=("kv knx read 4/0/1 --dpt 9.001 --host gateway.lan",))
 @click.argument("address")
-@parameters(HOST, DPT)
-async def _read(console: Console, address: str, host: str | None, dpt: str | None) -> None:
+@parameters(HOST, DPT, SECRETS)
+async def _read(console: Console, address: str, host: str | None, dpt: str | None, secrets: FilePath | None) -> None:
     """Read the value of a group address."""
     from kvagents.knx.telegrams import shown
 
     number, datapoint = _number(address), _datapoint(dpt)
-    async with _bus(host) as bus:
+    async with _bus(host, secrets) as bus:
         answered, answers = anyio.Event(), list[Any]()
 
         def hear(heard: Heard) -> None:
@@ -116,15 +142,17 @@ async def _read(console: Console, address: str, host: str | None, dpt: str | Non
             await answered.wait()
         end()
     if not answers:
-        raise Unreachable(f"no device answers at {address}; check its read flag")
+        raise Unreachable(f"no device answers at {address}; check its read flag, or give --secrets if it is secured")
     console.answer({"address": address, "value": answers[0]}, _text(answers[0]))
 
 
 @knx.subcommand("write", examples=("kv knx write 1/0/1 true", "kv knx write 1/2/1 40 --dpt percent"))
 @click.argument("address")
 @click.argument("value", type=ValueParam())
-@parameters(HOST, DPT)
-async def _write(console: Console, address: str, value: Any, host: str | None, dpt: str | None) -> None:
+@parameters(HOST, DPT, SECRETS)
+async def _write(
+    console: Console, address: str, value: Any, host: str | None, dpt: str | None, secrets: FilePath | None
+) -> None:
     """Send a value to a group address."""
     number, datapoint = _number(address), _datapoint(dpt)
     if datapoint is None:
@@ -134,21 +162,23 @@ async def _write(console: Console, address: str, value: Any, host: str | None, d
     assert datapoint is not None
     with usage_errors():
         payload = datapoint.encode(value)
-    async with _bus(host) as bus:
+    async with _bus(host, secrets) as bus:
         await bus.write(number, payload)
     console.answer({"address": address, "value": value}, f"{address} is set to {_text(value)}")
 
 
 @knx.subcommand("monitor", examples=("kv knx monitor --agent house",))
-@parameters(HOST)
+@parameters(HOST, SECRETS)
 @click.option("--agent", metavar="NAME", help="Use this agent's names and types.")
 @watching
-async def _monitor(console: Console, report: Report, host: str | None, agent: str | None) -> None:
+async def _monitor(
+    console: Console, report: Report, host: str | None, agent: str | None, secrets: FilePath | None
+) -> None:
     """Print all telegrams until Ctrl-C."""
     from kvagents.knx.telegrams import record
 
     names = {} if agent is None else await _names(console, agent)
-    async with _bus(host) as bus:
+    async with _bus(host, secrets) as bus:
         send, receive = anyio.create_memory_object_stream[Any](1000)
         bus.on(None, send.send_nowait)
         async for heard in receive:
@@ -178,16 +208,26 @@ async def _entries(console: Console, root: Path) -> dict[Path, Any]:
         return await values_below(client, root)
 
 
+def _demand_text(row: Mapping[str, Any]) -> str:
+    return f"{' and '.join(row['secure'])} only with keys" if row["secure"] else "-"
+
+
 @knx.subcommand("scan", examples=("kv knx scan",))
 @listing(
-    {"HOST": "host", "NAME": "name", "SUPPORTS": lambda row: ", ".join(row["supports"])}, empty="no gateway answers"
+    {"HOST": "host", "NAME": "name", "SUPPORTS": lambda row: ", ".join(row["supports"]), "SECURE": _demand_text},
+    empty="no gateway answers",
 )
 async def _scan(console: Console) -> Rows:
-    """Find KNX/IP gateways on the network."""
+    """Find KNX/IP gateways on the network, and show which demand the keys of KNX IP Secure."""
+    from kvagents.knx.gateways import scan
+
     rows = []
-    for found in await _gateways():
-        ways = [name for name in ("tunnelling", "routing") if getattr(found, f"supports_{name}")]
-        rows.append({"host": f"{found.ip_addr}:{found.port}", "name": found.name, "supports": ways})
+    for gateway in await scan():
+        ways = [way for way in ("tunnelling", "routing") if getattr(gateway, f"supports_{way}")]
+        secure = [way for way in ways if getattr(gateway, f"{way}_requires_secure")]
+        rows.append(
+            {"host": f"{gateway.ip_addr}:{gateway.port}", "name": gateway.name, "supports": ways, "secure": secure}
+        )
     return rows
 
 
@@ -218,6 +258,7 @@ async def _import(
     """Write entries for the agent AGENT from an ETS project, or from its group addresses exported as CSV or XML.
     Importing again only writes what has changed, and keeps what you added.
     """
+    from kvagents.knx.config import DEVICES
     from kvagents.knx.ets import EtsError, read_file
     from kvagents.knx.ets_entries import addresses, as_before, changes, commands, entries, labels, lamps
 
@@ -256,7 +297,7 @@ async def _import(
     rows: list[tuple[tuple[str, ...], dict[str, Any]]] = []
     for path in found | labelled:
         entry, label = after[path], labelled.get(path, {})
-        type = entry.get("dpt") or next((key for key, value in entry.items() if isinstance(value, dict)), "-")
+        type = entry.get("dpt") or next((key for key in DEVICES if key in entry), "-")
         guessed = [guess for address in addresses(entry) for guess in guesses.get(address, ())]
         cells = str(path), " ".join(addresses(entry)), str(type), str(label.get("area", "-"))
         taken = commands(entry)
@@ -268,14 +309,22 @@ async def _import(
     if console.format == "human":
         verb = "would be written" if dry_run else "written"
         _tell_doubts(console, groups, found)
-        untyped = [group for group in groups if group.dpt is None]
-        rest = f"; {len(untyped)} addresses have no data point type and are left out" if untyped else ""
+        rest = _left_out_text(groups)
         names = f" and {len(labelled)} names" if labelled else ""
         click.echo(f"{len(found)} of {len(wanted)} entries{names} {verb}{rest}", err=True)
         if src is None and (count := sum(group.is_set for group in groups)):
             click.echo(f"with --src, {count} addresses would take commands", err=True)
         if not any(isinstance(entry, dict) and "dest" in entry for entry in after.values()):
             click.echo(f"{root} has no dest yet: add one, then import again to get names and rooms", err=True)
+
+
+def _left_out_text(groups: list[Group]) -> str:
+    text = ""
+    if untyped := sum(group.dpt is None and group.unsupported_dpt is None for group in groups):
+        text += f"; {untyped} addresses have no data point type and are left out"
+    if unsupported := sum(group.unsupported_dpt is not None for group in groups):
+        text += f"; {unsupported} addresses have a type that is not supported and are left out"
+    return text
 
 
 def _command_text(taken: dict[str, str | None]) -> str:
@@ -294,8 +343,13 @@ def _tell_doubts(console: Console, groups: list[Group], found: dict[Path, Any]) 
         for line in guesses.get(address, ()):
             click.echo(f"guessed: {line}", err=True)
     for group in groups:
-        if group.dpt is None:
+        if group.unsupported_dpt is not None:
+            click.echo(f"left out: {_named(group)}: the type {group.unsupported_dpt} is not supported", err=True)
+        elif group.dpt is None:
             click.echo(f"left out: {_named(group)}", err=True)
+    if secured := [group for group in groups if group.is_secured or group.has_secured_state]:
+        advice = "export the keyring in ETS, and add keyring and keyring_password below the gateway in secrets.yaml"
+        click.echo(f"{len(secured)} values, such as {_named(secured[0])}, use KNX Data Secure: {advice}", err=True)
 
 
 def _named(group: Group) -> str:

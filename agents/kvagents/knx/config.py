@@ -147,6 +147,8 @@ class KnxPoint:
     """The other addresses that its device obeys like `address`, such as central ones."""
     further_states: tuple[int, ...] = ()
     """The other addresses at which its state is reported."""
+    is_secured: bool = False
+    """True if `address` is known to use KNX Data Secure."""
 
 
 Point = KnxPoint  # its former name
@@ -249,8 +251,19 @@ def _with_devices(config: Config) -> Config:
     for path in devices:
         for device, parts in DEVICES.items():
             for name, attributes in _parts(config.own(path).get(device), parts):
-                entries[path / name] = {**attributes, **config.own(path / name)}
+                handed_down = _handed_down(config.own(path), name) if attributes.get("src", True) else {}
+                entries[path / name] = {**attributes, **handed_down, **config.own(path / name)}
     return Config(config.root, entries, config.tree)
+
+
+def _handed_down(device: Mapping[str, Any], part: str) -> dict[str, Any]:
+    """Return the attributes beside a map that apply to a part which takes commands."""
+    attributes = {}
+    if "shift" in device and part == "setpoint":
+        attributes["shift"] = device["shift"]
+    if "secure" in device and device.keys().isdisjoint(("host", "routing")):
+        attributes["secure"] = device["secure"]
+    return attributes
 
 
 def _parts(given: Any, parts: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, dict[str, Any]]]:
@@ -326,6 +339,7 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
         shift=_read_shift(own, is_reported=input is not None and state != address),
         listens_to=tuple(listens_to),
         further_states=tuple(further_states),
+        is_secured=own.get("secure", False) and not has_bus,
     )
 
 

@@ -85,7 +85,8 @@ def _csv(text: str) -> Iterator[Group]:
         ranges = [name for name in above[: len(parts) - 1] if name]
         full = (*ranges, names[-1]) if len(names) == 1 else tuple(names)
         types = next((cell for cell in cells[at + 1 :] if re.match(r"DPS?T-\d", cell)), None)
-        yield Group(address_number(cells[at]), full, _type(types))
+        is_secured = cells[-1].lower() == "on"  # the column Security
+        yield _group(address_number(cells[at]), full, types, is_secured=is_secured)
 
 
 def _address_columns(cells: list[str]) -> list[int]:
@@ -100,10 +101,22 @@ def _join_addresses(rows: list[list[str]]) -> list[list[str]]:
     return rows
 
 
+def _group(address: int, names: tuple[str, ...], types: str | None, **facts: Any) -> Group:
+    """Create a group from the types as the file has them."""
+    dpt = _type(types)
+    unsupported = None
+    if dpt is None and (given := re.search(r"(\d+)(?:[.-](\d+))?", types or "")):
+        unsupported = given[1] if given[2] is None else f"{given[1]}.{given[2]:0>3}"
+    return Group(address, names, dpt, unsupported_dpt=unsupported, **facts)
+
+
 def _type(text: str | None) -> str | None:
     """The first type that is known, or else the first main type."""
     given = [part for part in re.split(r"[\s,]+", text or "") if part]
-    for part in (*given, *re.findall(r"\d+", text or "")[:1]):
+    numbers = re.findall(r"\d+", text or "")
+    is_choice = len(numbers) > 1 and numbers[0] == "20"  # each of its subtypes has choices of its own
+    main_types = [] if is_choice else numbers[:1]
+    for part in (*given, *main_types):
         try:
             return type_number(part)
         except ValueError:
@@ -130,8 +143,11 @@ def _xml(data: bytes) -> Iterator[Group]:
             self.names.append(name)
             if tag.rpartition("}")[2] == "GroupAddress" and "Address" in attributes:
                 ranges = [above for above in self.names[:-1] if above]
-                dpt = _type(attributes.get("DPTs"))
-                self.groups.append(Group(address_number(attributes["Address"]), (*ranges, name or "_"), dpt))
+                address = address_number(attributes["Address"])
+                is_secured = attributes.get("Security") == "On" or "Key" in attributes
+                self.groups.append(
+                    _group(address, (*ranges, name or "_"), attributes.get("DPTs"), is_secured=is_secured)
+                )
 
         def end(self, tag: str) -> None:
             self.names.pop()
@@ -174,10 +190,11 @@ def _project(path: FilePath, password: str | None) -> list[Group]:
         for text, group in project["group_addresses"].items()
     }
     return [
-        Group(
+        _group(
             address=group["raw_address"],
             names=(*ranges.get(text, ()), group["name"] or text),
-            dpt=_type_of(group["dpt"]),
+            types=_type_text(group["dpt"]),
+            is_secured=group["data_secure"],
             listens=any(one.listens for one in linked[text]) if linked[text] else None,
             room=rooms.get(text),
             function=functions.get(text),
@@ -241,5 +258,7 @@ def _ranges(ranges: Mapping[str, Any], above: tuple[str, ...]) -> Iterator[tuple
         yield from _ranges(found["group_ranges"], names)
 
 
-def _type_of(dpt: Mapping[str, Any] | None) -> str | None:
-    return None if dpt is None else _type(f"{dpt['main']}" if dpt["sub"] is None else f"{dpt['main']}.{dpt['sub']}")
+def _type_text(dpt: Mapping[str, Any] | None) -> str | None:
+    if dpt is None:
+        return None
+    return str(dpt["main"]) if dpt["sub"] is None else f"{dpt['main']}.{dpt['sub']}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -18,27 +19,41 @@ from kvnode.model.about import ABOUT
 def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path, dict[str, Any]]:
     """Return the entries to write below the agent's entry `root`. Groups without a type cannot be decoded."""
     found: dict[Path, dict[str, Any]] = {}
+    secured: defaultdict[Path, list[bool]] = defaultdict(list)
     for group in groups:
         if group.dpt is None:
             continue
         address = address_text(group.address)
+        state = group.state
+        if group.shift is not None:
+            address = address_text(group.shift.address)
+            state = group.address
         obeyed = [address, *map(address_text, group.listens_to)] if group.listens_to else address
         if group.device is None:
             path = group.path
             if root / path in found:
                 path = Path((*path[:-1], f"{path[-1]}_{address}"))
             entry = found[root / path] = {"address": obeyed, "dpt": group.dpt}
-            if group.state is not None:
-                entry["state_address"] = address_text(group.state)
+            if state is not None:
+                entry["state_address"] = address_text(state)
         else:
             path = path_of(group.device.names)
             entry = found.setdefault(root / path, {})
             parts = entry.setdefault(group.device.type, {})
             parts[group.part if group.is_set else f"{group.part}{STATE}"] = obeyed
-            if group.state is not None:
-                parts[f"{group.part}{STATE}"] = address_text(group.state)
+            if state is not None:
+                parts[f"{group.part}{STATE}"] = address_text(state)
         if src is not None and group.is_set:
             entry["src"] = str(src / path)
+        if group.shift is not None:
+            entry["shift"] = {"state_address": address_text(group.shift.state), "dpt": group.shift.dpt}
+            if group.device is None:
+                entry["kind"] = "setpoint"
+        if group.is_set or group.device is None:
+            secured[root / path].append(group.is_secured)
+    for path, flags in secured.items():
+        if all(flags):
+            found[path]["secure"] = True
     return found
 
 
@@ -48,13 +63,17 @@ def _first(given: Any) -> Any:
 
 
 def addresses(entry: Any) -> list[str]:
-    """Return the address of an entry, or all addresses of its map. Those that it only listens to are left out."""
+    """Return the address of an entry, or all addresses of its map. Those that it only listens to are left out.
+
+    A shifted setpoint goes by the address that reports it, since the shift may also have an entry of its own.
+    """
     if not isinstance(entry, Mapping):
         return []
+    is_shifted = "shift" in entry
     if "address" in entry:
-        return [str(_first(entry["address"]))]
-    maps = [entry[type] for type in DEVICES if isinstance(entry.get(type), Mapping)]
-    return [str(_first(given)) for parts in maps for given in parts.values()]
+        return [str(_first(entry.get("state_address" if is_shifted else "address")))]
+    parts = [item for type in DEVICES if isinstance(entry.get(type), Mapping) for item in entry[type].items()]
+    return [str(_first(given)) for part, given in parts if not (is_shifted and part == "setpoint")]
 
 
 def commands(entry: Mapping[str, Any]) -> list[dict[str, str | None]]:
@@ -92,7 +111,7 @@ def changes(
 ) -> dict[Path, dict[str, Any]]:
     """Return the differences from the existing entries, preserving changed paths and other manual edits.
 
-    A file that `knows_links` is a project, which also decides what an address listens to.
+    A file that `knows_links` is a project, which also decides what an address listens to, and whether it is secured.
     """
     known = {address: path for path, entry in there.items() for address in addresses(entry)}
     found: dict[Path, dict[str, Any]] = {}
@@ -105,6 +124,8 @@ def changes(
         old = there.get(place)
         if places[path] is not None and _form(old) != _form(entry):
             continue  # the user has arranged these addresses differently
+        if isinstance(old, dict) and "shift" in old and "shift" not in entry:
+            continue  # a temperature must never go out as a shift, nor the reverse
         new = _updated(old if isinstance(old, dict) else {}, entry, knows_links=knows_links)
         for type in DEVICES.keys() & entry.keys():
             if isinstance(old, dict) and isinstance(old.get(type), dict):
@@ -125,6 +146,12 @@ def _updated(old: Mapping[str, Any], new: Mapping[str, Any], *, knows_links: boo
         is_status = key == "state_address" or key.endswith(STATE)
         if _first(old.get(key)) == given and (is_status or not knows_links):
             updated[key] = old[key]
+    if "shift" in new and isinstance(old.get("shift"), Mapping):
+        updated["shift"] = {**old["shift"], **new["shift"]}
+    if "setpoint" in updated and _first(updated["setpoint"]) == new.get("setpoint_state"):
+        del updated["setpoint"]  # it has turned out only to report
+    if knows_links and "secure" not in new and old.keys().isdisjoint(("host", "routing")):
+        updated.pop("secure", None)
     return updated
 
 

@@ -37,6 +37,11 @@ class Linked:
     addresses: tuple[int, ...] = ()
     """All group addresses that it is linked to."""
 
+    @property
+    def device(self) -> str:
+        """The individual address of its device."""
+        return self.channel.partition(" ")[0]
+
 
 @dataclass(frozen=True, slots=True)
 class Member:
@@ -44,6 +49,15 @@ class Member:
 
     type: str
     names: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ShiftAddresses:
+    """The address that takes the shift of a setpoint, its type, and the address that reports the shift."""
+
+    address: int
+    dpt: str
+    state: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +85,13 @@ class Group:
     """The other addresses that its actuators obey, such as central ones."""
     guesses: tuple[str, ...] = ()
     """The conclusions that the file does not state, for the user to check."""
+    shift: ShiftAddresses | None = None
+    """For an address that reports a setpoint, the shift through which that is set."""
+    unsupported_dpt: str | None = None
+    """The type that the file gives, if it cannot be decoded. `dpt` is None then."""
+    is_secured: bool = False
+    """True if it uses KNX Data Secure. With a `shift`, this is about the address of that."""
+    has_secured_state: bool = False
 
     @property
     def path(self) -> Path:
@@ -80,11 +101,13 @@ class Group:
     @property
     def is_set(self) -> bool:
         """True if the address accepts commands."""
+        if self.shift is not None:
+            return True
         if self.dpt is None or self.is_status or self.is_sensor or self.part in ("temperature", "valve"):
             return False
         if self.listens is False and not (self.function and self.function.role and self.part):
             return False
-        if self.part == "setpoint":
+        if self.part in ("setpoint", "shift"):
             return True
         return self.dpt.startswith(_COMMANDS) and (self.listens is True or self.dpt not in _SENSORS)
 

@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import replace
+from itertools import product
 from typing import Final
 
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, Linked, Member, path_of
 from kvagents.knx.ets_purpose import TYPES, main_type, trade_of, with_purpose
-from kvagents.knx.ets_words import STATUS, subject, title, words
+from kvagents.knx.ets_shift import join_shift, with_doubt
+from kvagents.knx.ets_words import STATUS, is_about_setpoint, is_base_setpoint, subject, title, words
 from kvnode.core.path import Path
 
 Key = Callable[[Group], Hashable]
@@ -35,11 +37,12 @@ def with_states(groups: Iterable[Group]) -> list[Group]:
     """Pair states with their commands, form devices, and disambiguate duplicate names."""
     given = list(groups)
     blank = {group.address for group in given if not (group.dpt or group.function or group.objects)}
+    purposed = [with_purpose(group) for group in given]
     found = [
         replace(group, dpt=None, guesses=()) if group.is_status and group.address in blank else group
-        for group in _paired([with_purpose(group) for group in given])
+        for group in _paired(_with_shifts(purposed))
     ]  # only a command can vouch for the type of a blank status, which may be a mere placeholder
-    return _with_unique_paths(_with_devices(_with_listening(found)))
+    return _with_unique_paths(_with_devices(_with_listening(list(map(with_doubt, found)))))
 
 
 def _actuators(group: Group) -> list[Linked]:
@@ -76,19 +79,48 @@ def _channel(group: Group) -> Hashable:
 def _own_words(group: Group) -> tuple[str, ...]:
     """The words that must agree. If the purpose is unknown, those that may describe it count too."""
     if group.part is not None:
-        return subject(group.names[-1], below=" ".join(group.names[-2:-1]))
+        return _naming_words(group, subject(group.names[-1], below=" ".join(group.names[-2:-1])))
     return tuple(word for word in words(group.names[-1]) if word != STATUS)
+
+
+def _naming_words(group: Group, candidates: tuple[str, ...]) -> tuple[str, ...]:
+    """Leave out the words that describe a setpoint. "Comfort" is one of them once the setpoint has its status."""
+    if group.part not in ("setpoint", "shift"):
+        return candidates
+    if group.state is not None:
+        candidates = tuple(word for word in candidates if not is_base_setpoint(word))
+    return tuple(word for word in candidates if not is_about_setpoint(word))
 
 
 def _whole_name(group: Group) -> Hashable:
     """The name with those of the groups above it, leaving out levels such as "Switching" and "Status"."""
-    above = tuple(found for name in group.names[:-1] if (found := subject(name)))
+    above = tuple(found for name in group.names[:-1] if (found := _naming_words(group, subject(name))))
     return above, _in_any_order(_own_words(group))
 
 
 def _in_any_order(found: tuple[str, ...]) -> Hashable:
     """Words may move or repeat, but "Room 1 lamp 2" is not "Room 2 lamp 1"."""
     return frozenset(word for word in found if not word.isdecimal()), tuple(filter(str.isdecimal, found))
+
+
+def _with_shifts(groups: list[Group]) -> list[Group]:
+    """Join each shift and its status to the address that reports the setpoint of the same thermostat."""
+    free = {group.address: group for group in groups if group.part in ("setpoint", "shift")}
+    setpoints: dict[int, Group] = {}
+    joined: set[int] = set()
+    rounds = ((_function, "by its function"), (_channel, "by actuator channel"), (_whole_name, BY_NAME))
+    for needs_status, (key, how) in product((True, False), rounds):
+        for thermostat in _by_key(free.values(), key, lambda _: None).values():
+            setpoint = join_shift(thermostat, how)
+            if setpoint is None or setpoint.shift is None:
+                continue
+            if needs_status and setpoint.shift.state == setpoint.shift.address:
+                continue  # a later round may find it
+            setpoints[setpoint.address] = setpoint
+            joined |= {setpoint.shift.address, setpoint.shift.state}
+            for group in thermostat:
+                del free[group.address]
+    return [setpoints.get(group.address, group) for group in groups if group.address not in joined]
 
 
 def _paired(groups: list[Group]) -> list[Group]:
@@ -109,7 +141,7 @@ def _paired(groups: list[Group]) -> list[Group]:
 
     rounds: list[tuple[Key, str | None]] = [(_function, None), (_channel, "by actuator channel")]
     rounds += [(key, BY_NAME) for key in (same_place, _whole_name, name_below(1), name_below(0))]
-    commands = {group.address: group for group in groups if group.is_set}
+    commands = {group.address: group for group in groups if group.is_set and group.shift is None}
     statuses = {group.address: group for group in groups if group.is_status}
     joined: set[int] = set()
     for key, how in rounds:
@@ -122,7 +154,9 @@ def _paired(groups: list[Group]) -> list[Group]:
             if how == BY_NAME and _contradict(command, status):
                 continue
             guess = (f"its status is {address_text(status.address)}, {how}",) if how else ()
-            commands[command.address] = replace(command, state=status.address, guesses=command.guesses + guess)
+            commands[command.address] = replace(
+                command, state=status.address, has_secured_state=status.is_secured, guesses=command.guesses + guess
+            )
             joined.add(statuses.pop(status.address).address)
     return [commands.get(group.address, group) for group in groups if group.address not in joined]
 
@@ -165,6 +199,7 @@ def _with_devices(groups: list[Group]) -> list[Group]:
             type = _DEVICES[candidates[0].part or ""]
             parts = _unrivalled(candidates)
             mains = [one for name in _MAIN[type] for one in candidates if one.part == name and one.is_set]
+            mains.sort(key=lambda group: group.shift is None)
             if not mains or mains[0] not in parts or len(parts) < 2:
                 continue
             main = mains[0]
@@ -180,6 +215,8 @@ def _with_devices(groups: list[Group]) -> list[Group]:
 
 def _unrivalled(candidates: list[Group]) -> list[Group]:
     """Keep each address that is the only one for its part, or else the only command for it."""
+    if any(group.shift for group in candidates):  # a base setpoint beside it stays a value of its own
+        candidates = [group for group in candidates if group.shift or group.part != "setpoint"]
     counts = Counter(one.part for one in candidates)
     commands = Counter(one.part for one in candidates if one.is_set)
     return [one for one in candidates if counts[one.part] == 1 or (one.is_set and commands[one.part] == 1)]
@@ -190,7 +227,10 @@ def _device_names(main: Group, parts: list[Group]) -> tuple[str, ...]:
     if main.function is not None and main.function.name:
         room = [main.room] if main.room and main.room not in above else []
         return (*above, *room, main.function.name)
-    name = title(main.names[-1])
+    plainly_named = (
+        part for part in (main, *parts) if _naming_words(part, words(part.names[-1])) == words(part.names[-1])
+    )
+    name = title(next(plainly_named, main).names[-1])
     return (*above, name or _DEVICES[main.part or ""])
 
 

@@ -10,7 +10,16 @@ from dataclasses import replace
 from typing import Final
 
 from kvagents.knx.ets_group import Group
-from kvagents.knx.ets_words import STATUS, is_sensor, is_setting, is_special, purposes, trade, words
+from kvagents.knx.ets_words import (
+    STATUS,
+    is_effective_setpoint,
+    is_sensor,
+    is_setting,
+    is_special,
+    purposes,
+    trade,
+    words,
+)
 
 TYPES: Final = {
     "switch": "1.001",
@@ -99,9 +108,15 @@ def main_type(group: Group) -> str | None:
 
 def with_purpose(group: Group) -> Group:
     """Fill in `part` and `is_status`, and complete the type."""
+    if group.unsupported_dpt is not None:
+        return group
     role = None if group.function is None else _ROLES.get(group.function.role)
     sizes = {linked.size for linked in group.objects}
     dpt = group.dpt or (_BY_SIZE.get(min(sizes)) if len(sizes) == 1 else None)
+    if _is_shift(group, dpt):
+        return _as_shift(group, dpt)
+    if role is not None and dpt == "9.001" and TYPES[role[0]] != dpt:
+        role = None  # the heating functions have too few roles, so people use any free one
     part = role[0] if role else _part(group, dpt)
     if part is not None:
         usual = TYPES[part]
@@ -116,11 +131,39 @@ def with_purpose(group: Group) -> Group:
     if role is not None and group.function is not None:
         # The older dimmer function sets its brightness through the role that is the status in the newer one.
         is_old_value = (group.function.type, group.function.role) == ("FT-2", "ActualDimmingValue")
-        is_status = is_status if is_old_value else role[1] or STATUS in words(group.names[-1])
+        if not is_old_value and part != "setpoint":  # one role stands for a setpoint and its report
+            is_status = role[1] or STATUS in words(group.names[-1])
     found = replace(group, dpt=dpt, part=part, is_status=is_status, guesses=tuple(guesses))
     if role is None and found.is_set and main_type(found) == "1" and part in (None, "switch") and _is_sensor(group):
         return replace(found, part=None, is_sensor=True, guesses=(*guesses, "it is a sensor, and takes no commands"))
     return found
+
+
+def _is_shift(group: Group, dpt: str | None) -> bool:
+    """Return True for the shift of a setpoint. A wall switch may have that word in the texts of all its objects."""
+    texts = [*group.names[-2:], *(linked.text for linked in group.objects)]
+    if dpt in ("6", "6.010", "9.002"):
+        return any("shift" in purposes(text) for text in texts)
+    if dpt in ("9", "9.001") or (dpt == "5" and group.dpt is None):
+        return "shift" in purposes(group.names[-1])
+    return False
+
+
+def _as_shift(group: Group, given: str | None) -> Group:
+    dpt = "9.002" if given in ("9", "9.001", "9.002") else "6.010"
+    guesses = () if dpt == group.dpt else (f"the type is {dpt}",)
+    return replace(group, dpt=dpt, part="shift", is_status=_is_status(group, "shift"), guesses=guesses)
+
+
+def _only_reports(group: Group) -> bool:
+    """Return True for a setpoint or shift that its controller sends. Displays listen to it, so flags cannot tell."""
+    senders = [linked for linked in group.objects if linked.sends and not linked.listens]
+    if any("actual" in purposes(linked.text) for linked in senders):
+        return True
+    middle_group = " ".join(group.names[-2:-1])
+    if "actual" in purposes(middle_group) and "ist" not in words(middle_group):  # "Soll/Ist" has both
+        return not _has_commands(middle_group)
+    return is_effective_setpoint(group.names[-1])
 
 
 def _is_sensor(group: Group) -> bool:
@@ -142,6 +185,8 @@ def _is_status(group: Group, part: str | None) -> bool:
     if STATUS in words(own) or group.dpt == "1.011":
         return True
     if part not in (None, "temperature") and "actual" in purposes(own):
+        return True
+    if part in ("setpoint", "shift") and _only_reports(group):
         return True
     if any(STATUS in words(name) and not _has_commands(name) for name in group.names[:-1]):
         return True

@@ -21,6 +21,7 @@ _PHRASES: Final = {
     "dimmen": r"heller\W?dunkler",
     "helligkeit": r"(?:dimm?(?:en|ing)?\W?abs\w*|abs\w*\W?dimm?(?:en|ing)?)",
     "farbtemperatur": r"colou?r\W?temp\w*",
+    "sollwertverschiebung": r"(?:soll\w*|set\W?point)\W(?:value\W)?(?:offset|korrektur|anpassung|adjustment)",
     "soll": r"set\Wpoint",
 }
 _PHRASE: Final = re.compile("|".join(rf"\b(?P<{word}>{pattern})\b" for word, pattern in _PHRASES.items()))
@@ -36,7 +37,8 @@ _PURPOSES: Final = {
     "position": "position(?:en)?|pos|hoehe|height|behanghoehe",
     "tilt": "lamelle\\w*|slats?|tilt|angle|winkel",
     "temperature": "(?:ist|raum)?temp(?:eratur|erature|eraturen|eraturmesswert)?|istwert",
-    "setpoint": "(?:basis)?soll(?:wert|temperatur|temp)?|setpoint|target",
+    "setpoint": "(?:basis|raum|temperatur)?soll(?:werte?|temperatur(?:en)?|temp)?(?:vorgabe)?|setpoints?|target",
+    "shift": "(?:soll(?:wert|temperatur)?|temperatur)?verschiebung(?:en)?|sollwert(?:korrektur|offset|anpassung)|shift",
     "mode": "betriebsart(?:vorwahl)?|betriebsmodus|modus|mode|hvac",
     "valve": "stellwert|stellgroesse|ventil|valve|variable",
     "actual": "ist|aktuell\\w*|actual|current",
@@ -62,6 +64,12 @@ _SENSOR: Final = re.compile(
     "beweging|aanwezig|movimiento|rilevator|pritomnost|pohyb|obecnos|czujnik|bevegelse|roerelse|naervaro"
 )
 _SETTING: Final = re.compile("sperr|^(?:b?lock|inhibit|disabl|enabl|forc)|zwang|freigabe|reset|quitt|^leds?$|test")
+_BASE: Final = re.compile("^bas(?:is|e$|ic$)|^[kc]omfort|^standby|^eco|^nacht|^night|^frost|^hitze")
+_EFFECTIVE: Final = re.compile(
+    "akt|aktive[rs]?|active|wirksame?[rs]?|effektive?[rs]?|effective|momentane?[rs]?|anzeige"
+)
+_PRESET: Final = re.compile("vorgabe|vorgeben|^(?:setzen|set|preset|cmd|command|befehl)$")
+_DIRECTION: Final = re.compile("manuelle?|manual|senden|send|empfangen|receive|vorgeben|vorgabe")
 _ROOM: Final = re.compile(r"(?i)(?<=\+)rm|(?<![^\W_])rm(?=\d)")
 """In the reference designations of electrical plans, +RM2 is room 2. Elsewhere, RM is short for Rückmeldung."""
 
@@ -130,3 +138,23 @@ def is_setting(name: str) -> bool:
 def is_special(name: str) -> bool:
     """Return True for locks, alarms, sensors and other addresses that only resemble the parts of a device."""
     return any(_SPECIAL.search(word) for word in words(name))
+
+
+def is_base_setpoint(name: str) -> bool:
+    """Return True for the setpoint of a single operating mode, or the base of all of them."""
+    return any(_BASE.search(word) for word in words(name))
+
+
+def is_effective_setpoint(name: str) -> bool:
+    """Return True for a name such as "Effective setpoint", which only reports."""
+    return any(_EFFECTIVE.fullmatch(word) for word in words(name))
+
+
+def is_preset(name: str) -> bool:
+    """Return True for a name such as "Sollwert vorgeben", which takes commands."""
+    return any(_PRESET.search(word) for word in words(name))
+
+
+def is_about_setpoint(word: str) -> bool:
+    """Return True for a word that describes a setpoint or its shift, and so does not name the thermostat."""
+    return bool(_EFFECTIVE.fullmatch(word) or _DIRECTION.fullmatch(word))

@@ -16,6 +16,7 @@ from kvagents.framework import Failed, Link, Lost, WatchItem, shown
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import EVENT, SEND, TelegramExchange
 from kvagents.knx.datapoints import Datapoint, Payload, address_number, address_text, type_number
+from kvagents.knx.key_errors import KEYS, report_keys
 from kvnode.client import EventItem, KvError
 from kvnode.data.errors import Severity
 from kvnode.model.trial import HELD_BACK
@@ -66,6 +67,8 @@ class Exchange:
         self._bus: Final = bus
         bus.roams = lambda: link.roams
         self._filters: Final = [(AddressFilter(text), datapoint) for text, datapoint in spec.events]
+        self._secured: Final[set[int]] = set()
+        """The addresses of events that have been unreadable."""
 
     async def run(self) -> None:
         """Run until cancelled."""
@@ -81,7 +84,12 @@ class Exchange:
             if isinstance(item, EventItem):
                 self._enqueue(request, item.value)
 
-        ends = [self._bus.on(None, hear_bus), self._link.subscribe(SEND, hear_tree)]
+        ends = [
+            self._bus.on(None, hear_bus),
+            self._link.subscribe(SEND, hear_tree),
+            self._bus.unreadable.watch(self._check_keys),
+        ]
+        self._check_keys(None)
         try:
             async with report, reports, request, requests, anyio.create_task_group() as tasks:
                 tasks.start_soon(self._report_all, reports)
@@ -91,6 +99,13 @@ class Exchange:
         finally:
             for end in ends:
                 end()
+
+    def _check_keys(self, address: int | None) -> None:
+        if address is not None and any(pattern.match(GroupAddress(address)) for pattern, _ in self._filters):
+            self._secured.add(address)
+        unreadable = self._bus.unreadable
+        reasons = filter(None, map(unreadable.reason, self._secured))
+        report_keys(self._link, self._link.path / KEYS, next(reasons, unreadable.routing_problem))
 
     def _enqueue(self, queue: MemoryObjectSendStream[Any], item: Any) -> None:
         try:

@@ -138,6 +138,9 @@ class ServedPoint:
     def _hear(self, heard: Heard) -> None:
         if heard.payload is None or self._is_lost:
             return
+        is_secured = self._point.is_secured and heard.address == self._point.address
+        if self._bus.unreadable.refusal(heard.address, is_secured=is_secured):
+            return  # the secured devices have ignored this plain telegram too
         try:
             value = self._point.datapoint.decode(heard.payload)
         except ValueError as error:
@@ -199,7 +202,6 @@ class ServedPoint:
             payload = point.datapoint.encode(value)
         except ValueError as error:
             raise Failed("value", str(error)) from None
-        heard = self._heard = anyio.Event()
         await self._send(payload)
         if point.state_address == point.address:
             self._state = self._reported = payload
@@ -208,16 +210,17 @@ class ServedPoint:
             return None
         is_action = point.output is not None and point.output.rules.is_action
         is_prompt = point.confirm and not is_action and not self._patience_s
-        return await self._confirmation(value, payload, heard) if is_prompt else None
+        return await self._confirmation(value, payload) if is_prompt else None
 
     async def _send(self, payload: Payload) -> None:
-        await self._bus.write(self._point.address, payload)
+        self._heard = anyio.Event()
+        await self._bus.write(self._point.address, payload, is_secured=self._point.is_secured)
 
     async def _ask(self) -> None:
         if self._point.read_s is not None:
             await self._bus.read(self._point.state_address)
 
-    async def _confirmation(self, value: Any, payload: Payload, heard: anyio.Event) -> Any:
+    async def _confirmation(self, value: Any, payload: Payload) -> Any:
         """Wait until the actuator's state is `payload`. Returns `value` then, or else the value that it settled on.
 
         Many actuators report only changes, and dimmers report the steps on their way.
@@ -225,8 +228,9 @@ class ServedPoint:
         point, has_reported = self._point, False
         with anyio.move_on_after(ANSWER_S):
             while self._reported is None or point.datapoint.decode(self._reported) != point.datapoint.decode(payload):
-                await heard.wait()
-                heard = self._heard = anyio.Event()
+                assert self._heard is not None
+                await self._heard.wait()
+                self._heard = anyio.Event()
                 has_reported = True
             return value
         if not has_reported or self._reported is None:
@@ -254,4 +258,4 @@ class ServedPoint:
             await self._asked.wait()
             self._asked = anyio.Event()
             if self._state is not None:
-                await self._bus.answer(self._point.address, self._state)
+                await self._bus.answer(self._point.address, self._state, is_secured=self._point.is_secured)

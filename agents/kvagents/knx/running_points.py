@@ -11,7 +11,9 @@ from kvagents.framework import Link, WatchItem
 from kvagents.knx.answers import Answers
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import Bus, KnxPoint
+from kvagents.knx.key_errors import KeyErrors
 from kvagents.knx.listening import Effect, Listener, listeners_by_address
+from kvagents.knx.unreadable import Unreadable
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.model.about import ABOUT, About
@@ -31,7 +33,8 @@ class Runner(Protocol):
 class RunningPoints:
     """Passes telegrams on to the points that listen to them. It follows the tree for as long as any point runs."""
 
-    def __init__(self, bus: Bus) -> None:
+    def __init__(self, bus: Bus, unreadable: Unreadable) -> None:
+        self._key_errors: Final = KeyErrors(unreadable)
         self.answers: Final = Answers(bus)
         self._runners: Final[dict[Path, Runner]] = {}
         self._groups: Final[dict[Path, tuple[Path, ...]]] = {}
@@ -48,11 +51,13 @@ class RunningPoints:
             self._ends.append(link.subscribe(ABOUT, self._take_about, config=config, below=True))
             self._ends.append(link.subscribe(self.answers.place, self.answers.load, config=config, below=True))
         self._runners[runner.point.path] = runner
+        self._key_errors.add(runner.point, link)
         self._listeners = None
         return partial(self._remove, runner.point.path)
 
     def _remove(self, entry: Path) -> None:
         del self._runners[entry]
+        self._key_errors.remove(entry)
         self._listeners = None
         while self._ends and not self._runners:
             self._ends.pop()()
@@ -82,5 +87,5 @@ _ON_CONNECTION: Final = WeakKeyDictionary[KnxConnection, RunningPoints]()
 def points_on(connection: KnxConnection, bus: Bus) -> RunningPoints:
     """Return the running points of a connection."""
     if connection not in _ON_CONNECTION:
-        _ON_CONNECTION[connection] = RunningPoints(bus)
+        _ON_CONNECTION[connection] = RunningPoints(bus, connection.unreadable)
     return _ON_CONNECTION[connection]

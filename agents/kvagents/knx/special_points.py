@@ -1,32 +1,29 @@
-"""Points that need more than one address or a timer: sensors that only send "on", shifted setpoints, timed blinds."""
+"""Points that need more than one address or a timer: sensors that only send "on", and timed blinds."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
 import anyio
-from xknx.dpt.payload import DPTArray, DPTBinary
+from xknx.dpt.payload import DPTBinary
 
 from kvagents.framework import Failed, Feed, Link, is_number
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.toolbox.checks import within
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
-from kvagents.knx.datapoints import Datapoint, Payload, address_text
+from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.listening import Effect
 from kvagents.knx.point import ANSWER_S, ServedPoint
 from kvagents.knx.running_points import points_on
-from kvagents.knx.state_reader import StateReader
+from kvagents.knx.shifted_setpoint import ShiftedSetpoint
 from kvnode.client import KvError
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.sources import Quality
 
-_STEPS: Final = Datapoint("6.010")
-_KELVIN: Final = Datapoint("9.002")
 _ON_TIME_S: Final = 0.5
 """A blind whose stop has gone out within this time is where it was sent."""
 _UNKNOWN: Final = "its position is unknown until it has opened or closed fully"
@@ -75,50 +72,6 @@ class ResettingPoint(ServedPoint):
             super()._hear(heard)
             with suppress(ValueError):
                 self._alarm.set(self._point.reset_after_s if self._point.datapoint.decode(heard.payload) else math.inf)
-
-
-class ShiftedSetpoint(ServedPoint):
-    """A setpoint that is set by sending its distance from a base, which the thermostat keeps to itself."""
-
-    def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection) -> None:
-        super().__init__(point, link, bus)
-        assert point.shift is not None
-        self._shift: Final = point.shift
-        self._type = point.shift.datapoint
-        self._shift_k: float | None = None
-        self._base: float | None = None
-        self._base_until = -math.inf
-        """The base is kept while a command is on its way, because the two reports may not belong together then."""
-
-    def begin(self) -> Callable[[], None]:
-        """Follow the shift too."""
-        self._ends.append(self._bus.on(self._shift.state_address, self._hear_shift))
-        reader = StateReader(self._point, self._link, self._bus, self._shift.state_address, answers=None)
-        self._ends.append(reader.end)
-        return super().begin()
-
-    def _hear_shift(self, heard: Heard) -> None:
-        if isinstance(heard.payload, DPTArray):
-            self._type = self._shift.datapoint or (_STEPS if len(heard.payload.value) == 1 else _KELVIN)
-            try:
-                self._shift_k = self._type.decode(heard.payload) * (self._shift.step if self._type == _STEPS else 1)
-            except ValueError as error:
-                self._link.failed(self._point.path, "type", f"a telegram to {address_text(heard.address)}: {error}")
-
-    async def _send(self, payload: Payload) -> None:
-        point, shift = self._point, self._shift
-        if anyio.current_time() >= self._base_until and self._reported is not None and self._shift_k is not None:
-            self._base = point.datapoint.decode(self._reported) - self._shift_k
-        if self._base is None or self._type is None:
-            missing = point.state_address if self._reported is None else shift.state_address
-            raise Failed("no_answer", f"the shift cannot be computed until {address_text(missing)} has reported")
-        self._base_until = anyio.current_time() + ANSWER_S
-        wanted_k = min(max(point.datapoint.decode(payload) - self._base, shift.min), shift.max)
-        try:
-            shifted = self._type.encode(round(wanted_k / shift.step) if self._type == _STEPS else wanted_k)
-        except ValueError as error:
-            raise Failed("value", str(error)) from None
-        await self._bus.write(point.address, shifted)
 
 
 @dataclass(frozen=True, slots=True)
@@ -262,7 +215,7 @@ class TimedBlind:
     async def _set(self, value: Any) -> Any:
         goal, start = round(within(value, 0, 100)), self._present()
         if goal in (0, 100):
-            await self._bus.write(self._point.address, self._direction.encode(goal == 0))
+            await self._start(is_down=goal == 0)
             return None
         if self._travel.stop is None:
             raise Failed("value", "without a stop address, this blind only opens and closes: set it to 100 or 0")
@@ -270,9 +223,12 @@ class TimedBlind:
             raise Failed("value", "the position is not known yet: open or close the blind once")
         if self._move is None and round(start) == goal:
             return value
-        await self._bus.write(self._point.address, self._direction.encode(goal < start))
+        await self._start(is_down=goal < start)
         self._head_for(goal)
         return None
+
+    async def _start(self, *, is_down: bool) -> None:
+        await self._bus.write(self._point.address, self._direction.encode(is_down), is_secured=self._point.is_secured)
 
 
 def served(point: KnxPoint, link: Link, bus: KnxConnection) -> ServedPoint | TimedBlind:

@@ -101,7 +101,7 @@ async def test_a_short_press_at_the_wall_stops_a_blind_too(wire: Wire):
 
 
 async def test_a_blind_whose_stop_cannot_be_sent_has_no_position(wire: Wire, monkeypatch: pytest.MonkeyPatch):
-    async def refuse(*_: Any) -> None:
+    async def refuse(*_: Any, **__: Any) -> None:
         raise Failed("not_confirmed", "the bus does not confirm telegrams")
 
     async with running(kv := blind(stop="1/0/2")):

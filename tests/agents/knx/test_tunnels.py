@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import anyio
 import pytest
@@ -139,18 +140,15 @@ async def test_secrets_reach_xknx(monkeypatch: pytest.MonkeyPatch):
         raise OSError("not started")
 
     monkeypatch.setattr(XKNX, "start", start)
-    for secrets, message in (
-        ({"keyring": "house.knxkeys", "keyring_password": "a"}, "not started"),
-        ({"user_id": 2, "user_password": "b", "device_password": "c"}, "not started"),
-        ({"pasword": "d"}, "unknown key pasword"),
-    ):
-        with pytest.raises(Failed, match=message):
-            async with bus.connected(Bus("gateway", secure=True), secrets):
-                pass
-    assert {config.connection_type for config in configs} == {ConnectionType.TUNNELING_TCP_SECURE}
-    keyring, user = (config.secure_config for config in configs)
-    assert (keyring.knxkeys_file_path, keyring.knxkeys_password) == ("house.knxkeys", "a")
-    assert (user.user_id, user.user_password, user.device_authentication_password) == (2, "b", "c")
+    monkeypatch.setattr("kvagents.knx.gateways.describe", AsyncMock(return_value=None))
+    with pytest.raises(Failed, match="not started"):
+        async with bus.connected(
+            Bus("127.0.0.1", secure=True), {"user_id": "2", "user_password": 7, "device_password": "c"}
+        ):
+            pass
+    keys = configs[0].secure_config
+    assert configs[0].connection_type is ConnectionType.TUNNELING_TCP_SECURE
+    assert (keys.user_id, keys.user_password, keys.device_authentication_password) == (2, "7", "c")
 
 
 def test_write_and_read(kv_here: Callable[..., Result]):

@@ -14,8 +14,8 @@ OTHER_KEY = "00112233445566778899AABBCCDDEEFF"
 ADDRESS = address_number("1/0/1")
 
 
-async def said(to: Bus, from_: Bus, to_key: str, from_key: str) -> int | None:
-    """What one hears when the other says 21, or None."""
+async def said(to: Bus, from_: Bus, to_key: str, from_key: str) -> int | str | None:
+    """What one hears when the other says 21, or why it hears nothing."""
     heard: list[Heard] = []
     payload = Datapoint("7.001").encode(21)
     async with connected(to, {"backbone_key": to_key}) as listens, connected(from_, {"backbone_key": from_key}) as says:
@@ -24,7 +24,7 @@ async def said(to: Bus, from_: Bus, to_key: str, from_key: str) -> int | None:
         with anyio.move_on_after(5):
             await says.write(ADDRESS, payload)
             await came.wait()
-    return Datapoint("7.001").decode(heard[0].payload) if heard else None
+    return Datapoint("7.001").decode(heard[0].payload) if heard else listens.unreadable.routing_problem
 
 
 async def main() -> None:
@@ -32,7 +32,8 @@ async def main() -> None:
     secure = Bus(routing="224.0.23.12", local_ip="127.0.0.1", secure=True)
     assert await said(plain, plain, KEY, KEY) == 21
     assert await said(secure, secure, KEY, KEY) == 21
-    assert await said(secure, secure, KEY, OTHER_KEY) is None, "another key"
+    assert "backbone_key" in str(await said(secure, secure, KEY, OTHER_KEY))
+    assert "secure: true" in str(await said(plain, secure, KEY, KEY))
     assert await said(secure, plain, KEY, KEY) is None, "no key"
 
 
