@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -63,7 +63,7 @@ class Imported:
     outcome: Outcome
     command: str | None
     secrets: Mapping[str, Any]
-    secret_files: Mapping[str, bytes]
+    secret_files: Mapping[str, bytes] = field(default_factory=dict)
 
 
 def import_house(source: Source, location: Mapping[str, Any], zone: str, folder: FilePath | None = None) -> Imported:

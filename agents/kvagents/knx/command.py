@@ -65,11 +65,11 @@ async def _bus(host: str | None, secrets_file: FilePath | None) -> AsyncIterator
     from kvagents.knx.gateways import describe, scan
 
     if host is None:
-        found = await scan()
-        if len(found) != 1:
-            what = "no gateway was found" if not found else f"there are {len(found)} gateways"
+        gateways = await scan()
+        if len(gateways) != 1:
+            what = "no gateway was found" if not gateways else f"there are {len(gateways)} gateways"
             raise click.UsageError(f"{what}: name one with --host")
-        host = f"{found[0].ip_addr}:{found[0].port}"
+        host = f"{gateways[0].ip_addr}:{gateways[0].port}"
     with usage_errors("--host"):
         place, port = parse_host(host)
     with failures_as(Unreachable):

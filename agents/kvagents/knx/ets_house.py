@@ -94,7 +94,8 @@ def _naming_words(group: Group, candidates: tuple[str, ...]) -> tuple[str, ...]:
 
 def _whole_name(group: Group) -> Hashable:
     """The name with those of the groups above it, leaving out levels such as "Switching" and "Status"."""
-    above = tuple(found for name in group.names[:-1] if (found := _naming_words(group, subject(name))))
+    levels = [_naming_words(group, subject(name)) for name in group.names[:-1]]
+    above = tuple(filter(None, levels))
     return above, _in_any_order(_own_words(group))
 
 

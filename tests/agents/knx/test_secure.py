@@ -34,6 +34,7 @@ from kvagents.knx.simulated import Gateway, Installation
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import write_private
 from kvnode.testing.inprocess import eventually
+from tests.agents.knx.counterparts import Simulated
 from tests.agents.knx.test_points import ERROR, Wire, command, point, running, write
 from tests.agents.knx.test_project import HOUSE, project
 from tests.agents.knx.test_silence import quality
@@ -232,6 +233,17 @@ async def test_a_refused_tunnel_is_explained(monkeypatch, secure: bool, demands_
     error.__cause__ = cause
     failure = await gateways.explain(Bus("127.0.0.1", secure=secure), error, has_secrets=secure)
     assert re.match(expected, f"{failure.code}: {failure.message}")
+
+
+@pytest.mark.parametrize("form", ["ENTRY", "knx: {ENTRY}"], ids=["agent", "house"])
+def test_kv_knx_write_takes_the_secrets(keyring_file: FilePath, kv_here, monkeypatch, form: str):
+    monkeypatch.setattr(gateways, "describe", AsyncMock(return_value=None))
+    file = keyring_file.with_name("given.yaml")
+    write_private(file, form.replace("ENTRY", "127.0.0.1: {keyring: house.knxkeys, keyring_password: 0815}").encode())
+    with Simulated() as gateway:
+        for address in ("1/0/1", "0/0/7"):
+            assert kv_here("knx", "write", address, "true", "--host", gateway.address, "--secrets", str(file)).code == 0
+        assert list(gateway.house.values) == [7], "only the address without a key is plain"
 
 
 def test_the_scan_shows_that_a_gateway_demands_keys(kv, monkeypatch):
