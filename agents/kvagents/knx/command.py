@@ -349,7 +349,7 @@ def _tell_doubts(console: Console, groups: list[Group], found: dict[Path, Any]) 
             click.echo(f"left out: {_named(group)}", err=True)
     if secured := [group for group in groups if group.is_secured or group.has_secured_state]:
         advice = "export the keyring in ETS, and add keyring and keyring_password below the gateway in secrets.yaml"
-        click.echo(f"{len(secured)} values, such as {_named(secured[0])}, use KNX Data Secure: {advice}", err=True)
+        click.echo(f"KNX Data Secure is in use, for example at {_named(secured[0])}: {advice}", err=True)
 
 
 def _named(group: Group) -> str:
