@@ -19,7 +19,8 @@ HEAD = """\
 <!-- Made by `make reference` from the docstrings in kvnode/client: change those, not this file. -->
 
 For an introduction, see [Use the Python client](../how-to/python.md). Import these names from `kvnode.client`, and the
-blocking classes from `kvnode.client.sync`. Open a stream with `async with`, and read it with `async for`."""
+blocking classes from `kvnode.client.sync`. Open a stream with `async with`, and read it with `async for`.
+An `AnyPath` is a text such as `"home.attic"`, a tuple such as `("home", "attic")`, or a `Path`."""
 SECTIONS = {
     "Connecting": "connect Options",
     "Calls": "Client",

@@ -655,6 +655,7 @@ components:
         node: {type: string}
         tick: {type: integer}
         conflict: {type: boolean}
+        counter: {type: boolean, description: The value is the total of a counter.}
         dot: {$ref: "#/components/schemas/Dot"}
         dots: {type: array, items: {$ref: "#/components/schemas/Dot"}}
         siblings: {type: array, items: {$ref: "#/components/schemas/Version"}}

@@ -30,14 +30,23 @@ class HouseWriteCheck:
         self.keeps_back: Callable[[Sequence[Change], int], bool] = lambda changes, mono: False
         """Gets each batch with its time of arrival. Returns True if it has taken it, because this host has hung."""
 
-    def check(self, changes: Sequence[Change], author: str, *, rights: Rights, mono: int, work: Budget) -> None:
+    def check(
+        self,
+        changes: Sequence[Change],
+        author: str,
+        *,
+        rights: Rights,
+        mono: int,
+        work: Budget,
+        as_read: Callable[[Change], Change],
+    ) -> None:
         """Raise RequestError or RefusedError if a batch must not be written."""
         if rights.is_child and Mark.of(author).intent is not Intent.COMMAND:
             raise denied("hold or release a device; an adult can")
         if self.fenced:
             self._check_fence(changes, author)
         if self._types.concerns(changes):
-            self._check_types(changes, rights, work)
+            self._check_types([as_read(change) for change in changes], rights, work)
         if self.keeps_back(changes, mono):
             raise RequestError("fenced", "this host has hung; its readings count only if no other host has newer ones")
 

@@ -45,6 +45,7 @@ _OTHERS: Final = [
     "hosts",
     "house",
     "lead",
+    "locks",
     "logbook",
     "logins",
     "moat",

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 
 from kvnode.core.path import Path, Pattern
 
-from .counter_hints import counter_advice
 from .errors import CliError, Exit
 
 if TYPE_CHECKING:
@@ -51,8 +50,6 @@ async def existing(link: CommandSession, path: Path) -> Reading:
         return await link.client.get(path)
     except NotFound as exc:
         if await link.client.children(path, limit=1):
-            if advice := await counter_advice(link, path):
-                raise CliError(advice, Exit.NOT_FOUND) from exc
             below = f"kv list {shlex.quote(str(path))}" if path else "kv list"
             raise CliError(f"{exc}, but there are some below it: {below}", Exit.NOT_FOUND) from exc
         if has_slash(path):

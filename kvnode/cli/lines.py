@@ -21,6 +21,7 @@ import msgspec
 
 from kvnode.codec.values import from_json, pack
 from kvnode.core.path import Path, typed
+from kvnode.data.counters import counter_of_run_share, is_number, share_among
 
 from .errors import reported, usage
 from .rows import parse_dot
@@ -98,6 +99,8 @@ def item_of(where: str, row: dict[str, Any]) -> Item | None:
             return None
         best = max(line.versions, key=lambda v: (v.stamp, parse_dot(v.dot)))
         value = from_json(best.value)
+        if counter_of_run_share(path) and all(is_number(version.value) for version in line.versions):
+            value = share_among(version.value for version in line.versions)
         return Item(path, value, pack(value), best.expiry, None if best.lease is None else best.lease[1])
     except (msgspec.ValidationError, ValueError) as exc:
         raise usage(f"{where}: not a line of a dump: {exc}") from None

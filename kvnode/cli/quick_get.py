@@ -18,6 +18,7 @@ from kvnode.client.items import Reading, Undecodable, reading_of
 from kvnode.codec.client_messages import (
     PROTOCOL_MAX,
     PROTOCOL_MIN,
+    TOTALS,
     ClientHello,
     Done,
     Get,
@@ -91,7 +92,9 @@ def _trusted(node: str, path: Path) -> Reading | None:
     with socket.socket(family) as connection:
         connection.settimeout(PATIENCE_S)
         connection.connect(target)
-        hello = _ask(connection, ClientHello(PROTOCOL_MIN, PROTOCOL_MAX, "kvnode-python", "kv"), ServerHello)
+        hello = _ask(
+            connection, ClientHello(PROTOCOL_MIN, PROTOCOL_MAX, "kvnode-python", "kv", features=(TOTALS,)), ServerHello
+        )
         if hello.protocol != PROTOCOL_MAX or hello.behind != 0:
             return None
         numbers = count(1)
@@ -109,7 +112,6 @@ def _trusted(node: str, path: Path) -> Reading | None:
         reading = get(path)
         if source is None and path[:1] != ("@",):  # any row raises MsgspecError: the path may stand for a device
             _ask(connection, Tree(next(numbers), SOURCES / path, None, 2, 1, keys=True), Done)
-            _ask(connection, Tree(next(numbers), path, None, 1, 1, after=path.key, keys=True), Done)  # or a counter
             about = get(ABOUT / path)
             if about is not None and About.from_value(about.value).members:
                 return None  # a group has the value of its members

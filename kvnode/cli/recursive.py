@@ -3,26 +3,21 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING, Final
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from kvnode.core.path import Path
 from kvnode.data.system.prompts import confirm
 from kvnode.data.text.plural import counted
 
-from .counter_hints import is_share, warn_of_partial_reset
+from .counter_hints import warn_of_partial_reset
 from .errors import CliError, Exit, complain, usage
 from .progress import Progress
 from .render import Output
-from .session import WRITE_GRACE_S, CommandSession
+from .session import CommandSession
 
 if TYPE_CHECKING:
     from kvnode.client import Reading
-
-BATCH_PATHS: Final = 5_000
-"""The number of paths in one atomic batch."""
-BATCH_BYTES: Final = 4 << 20
-_SYSTEM: Final = "@"
 
 
 async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, *, sure: bool) -> None:
@@ -30,57 +25,54 @@ async def delete_below(link: CommandSession, out: Output, path: Path, ack: str, 
 
     Raises CliError if there is nothing to delete or the user declines. If it ends early, it says how far it got.
     """
-    from kvnode.client import Del
+    from kvnode.client.subtrees import delete_listed, is_spared
 
     link.warn_if_behind()
     total = None
     if not sure:
+        total = 0
         async with link.client.tree(path, keys=True) as rows:
-            total = sum([len(readings) async for readings in _batches(link.each(rows), path)])
+            async for reading in link.each(rows):
+                total += not is_spared(reading.path, path)
         if not total:
             raise _nothing_at(path)
         _ask(path, total)
-    deleted = batches = 0
-    last: Path | None = None
-    has_counter = False
+    tally = _Tally(Progress(total))
     try:
         async with link.client.tree(path, keys=True) as rows:
-            with Progress(total) as progress:
-                async for readings in _batches(link.each(rows), path):
-                    paths = [reading.path for reading in readings]
-                    has_counter = has_counter or any(map(is_share, readings))
-                    with link.limit(extra_s=WRITE_GRACE_S):
-                        await link.client.batch([Del(below) for below in paths], ack=ack, timeout=link.timeout_s)
-                    deleted += len(paths)
-                    batches += 1
-                    last = paths[-1]
-                    progress.show(f"{counted(deleted, 'value')} deleted", deleted)
+            with tally.progress:
+                await delete_listed(
+                    link.client, path, link.each(rows), ack=ack, timeout_s=link.timeout_s, on_batch=tally.add
+                )
     except BaseException:
-        if deleted:
-            complain(f"stopped after deleting {counted(deleted, 'value')}, up to {last}; run it again for the rest")
+        if tally.deleted:
+            values = counted(tally.deleted, "value")
+            complain(f"stopped after deleting {values}, up to {tally.last}; run it again for the rest")
         raise
-    if not deleted:
+    if not tally.deleted:
         raise _nothing_at(path)
-    if has_counter:
+    if tally.has_counter:
         await warn_of_partial_reset(link)
-    row = {"path": str(path), "deleted": deleted, "batches": batches}
-    out.one(row, lambda: f"{counted(deleted, 'value')} at and below {path} deleted")
+    row = {"path": str(path), "deleted": tally.deleted, "batches": tally.batches}
+    out.one(row, lambda: f"{counted(tally.deleted, 'value')} at and below {path} deleted")
 
 
-async def _batches(rows: AsyncIterator[Reading], top: Path) -> AsyncIterator[list[Reading]]:
-    """Group the readings into batches. If `top` is the root, the system tree is excluded."""
-    readings: list[Reading] = []
-    size = 0
-    async for reading in rows:
-        if top or reading.path[0] != _SYSTEM:
-            readings.append(reading)
-            size += len(reading.path.key)
-        if len(readings) >= BATCH_PATHS or size >= BATCH_BYTES:
-            yield readings
-            readings = []
-            size = 0
-    if readings:
-        yield readings
+@dataclass(slots=True)
+class _Tally:
+    """Counts and shows what has been deleted."""
+
+    progress: Progress
+    deleted: int = 0
+    batches: int = 0
+    last: Path | None = None
+    has_counter: bool = False
+
+    def add(self, batch: list[Reading]) -> None:
+        self.deleted += len(batch)
+        self.batches += 1
+        self.last = batch[-1].path
+        self.has_counter |= any(reading.is_counter for reading in batch)
+        self.progress.show(f"{counted(self.deleted, 'value')} deleted", self.deleted)
 
 
 def _nothing_at(path: Path) -> CliError:

@@ -44,12 +44,14 @@ class CommandSession:
     async def each(self, rows: AsyncIterable[_T]) -> AsyncIterator[_T]:
         """Iterate over a stream, applying the timeout to each row."""
         from kvnode.client.streams import Stream
+        from kvnode.client.time_limits import time_limit
 
         source = aiter(rows)
         while True:
             with self.limit():  # a timeout costs more than most rows, so those that have arrived share one
                 if isinstance(source, Stream):
-                    arrived = await source.next_items()
+                    with time_limit(self.timeout_s + WRITE_GRACE_S):  # in place of the client's own patience
+                        arrived = await source.next_items()
                 else:
                     first = await anext(source, None)
                     arrived = [] if first is None else [first]

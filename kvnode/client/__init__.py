@@ -17,6 +17,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
+    from kvnode.core.path import Path, Pattern
     from kvnode.model.outcomes import Outcome, Result
     from kvnode.model.quality import Verdict
     from kvnode.model.sources import Quality
@@ -107,6 +108,8 @@ __all__ = [
     "Omitted",
     "Options",
     "Outcome",
+    "Path",
+    "Pattern",
     "PointState",
     "ProtocolError",
     "Put",
@@ -134,6 +137,7 @@ __all__ = [
 ]
 
 _PUBLIC: Final = {
+    "kvnode.core.path": "Path Pattern",
     "kvnode.model.outcomes": "Outcome Result",
     "kvnode.model.quality": "Verdict",
     "kvnode.model.sources": "Quality",

@@ -7,11 +7,12 @@ made, because the model of points alone takes longer to import than the rest of 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, aclosing
 from datetime import datetime
 from functools import partial
 from os import PathLike
 from typing import TYPE_CHECKING, Any, Final, TypeVar
+from weakref import WeakValueDictionary
 
 import anyio
 import anyio.lowlevel
@@ -37,9 +38,11 @@ from .arguments import (
 from .calls import done_value, unexpected
 from .children import Child, children
 from .errors import KvError, NotFound
-from .items import ABSENT, Del, Put, Reading, Sibling, Written, reading_of, written_of
+from .items import ABSENT, NO_DOT, OMITTED, AnyPath, Del, Put, Reading, Sibling, Written, reading_of, written_of
+from .liveness import while_node_answers
 from .options import LOCK_TTL_S
 from .posted import PostedBatch
+from .records import converted
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
 from .time_limits import time_limit
@@ -47,6 +50,7 @@ from .time_limits import time_limit
 if TYPE_CHECKING:
     from kvnode.model.outcomes import Result
 
+    from .additions import AdditionQueue
     from .changes import ChangesStream
     from .follow import FollowStream
     from .history import History
@@ -68,7 +72,7 @@ READ_TIMEOUT_S: Final = 10.0
 """The timeout for calls that change nothing."""
 WRITE_TIMEOUT_S: Final = 5.0
 COMPACT_TIMEOUT_S: Final = 3600.0
-"""Rewriting a large store is slow. A dead node is detected sooner, by the connection's ping."""
+"""Rewriting a large store is slow. A dead node is detected sooner, by pings."""
 MOST_RECALLED: Final = 10_000
 """The maximum number of earlier versions that an undo searches."""
 
@@ -86,11 +90,13 @@ class Client:
     def __init__(self, session: Session, author: str = "") -> None:
         self._session: Final = session
         self._author: Final = author
+        self._additions: Final[WeakValueDictionary[tuple[Path, str], AdditionQueue]] = WeakValueDictionary()
 
     @property
     def node(self) -> str:
         """The name of the connected node; empty while disconnected."""
-        return self._session.node.name if self._session.node else ""
+        hello = self._session.node
+        return hello.name if hello else ""
 
     @property
     def _run(self) -> str:
@@ -101,19 +107,21 @@ class Client:
     @property
     def user(self) -> str | None:
         """The name that this client is logged in with; None without a login or a connection."""
-        return self._session.node.principal if self._session.node else None
+        hello = self._session.node
+        return hello.principal if hello else None
 
     @property
     def is_connected(self) -> bool:
         """True while the client is connected to a node."""
-        return self._session.node is not None
+        return self._session.node is not None and not self._session.closing.is_set()
 
     @property
     def behind(self) -> int | None:
         """How many changes the node had yet to get from its peers when this client connected; None if it was catching
         up and gave no number. :meth:`status` has the current figure.
         """
-        return self._session.node.behind if self._session.node else 0
+        hello = self._session.node
+        return hello.behind if hello else 0
 
     @property
     def inspection(self) -> Inspection:
@@ -136,24 +144,54 @@ class Client:
 
     # -- reading ---------------------------------------------------------------------------------------------
 
-    async def get(self, path: Path | str) -> Reading:
-        """Read the entry at `path`. Raises NotFound if it has no value."""
+    async def get(self, path: AnyPath, default: Any = OMITTED, *, type: Any = None) -> Reading:
+        """Read the entry at `path`. Raises NotFound if it has no value.
+
+        With a `default`, that is the reading's value instead, and as an `expect` the reading stands for "no value".
+        A stored value is converted to `type`, as in :meth:`mirror`. Raises Refused (``bad_value``) if it does not fit.
+        """
         key = key_of(path)
         answer = await self._session.call(p.Get(self._session.next_id(), key), READ_TIMEOUT_S, read=True)
         if not isinstance(answer, p.Got):
             raise unexpected(answer)
-        if answer.row is None:
-            raise NotFound("not_found", f"no value at {path}", {"path": str(path)})
-        return reading_of(answer.row)
+        if answer.row is not None:
+            reading = reading_of(answer.row)
+            return reading if type is None else converted(reading, type)
+        if default is not OMITTED:
+            return Reading(path_of(path), default, NO_DOT, stamp=0, author="", principal=None, expiry=None)
+        text = path if isinstance(path, str) else str(path_of(path))
+        raise NotFound("not_found", f"no value at {text}", {"path": text})
+
+    async def wait_for(
+        self,
+        path: AnyPath,
+        value: Any = OMITTED,
+        *,
+        timeout: float | None = None,  # noqa: ASYNC109  # the blocking client has no other way
+    ) -> Reading:
+        """Wait until `path` has a value that is not stale, and return its reading.
+
+        `value` is the one to wait for, a function that accepts or rejects each, or ``ABSENT`` to wait until there is
+        none. After `timeout` seconds, this raises NotFound, or Unavailable if the node is gone.
+        """
+        from .waiting import until_value, value_now
+
+        where = path_of(path)
+        if timeout is None:
+            return await until_value(self, where, value)
+        with time_limit(timeout):
+            with anyio.move_on_after(timeout):
+                return await until_value(self, where, value)
+            return await value_now(self, where, value)
 
     def tree(
         self,
-        path: Path | str = ROOT,
+        path: AnyPath = ROOT,
         pattern: Pattern | str | None = None,
         depth: int | None = None,
         *,
         keys: bool = False,
-        after: Path | str | None = None,
+        after: AnyPath | None = None,
     ) -> TreeStream:
         """Stream a :class:`Reading` for each entry at and below `path`, in path order.
 
@@ -165,13 +203,13 @@ class Client:
         self._session.listed.append(scope.path)
         return TreeStream(self._session, scope, keys=keys, after=after_key)
 
-    async def children(self, path: Path | str = ROOT, *, limit: int = 1_000) -> list[Child]:
+    async def children(self, path: AnyPath = ROOT, *, limit: int = 1_000) -> list[Child]:
         """List up to `limit` direct children of `path`, in path order, without reading their subtrees."""
         return await children(self._session, path_of(path), limit)
 
     def watch(
         self,
-        path: Path | str = ROOT,
+        path: AnyPath = ROOT,
         pattern: Pattern | str | None = None,
         depth: int | None = None,
         *,
@@ -237,7 +275,7 @@ class Client:
 
     def mirror(
         self,
-        path: Path | str = ROOT,
+        path: AnyPath = ROOT,
         pattern: Pattern | str | None = None,
         depth: int | None = None,
         *,
@@ -259,7 +297,7 @@ class Client:
             self, self._session, scope_of(path, pattern, depth), type, patterns, wait_s=wait_s, allow_older=allow_older
         )
 
-    async def conflicts(self, path: Path | str = ROOT) -> list[Reading]:
+    async def conflicts(self, path: AnyPath = ROOT) -> list[Reading]:
         """List the entries at and below `path` that have concurrent versions."""
         self._session.listed.append(path_of(path))
         async with TreeStream(self._session, scope_of(path, None, None), conflicts=True) as rows:
@@ -269,7 +307,7 @@ class Client:
 
     async def set(
         self,
-        path: Path | str,
+        path: AnyPath,
         value: Any,
         *,
         ack: str = "disk",
@@ -282,6 +320,7 @@ class Client:
         author: str | None = None,
     ) -> Written:
         """Write a value, and return when `ack` is reached: ``lazy``, ``memory``, ``disk``, ``peer:N`` or ``all``.
+        A dataclass or a msgspec struct is stored as a map.
 
         `expect` makes it a compare-and-set on this node: pass a :class:`Reading`, its `dots`, or ``ABSENT`` for no
         value. `if_changed` skips the write if this is already the only value.
@@ -294,13 +333,12 @@ class Client:
 
         Raises CasFailed, Refused, Unavailable, or AckTimeout (the value was written).
         """
-        ttl_ms = None if ttl is None else max(int(ttl * 1000), 1)
-        op = op_of(Put(path, value, expected(expect), milliseconds(expiry), ttl_ms, if_changed))
+        op = op_of(Put(path, value, expected(expect), milliseconds(expiry), if_changed=if_changed, ttl=ttl))
         return (await self._write([op], ack, timeout, author, again=idempotent))[0]
 
     async def delete(
         self,
-        path: Path | str,
+        path: AnyPath,
         *,
         ack: str = "disk",
         timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the node needs to know it
@@ -311,6 +349,37 @@ class Client:
         """Delete the value at `path`. Options are as for :meth:`set`. A concurrent write on another node survives."""
         op = op_of(Del(path, expected(expect)))
         return (await self._write([op], ack, timeout, author, again=idempotent))[0]
+
+    async def delete_tree(
+        self,
+        path: AnyPath,
+        *,
+        ack: str = "disk",
+        timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the node needs to know it
+        author: str | None = None,
+    ) -> int:
+        """Delete the values at and below `path`, and return their number. Deleting the root keeps ``@``.
+
+        Each batch of up to 5000 values is atomic, and gets `timeout`. Values written in the meantime may remain.
+        """
+        from .subtrees import delete_listed, each_within
+
+        top = path_of(path)
+        async with self.tree(top, keys=True) as listing, aclosing(each_within(listing, timeout)) as rows:
+            return await delete_listed(self, top, rows, ack=ack, timeout_s=timeout, author=author)
+
+    def lease(
+        self, path: AnyPath, value: Any, *, ttl: float = LOCK_TTL_S, author: str | None = None
+    ) -> AbstractAsyncContextManager[None]:
+        """Keep `value` at `path` for an ``async with`` block, and delete it afterwards. If the program dies, the value
+        ends within `ttl` seconds.
+
+        Each renewal writes `value` again, also after an outage in which it ran out. If the node refuses that, the block
+        is cancelled, and raises Refused. A lease does not exclude other writers; :meth:`lock` does.
+        """
+        from .leases import leased
+
+        return leased(self, path_of(path), value, ttl, author)
 
     async def batch(
         self,
@@ -353,7 +422,7 @@ class Client:
 
     async def update(
         self,
-        path: Path | str,
+        path: AnyPath,
         change: Mapping[Any, Any] | Callable[[Any], Any],
         *,
         ack: str = "disk",
@@ -376,29 +445,29 @@ class Client:
 
     async def increment(
         self,
-        path: Path | str,
+        path: AnyPath,
         amount: float = 1,
         *,
         ack: str = "disk",
         timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the node needs to know it
         author: str | None = None,
     ) -> float:
-        """Add to a counter, and return its total. Each run of a node has an entry of its own below `path`, so
-        additions all count, across cuts, crashes and restores. Raises the errors of :meth:`update`.
+        """Add to a counter, and return its total. All additions count, across cuts, crashes and restores. The other
+        calls see the counter as one value at `path`. Raises the errors of :meth:`update`.
         """
         from . import counters
 
         total, _ = await counters.increment(self, path_of(path), amount, ack, timeout, author)
         return total
 
-    async def counter(self, path: Path | str) -> float:
+    async def counter(self, path: AnyPath) -> float:
         """Read the total of a counter, which is 0 until the first :meth:`increment`."""
         from . import counters
 
         return counters.total_of(await counters.counter_shares(self, path_of(path)))
 
     def lock(
-        self, path: Path | str, *, ttl: float = LOCK_TTL_S, wait: float | None = None
+        self, path: AnyPath, *, ttl: float = LOCK_TTL_S, wait: float | None = None
     ) -> AbstractAsyncContextManager[Lock]:
         """Hold a :class:`Lock` for an ``async with`` block. It is exclusive among the clients of one node.
 
@@ -413,7 +482,7 @@ class Client:
     def resume_watch(
         self,
         file: str | PathLike[str],
-        path: Path | str = ROOT,
+        path: AnyPath = ROOT,
         pattern: Pattern | str | None = None,
         depth: int | None = None,
         *,
@@ -441,7 +510,7 @@ class Client:
 
     # -- points ----------------------------------------------------------------------------------------------
 
-    async def point(self, path: Path | str) -> PointState:
+    async def point(self, path: AnyPath) -> PointState:
         """Read a value with its meaning and quality, and its last command. The path need not have a value.
 
         The path of a device stands for its main part.
@@ -453,7 +522,7 @@ class Client:
 
     async def command(
         self,
-        path: Path | str,
+        path: AnyPath,
         value: Any,
         *,
         timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the outcome so far is returned when it runs out
@@ -478,7 +547,7 @@ class Client:
 
     async def hold(
         self,
-        path: Path | str,
+        path: AnyPath,
         value: Any,
         seconds: float,
         *,
@@ -496,7 +565,7 @@ class Client:
 
     async def release(
         self,
-        path: Path | str,
+        path: AnyPath,
         *,
         safety: bool = False,
         timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # as in command
@@ -513,7 +582,7 @@ class Client:
                 return await holding.lift(self, path_of(path))
             return await holding.release(self, path_of(path), timeout, author or self._author)
 
-    async def holds(self, path: Path | str = ROOT) -> list[Hold]:
+    async def holds(self, path: AnyPath = ROOT) -> list[Hold]:
         """List the safety holds, hand holds and manual modes at and below `path`."""
         from . import holds as holding
 
@@ -522,7 +591,7 @@ class Client:
 
     # -- history ---------------------------------------------------------------------------------------------
 
-    async def history(self, path: Path | str, *, limit: int = 100, since: datetime | None = None) -> History:
+    async def history(self, path: AnyPath, *, limit: int = 100, since: datetime | None = None) -> History:
         """Read the current versions of `path`, and up to `limit` earlier ones, none older than `since`. Earlier
         versions are kept only for patterns listed in ``@.history``.
         """
@@ -538,7 +607,7 @@ class Client:
 
     async def undo(
         self,
-        path: Path | str,
+        path: AnyPath,
         to: Dot | None = None,
         *,
         ack: str = "disk",
@@ -560,14 +629,12 @@ class Client:
 
     # -- events ----------------------------------------------------------------------------------------------
 
-    async def send(self, path: Path | str, value: Any, *, author: str | None = None) -> None:
+    async def send(self, path: AnyPath, value: Any, *, author: str | None = None) -> None:
         """Send an event to the listeners on all connected nodes. It is not stored."""
         where, data = path_of(path), packed(value)
         await self._done(lambda id: p.SendEvent(id, where, data, author), WRITE_TIMEOUT_S)
 
-    def post(
-        self, path: Path | str, value: Any, refused: Callable[[KvError], None], *, author: str | None = None
-    ) -> bool:
+    def post(self, path: AnyPath, value: Any, refused: Callable[[KvError], None], *, author: str | None = None) -> bool:
         """Send an event without waiting for an answer. Returns False, and sends nothing, unless the connection is idle;
         use :meth:`send` then. If the node rejects the event, `refused` is called later.
         """
@@ -576,7 +643,7 @@ class Client:
 
     def events(
         self,
-        path: Path | str = ROOT,
+        path: AnyPath = ROOT,
         pattern: Pattern | str | None = None,
         depth: int | None = None,
         *,
@@ -596,7 +663,7 @@ class Client:
         found = await self._done(p.Status, READ_TIMEOUT_S, read=True)
         return dict(found)
 
-    async def gc_explain(self, path: Path | str) -> list[str]:
+    async def gc_explain(self, path: AnyPath) -> list[str]:
         """Explain why a deleted path is still remembered."""
         where = path_of(path)
         found = await self._done(lambda id: p.GcExplain(id, where), READ_TIMEOUT_S, read=True)
@@ -606,7 +673,7 @@ class Client:
         """Remove a member from the cluster permanently. Raises Refused (``not_found``, ``still_linked``)."""
         await self._done(lambda id: p.Retire(id, name), WRITE_TIMEOUT_S)
 
-    def dump(self, path: Path | str = ROOT) -> DumpStream:
+    def dump(self, path: AnyPath = ROOT) -> DumpStream:
         """Stream the stored records at and below `path`, including tombstones."""
         return DumpStream(self._session, path_of(path))
 
@@ -625,7 +692,8 @@ class Client:
 
     async def compact(self) -> tuple[int, int]:
         """Reclaim unused space in the node's store. Returns its size in bytes before and after."""
-        before, after = await self._done(p.Compact, COMPACT_TIMEOUT_S, again=True)
+        async with while_node_answers(self._session):
+            before, after = await self._done(p.Compact, COMPACT_TIMEOUT_S, again=True)
         return int(before), int(after)
 
     async def _done(

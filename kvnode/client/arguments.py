@@ -2,25 +2,27 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable
 from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
 from kvnode.codec import client_messages as p
-from kvnode.codec.values import ValueCodecError, pack
+from kvnode.codec.values import ValueCodecError, ValueTypeError, pack
 from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.core.ticks import Dot
 from kvnode.transport.address import Address, parse_address
 
 from .errors import refused
-from .items import Absent, Del, Put, Reading
+from .items import Absent, AnyPath, Del, Put, Reading
+from .records import plain
 from .streams import Scope
 
 Expect = Reading | Iterable[Dot] | Absent | None
 """The condition of a compare-and-set: a reading or its dots, ABSENT for no value, or None for no condition."""
 
-Patterns = Iterable[Path | Pattern | str] | Path | Pattern | str
+Patterns = Iterable[AnyPath | Pattern] | Path | Pattern | str
 """One or more patterns. Strings and Pattern objects may contain wildcards; a Path matches only itself."""
 
 
@@ -40,18 +42,34 @@ def _parsed(text: str) -> Path:
         raise refused("bad_path", str(err)) from None
 
 
-def path_of(path: Path | str) -> Path:
+def path_of(path: AnyPath) -> Path:
     """Convert any accepted form of a path to a Path."""
-    return path if isinstance(path, Path) else _parsed(path)
+    if isinstance(path, Path):
+        return path
+    return _parsed(path) if isinstance(path, str) else _from_elements(path)
+
+
+def _from_elements(elements: object) -> Path:
+    if not isinstance(elements, (tuple, list)):
+        examples = '"home.attic" or ("home", "attic")'
+        raise refused("bad_path", f"a path is a text or a tuple, such as {examples}, not {type(elements).__name__}")
+    try:
+        return Path(elements)
+    except PathError as err:
+        raise refused("bad_path", str(err)) from None
+
+
+def key_of(path: AnyPath) -> bytes:
+    """Return the key of a path."""
+    return _key_of(path if isinstance(path, (str, Path)) else path_of(path))
 
 
 @lru_cache(maxsize=4096)
-def key_of(path: Path | str) -> bytes:
-    """Return the key of a path."""
+def _key_of(path: Path | str) -> bytes:
     return path_of(path).key
 
 
-def scope_of(path: Path | str, pattern: Pattern | str | None, depth: int | None) -> Scope:
+def scope_of(path: AnyPath, pattern: Pattern | str | None, depth: int | None) -> Scope:
     """Build the scope of a stream."""
     if isinstance(pattern, str):
         try:
@@ -71,16 +89,19 @@ def patterns_of(patterns: Patterns) -> list[Pattern]:
         raise refused("bad_path", str(err)) from None
 
 
-def _pattern_of(pattern: Path | Pattern | str) -> Pattern:
+def _pattern_of(pattern: AnyPath | Pattern) -> Pattern:
     if isinstance(pattern, str):
         return Pattern(typed(pattern))
-    return Pattern.exact(pattern) if isinstance(pattern, Path) else pattern
+    return pattern if isinstance(pattern, Pattern) else Pattern.exact(path_of(pattern))
 
 
 def packed(value: Any) -> bytes:
-    """Encode a value."""
+    """Encode a value, which may have dataclasses and structs in it."""
     try:
-        return pack(value)
+        try:
+            return pack(value)
+        except ValueTypeError:
+            return pack(plain(value))
     except ValueCodecError as err:
         raise refused("bad_value", str(err)) from None
 
@@ -107,7 +128,17 @@ def op_of(write: Put | Del) -> p.Op:
     expect = None if write.expect is None else _dots(write.expect)
     if isinstance(write, Del):
         return p.Op(path, None, expect)
-    return p.Op(path, packed(write.value), expect, write.expiry, write.ttl_ms, write.if_changed)
+    return p.Op(path, packed(write.value), expect, write.expiry, _ttl_ms(write), write.if_changed)
+
+
+def _ttl_ms(write: Put) -> int | None:
+    if write.ttl is None:
+        return write.ttl_ms
+    if write.ttl_ms is not None:
+        raise refused("bad_value", "ttl and ttl_ms cannot be combined")
+    if not math.isfinite(write.ttl):
+        raise refused("bad_value", f"ttl is a number of seconds, such as 30, not {write.ttl}")
+    return max(int(write.ttl * 1000), 1)
 
 
 def _dots(expect: Reading | frozenset[Dot] | Absent) -> tuple[Dot, ...]:

@@ -22,10 +22,10 @@ from .arguments import Patterns, patterns_of
 from .history import since_ms
 from .items import Change, Unrecorded, change_of
 from .session import Session
-from .streams import Stream
+from .streams import FiniteStream
 
 
-class ChangesStream(Stream[Change | Unrecorded]):
+class ChangesStream(FiniteStream[Change | Unrecorded]):
     """A stream of recorded changes; see the module docstring. After a reconnect it resumes after the last change."""
 
     def __init__(self, session: Session, patterns: Patterns, since: datetime) -> None:

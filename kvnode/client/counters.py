@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping
+from functools import partial
 from typing import Any, Final, Protocol
 
 import anyio
+import msgspec
 
 from kvnode.core.path import Path
-from kvnode.data.counters import is_number, share_among
+from kvnode.data.counters import counter_of_run_share, is_number, node_of_run, share_among
 
-from .entries import Entries
+from .additions import AdditionQueue
+from .entries import Entries, reading_or_none
 from .errors import NOT_DONE, CasFailed, Unavailable, refused
 from .items import ABSENT, Put, Reading, Written
+from .session import Session
+from .streams import Scope, TreeStream
 from .time_limits import time_left, time_limit
 from .updates import MAX_PAUSE_S, plus
 
@@ -23,6 +28,14 @@ READ_S: Final = 10.0
 
 class RunEntries(Entries, Protocol):
     """The part of :class:`~kvnode.client.Client` that counters need."""
+
+    @property
+    def _session(self) -> Session:
+        """The client's session."""
+
+    @property
+    def _additions(self) -> MutableMapping[tuple[Path, str], AdditionQueue]:
+        """The queues that are in use, by counter and ack level."""
 
     @property
     def _run(self) -> str:
@@ -50,37 +63,66 @@ def total_of(shares: Mapping[Path, Any]) -> float:
 async def increment(
     client: RunEntries, path: Path, amount: float, ack: str, timeout_s: float, author: str | None = None
 ) -> tuple[float, Written]:
-    """Add to the share of the node's run within `timeout_s`, and return the new total.
-
-    The total is computed first, so that nothing can fail once the addition is made.
-    """
+    """Add to the share of the node's run within `timeout_s`, and return the new total."""
+    if not isinstance(amount, (int, float)):
+        raise refused("bad_value", f"the amount to add to {path} must be a number, not {type(amount).__name__}")
+    queue = client._additions.setdefault((path, ack), AdditionQueue())
+    add_all = partial(_add_all, client, path, ack=ack, timeout_s=timeout_s, author=author)
     with time_limit(timeout_s):
-        while True:
-            run, readings = await _read(client, path)
-            own = path / (run,)
-            shares = _shares_in(path, readings)
+        return await queue.add(amount, author, add_all, client._session.options.grace)
+
+
+async def _add_all(
+    client: RunEntries, path: Path, amounts: list[float], *, ack: str, timeout_s: float, author: str | None
+) -> tuple[list[float], Written]:
+    """Add in one write. The totals are computed first, so that nothing can fail once the addition is made."""
+    while True:
+        run, readings = await _read(client, path)
+        own = path / (run,)
+        shares = _shares_in(path, readings)
+        totals = []
+        for amount in amounts:
             shares[own] = plus(own, shares.get(own, ABSENT), amount)
-            total = total_of(shares)
-            put = Put(own, shares[own], readings.get(own, ABSENT))
-            try:
-                return total, await client._put_in_run(run, put, ack, time_left(timeout_s), author)
-            except CasFailed:
-                if not time_left():
-                    raise refused("contended", f"{path} kept changing for {timeout_s:g} s; nothing was added") from None
-            except Unavailable as error:
-                if error.outcome != NOT_DONE or not time_left():
-                    raise
-            await anyio.sleep(random.uniform(0, MAX_PAUSE_S))
+            totals.append(total_of(shares))
+        put = Put(own, shares[own], readings.get(own, ABSENT))
+        try:
+            return totals, await client._put_in_run(run, put, ack, time_left(timeout_s), author)
+        except CasFailed:
+            if not time_left():
+                raise refused("contended", f"{path} kept changing for {timeout_s:g} s; nothing was added") from None
+        except Unavailable as error:
+            if error.outcome != NOT_DONE or not time_left():
+                raise
+        await anyio.sleep(random.uniform(0, MAX_PAUSE_S))
+
+
+async def stored_entries(client: RunEntries, path: Path) -> dict[Path, Reading]:
+    """Read the stored entries that listings show as the counter at `path`, each with the amount that it counts."""
+    with time_limit(READ_S):
+        _, readings = await _read(client, path)
+    nodes = {node_of_run(share[-1]) for share in readings} - {None}
+    entries = {}
+    for share, amount in _shares_in(path, readings).items():
+        reading = readings[share]
+        is_named_after_node = bool(nodes) and share[-1] in (*nodes, reading.node)
+        is_own = share == path or is_named_after_node or counter_of_run_share(share)
+        if is_own and is_number(amount):
+            entries[share] = msgspec.structs.replace(reading, value=amount)
+    return entries
 
 
 async def _read(client: RunEntries, path: Path) -> tuple[str, dict[Path, Reading]]:
     """Read all entries from one run of a node, and return its name with them."""
+    session = client._session
     while True:
         run = client._run
-        async with client.tree(path, depth=1) as rows:
+        async with TreeStream(session, Scope(path, depth=1), shares=True) as rows:
             readings = {reading.path: reading async for reading in rows}
         if run and client._run == run:
-            return run, readings
+            break
+    if not any(map(counter_of_run_share, readings)):
+        await reading_or_none(client, path / (run,))  # a node up to 0.7 hides the shares, but refuses this
+    return run, readings
 
 
 def _shares_in(counter: Path, readings: Mapping[Path, Reading]) -> dict[Path, Any]:

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from typing import Final
 
 from kvnode.codec.client import known_of
-from kvnode.codec.client_messages import Lag, Row, Sib
+from kvnode.codec.client_messages import COUNTER, Lag, Row, Sib
 from kvnode.core.ticks import Known
 
 Dots = tuple[tuple[str, int], ...]
@@ -91,6 +91,8 @@ class Guard:
             return self.node_knows(key, held) or any(self._is_new(key, version) for version in row.siblings)
         if not held and not self._had_snapshot(key):
             return True
+        if held and row.flags & COUNTER:  # even a new addition gives a wrong total if other shares are missing
+            return self.node_knows(key, held)
         shown = [(version.inc, version.tick) for version in row.siblings[: row.live]]
         if shown[0] in held:
             return set(shown) == set(held)

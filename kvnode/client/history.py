@@ -67,6 +67,8 @@ class History(msgspec.Struct, frozen=True):
 
     def former(self, to: Dot | None = None) -> Sibling:
         """The version `to`, or else the previous one. Raises Refused (``no_history``, ``ambiguous``)."""
+        if self.reading is not None and self.reading.is_counter:
+            raise refused("no_history", f"no history of {self.path}: it is a counter; add the opposite amount instead")
         if to is not None:
             return self._named(to)
         if len(self.current) > 1:

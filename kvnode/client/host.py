@@ -58,6 +58,11 @@ class ThreadBridge:
         _hosts.add(self)
         return self
 
+    @property
+    def client(self) -> Client:
+        """The client, for reading its plain properties from any thread."""
+        return self._running.client
+
     def call(self, function: Callable[[Client], Awaitable[T]]) -> T:
         """Run a call in the event loop and propagate its exceptions. Raises Closed. Ctrl-C cancels the call."""
         with self._lock:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
@@ -22,6 +23,7 @@ from .calls import done_value
 from .errors import ProtocolError
 from .history import History, history_of, since_ms
 from .items import ABSENT, Sibling, value_of
+from .liveness import while_node_answers
 from .outline import OutlineStream
 from .session import Session
 from .time_limits import time_limit
@@ -159,7 +161,9 @@ class Inspection:
     async def _ask(
         self, make: Callable[[int], AnyRequest], kind: type[T], *, extra_s: float = 0.0, again: bool = True
     ) -> T:
-        answer = await self._session.call(make(self._session.next_id()), TIMEOUT_S + extra_s, read=again)
+        is_long_read = again and extra_s > 0
+        async with while_node_answers(self._session) if is_long_read else nullcontext():
+            answer = await self._session.call(make(self._session.next_id()), TIMEOUT_S + extra_s, read=again)
         try:
             return msgspec.convert(done_value(answer), kind)
         except (msgspec.ValidationError, ValueError) as err:

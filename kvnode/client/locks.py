@@ -1,14 +1,15 @@
 """A lock, made of two ordinary entries that are written in one compare-and-set::
 
     PATH         {"holder": "pi:812", "session": "5f0c...", "token": 1798577331000000}    a lease, while it is held
-    PATH.token   1798577331000000                                                         the last token; it stays
+    PATH.token   1798577331000000                                                         the last token
 
 Compare-and-set is atomic on one node, so its clients exclude one another. Clients of different nodes can both get the
 lock, even while the nodes are linked. When their claims meet, the greater token wins, since a resource that checks
 tokens would already refuse the other.
 
 A token is the time in microseconds, but at least one more than the last token. A plain count would give both sides of a
-cut the same number.
+cut the same number. The node removes ``PATH.token`` in time, and then raises the next token itself; see
+:mod:`kvnode.node.clients.lock_tokens`.
 """
 
 from __future__ import annotations
@@ -155,7 +156,17 @@ class LockHolder:
         now_us = int(SYSTEM.now().timestamp() * 1_000_000)
         self.claim = msgspec.structs.replace(self.claim, token=max(highest + 1, now_us))
         await self._write(lock, last)
+        if lock is None and last is None:
+            self._adopt_token(await reading_or_none(self._client, self._path))
         return None
+
+    def _adopt_token(self, lock: Reading | None) -> None:
+        """Take over the token of this holder's stored claim, which the node may have raised. Raises CasFailed."""
+        for claim in _claims_in(lock):
+            if claim.session == self.claim.session:
+                self.claim = claim
+                return
+        raise CasFailed("cas_failed", "the claim has been replaced")
 
     async def _read(self, path: Path) -> Reading | None:
         """Read one of the lock's entries, and report the other nodes through which it was written."""
@@ -221,6 +232,7 @@ class LockHolder:
             return
         with anyio.move_on_after(RELEASE_S, shield=True), suppress(KvError):
             lock = await reading_or_none(self._client, self._path)
+            self._adopt_token(lock)
             if max(_claims_in(lock), default=None) == self.claim:
                 await self._client.batch([Del(self._path, lock)])
 

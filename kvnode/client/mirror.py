@@ -20,19 +20,21 @@ the subtree, because only the newest unread change of each path is kept.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from datetime import datetime
+from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar, cast
 
 import anyio
 import msgspec
 
 from kvnode.codec.client import cost_of
-from kvnode.core.path import Path, PathError, Pattern, typed
+from kvnode.core.path import Path, PathError, Pattern
 
+from . import records
+from .arguments import path_of
 from .errors import UNKNOWN, KvError, Refused, refused, unavailable
 from .inbox import NewestInbox
-from .items import ABSENT, NO_DOT, Absent, Change, Gap, Uptodate, Written
+from .items import ABSENT, NO_DOT, Absent, AnyPath, Change, Gap, Uptodate, Written
+from .liveness import while_node_answers
 from .resume import Item
 from .session import Session
 from .streams import RESUME_WAIT_S, Scope, WatchStream
@@ -47,8 +49,6 @@ V = TypeVar("V")
 W = TypeVar("W")
 _TIMEOUT_S: Final = 5.0
 """The default time limit of a write, including its way back to the mirror."""
-_PLAIN: Final = (bytes, datetime)
-"""Types that are stored without conversion, in addition to the JSON types."""
 
 
 class Unfit(msgspec.Struct, frozen=True):
@@ -125,6 +125,7 @@ class LiveMirror(Generic[V]):
     ) -> None:
         self._client: Final = client
         self._grace_s: Final = session.options.grace
+        self._session: Final = session
         self._scope: Final = scope
         self._pattern: Final = None if scope.pattern is None else Pattern(scope.pattern)
         self._type: Final = type
@@ -141,8 +142,9 @@ class LiveMirror(Generic[V]):
     async def __aenter__(self) -> LiveMirror[V]:
         await self._feed.__aenter__()
         try:
-            while not self._complete:
-                await self._next_change()
+            async with nullcontext() if self._session.is_patient else while_node_answers(self._session):
+                while not self._complete:
+                    await self._next_change()
         except BaseException:
             await self._feed.aclose()
             raise
@@ -168,26 +170,26 @@ class LiveMirror(Generic[V]):
 
     # -- reading ---------------------------------------------------------------------------------------------
 
-    def __getitem__(self, path: Path | str) -> V:
+    def __getitem__(self, path: AnyPath) -> V:
         """The value at a path. Raises KeyError if there is none, Refused if it is not of the mirror's type."""
         found = self._values[_path_of(path)]
         if isinstance(found, Unfit):
             raise refused("bad_value", f"{path}: {found.why}")
         return found
 
-    def get(self, path: Path | str, default: V | None = None) -> V | None:
+    def get(self, path: AnyPath, default: V | None = None) -> V | None:
         """The value at a path, or `default`. Raises Refused if it is not of the mirror's type."""
         try:
             return self[path]
         except KeyError:
             return default
 
-    def reading(self, path: Path | str) -> Change:
+    def reading(self, path: AnyPath) -> Change:
         """The entry at `path`, with its author and time. Raises KeyError if it has no value."""
         reading = self._readings[_path_of(path)]
         return msgspec.structs.replace(reading, stale=True) if self._feed.state.is_behind else reading
 
-    def view(self, path: Path | str, type: type[W]) -> W:
+    def view(self, path: AnyPath, type: type[W]) -> W:
         """Build one object of `type` from the subtree at `path`. Field names are path elements, and nested classes are
         deeper levels. Raises Refused (``bad_value``) if a field is missing or has the wrong type.
         """
@@ -203,7 +205,7 @@ class LiveMirror(Generic[V]):
         except msgspec.ValidationError as err:
             raise refused("bad_value", f"{top}: {_lowered(err)}") from None
 
-    def __contains__(self, path: Path | str) -> bool:
+    def __contains__(self, path: AnyPath) -> bool:
         return _path_of(path) in self._values
 
     def __len__(self) -> int:
@@ -229,7 +231,7 @@ class LiveMirror(Generic[V]):
 
     # -- writing ---------------------------------------------------------------------------------------------
 
-    async def set(self, path: Path | str, value: V, **options: Any) -> Written:
+    async def set(self, path: AnyPath, value: V, **options: Any) -> Written:
         """Write like :meth:`Client.set`, and wait until the mirror shows this value or a newer one. Raises Refused for
         a path outside the mirror or a value of the wrong type, and Unavailable if the update does not arrive within
         `timeout`.
@@ -239,7 +241,7 @@ class LiveMirror(Generic[V]):
         with self._following(where), time_limit(options.get("timeout", _TIMEOUT_S)):
             return await self._seen(where, await self._client.set(where, plain, **options))
 
-    async def delete(self, path: Path | str, **options: Any) -> Written:
+    async def delete(self, path: AnyPath, **options: Any) -> Written:
         """Delete a value; otherwise like :meth:`set`."""
         where = self._covered(path)
         with self._following(where), time_limit(options.get("timeout", _TIMEOUT_S)):
@@ -256,13 +258,13 @@ class LiveMirror(Generic[V]):
         if type is None:
             return value
         try:
-            plain = value if isinstance(value, Path) else msgspec.to_builtins(value, builtin_types=_PLAIN)
+            plain = records.plain(value, is_typed=True)
             msgspec.convert(plain, type)
-        except (msgspec.ValidationError, TypeError) as err:
+        except (msgspec.ValidationError, TypeError, Refused) as err:
             raise refused("bad_value", f"{path}: {_lowered(err)}") from None
         return plain
 
-    def _covered(self, path: Path | str) -> Path:
+    def _covered(self, path: AnyPath) -> Path:
         where = _path_of(path)
         scope = self._scope
         too_deep = scope.depth is not None and len(where) - len(scope.path) > scope.depth
@@ -371,8 +373,8 @@ class _BadPath(Refused, PathError):
     """An invalid path. Programs may catch it as either base class."""
 
 
-def _path_of(path: Path | str) -> Path:
+def _path_of(path: AnyPath) -> Path:
     try:
-        return path if isinstance(path, Path) else Path.parse(typed(path))
-    except PathError as err:
+        return path_of(path)
+    except Refused as err:
         raise _BadPath("bad_path", str(err)) from None

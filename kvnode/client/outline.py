@@ -9,7 +9,7 @@ from kvnode.core.path import Path, key_range_end
 
 from .items import Reading, reading_of
 from .session import Session
-from .streams import Scope, Stream
+from .streams import FiniteStream, Scope
 
 
 class Branch(NamedTuple):
@@ -19,7 +19,7 @@ class Branch(NamedTuple):
     values: int
 
 
-class OutlineStream(Stream[Reading | Branch]):
+class OutlineStream(FiniteStream[Reading | Branch]):
     """A stream in path order that resumes after a reconnect. A node up to release 0.5 sends no branches."""
 
     def __init__(self, session: Session, scope: Scope) -> None:

@@ -48,7 +48,7 @@ async def connect(
 
     An address is ``HOST:PORT``, ``[IPv6]:PORT`` or ``unix:PATH``. `author` is recorded with every write. Raises
     Unavailable if no node answers within `timeout` seconds. With `patient`, it returns at once, and each call waits for
-    a node up to its own time limit.
+    a node up to its own time limit; a mirror then waits without one.
 
     Over the network, a secured cluster needs an `identity` (the key from ``kv user join``) or a `login` (a name, and a
     password or token). A Unix socket needs neither. `transport` and `random` are for tests.
@@ -62,8 +62,9 @@ async def connect(
         from kvnode.model.holds import as_program
 
         author = as_program(f"job/{job}")
-    hello = p.ClientHello(p.PROTOCOL_MIN, p.PROTOCOL_MAX, SOFTWARE, author, auth)
+    hello = p.ClientHello(p.PROTOCOL_MIN, p.PROTOCOL_MAX, SOFTWARE, author, auth, features=(p.TOTALS, p.TOKENS))
     session = Session(options)
+    session.is_patient = patient
     connecting = Reconnect(session, addresses, transport or TcpTransport(), hello, random, identity)
     async with background_tasks() as tasks:
         tasks.start_soon(connecting.run)

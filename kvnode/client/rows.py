@@ -43,9 +43,12 @@ def reading_row(reading: Reading, *, conflict: bool = True) -> dict[str, Any]:
 
 def _version_row(reading: Reading) -> dict[str, Any]:
     """Return the ID of the write, and those of all values if there are several. Compare-and-set needs them all."""
+    row: dict[str, Any] = {"dot": str(reading.dot)}
     if reading.others and len(reading.dots) > 1:
-        return {"dot": str(reading.dot), "dots": sorted(map(str, reading.dots))}
-    return {"dot": str(reading.dot)}
+        row["dots"] = sorted(map(str, reading.dots))
+    if reading.is_counter:
+        row["counter"] = True
+    return row
 
 
 def lease_row(reading: Reading) -> dict[str, Any]:

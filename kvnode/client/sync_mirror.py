@@ -11,7 +11,7 @@ from kvnode.core.path import Path
 from .api import Client
 from .errors import Closed
 from .host import ThreadBridge
-from .items import Change, Written
+from .items import AnyPath, Change, Written
 from .keywords import DeleteOptions, SetOptions
 from .mirror import LiveMirror, Unfit, Update
 
@@ -37,10 +37,10 @@ class SyncMirror(Generic[V]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def __getitem__(self, path: Path | str) -> V:
+    def __getitem__(self, path: AnyPath) -> V:
         return self._read(lambda: self._mirror[path])
 
-    def __contains__(self, path: Path | str) -> bool:
+    def __contains__(self, path: AnyPath) -> bool:
         return self._read(lambda: path in self._mirror)
 
     def __len__(self) -> int:
@@ -65,15 +65,15 @@ class SyncMirror(Generic[V]):
         """See :meth:`LiveMirror.accept_older`."""
         self._read(self._mirror.accept_older)
 
-    def get(self, path: Path | str, default: V | None = None) -> V | None:
+    def get(self, path: AnyPath, default: V | None = None) -> V | None:
         """See :meth:`LiveMirror.get`."""
         return self._read(lambda: self._mirror.get(path, default))
 
-    def reading(self, path: Path | str) -> Change:
+    def reading(self, path: AnyPath) -> Change:
         """See :meth:`LiveMirror.reading`."""
         return self._read(lambda: self._mirror.reading(path))
 
-    def view(self, path: Path | str, type: type[T]) -> T:
+    def view(self, path: AnyPath, type: type[T]) -> T:
         """See :meth:`LiveMirror.view`."""
         return self._read(lambda: self._mirror.view(path, type))
 
@@ -85,11 +85,11 @@ class SyncMirror(Generic[V]):
         """See :meth:`LiveMirror.items`."""
         return self._read(self._mirror.items)
 
-    def set(self, path: Path | str, value: V, **options: Unpack[SetOptions]) -> Written:
+    def set(self, path: AnyPath, value: V, **options: Unpack[SetOptions]) -> Written:
         """See :meth:`LiveMirror.set`."""
         return self._call(lambda: self._mirror.set(path, value, **options))
 
-    def delete(self, path: Path | str, **options: Unpack[DeleteOptions]) -> Written:
+    def delete(self, path: AnyPath, **options: Unpack[DeleteOptions]) -> Written:
         """See :meth:`LiveMirror.delete`."""
         return self._call(lambda: self._mirror.delete(path, **options))
 

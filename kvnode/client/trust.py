@@ -22,6 +22,7 @@ from kvnode.security.trustset import TrustSet
 
 from .calls import done_value
 from .errors import KvError
+from .liveness import while_node_answers
 from .session import LinkChanges, Session
 
 TIMEOUT_S: Final = 10.0
@@ -107,8 +108,9 @@ class Trust:
 
     async def newcomers(self) -> list[tuple[int, Knock]]:
         """Wait for newcomers that present a code. May return none; after the first call, none are missed."""
-        found = await self._ask(t.Joins(self._session.next_id()), timeout_s=POLL_TIMEOUT_S)
-        return [(int(number), Knock(*knock)) for number, *knock in found]
+        async with while_node_answers(self._session):
+            knocks = await self._ask(t.Joins(self._session.next_id()), timeout_s=POLL_TIMEOUT_S)
+        return [(int(number), Knock(*knock)) for number, *knock in knocks]
 
     async def admit(self, number: int, welcome: g.Welcome | None) -> None:
         """Reply to a newcomer. None rejects it."""

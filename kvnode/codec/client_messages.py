@@ -32,6 +32,10 @@ PROTOCOL_MIN: Final = 1
 PROTOCOL_MAX: Final = 1
 REQUESTS_OF_0_1: Final = 80
 """The highest request tag of release 0.1, whose hello does not state it."""
+TOTALS: Final = "totals"
+"""A client's feature: it wants each counter as one entry."""
+TOKENS: Final = "tokens"
+"""A client's feature: it reads its claim back after taking a lock, so the node may raise the token."""
 
 Elements = tuple[str | int, ...]
 Ranges = Mapping[str, tuple[int, ...]]
@@ -135,7 +139,8 @@ class Tree(Message, frozen=True, array_like=True, tag=68):
     """Read the entries at or below `path` in path order, starting after the key `after`. Answer: Rows, Done.
 
     Entries must match `pattern` (as a whole path) and `depth`. `conflicts` selects only conflicts, and `keys` omits the
-    values. With `branches`, each path at `depth` that has values below it gets a row with the flag BRANCH.
+    values. With `branches`, each path at `depth` that has values below it gets a row with the flag BRANCH. `shares`
+    reads a counter as it is stored, and is refused unless the answer has all of it.
     """
 
     id: int
@@ -147,6 +152,7 @@ class Tree(Message, frozen=True, array_like=True, tag=68):
     conflicts: bool = False
     keys: bool = False
     branches: bool = False
+    shares: bool = False
 
 
 class Watch(Message, frozen=True, array_like=True, tag=69):
@@ -321,6 +327,8 @@ UNRECORDED: Final = 32
 """Row flag for past changes: the path's previous state is not recorded."""
 BRANCH: Final = 64
 """Row flag: the row has no siblings, and `live` is the number of values below its `path`."""
+COUNTER: Final = 128
+"""Row flag: the entry is a counter. It has a sibling for each share, and each holds the total."""
 
 
 class Row(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -302,6 +302,17 @@ def ancestor_key(key: bytes, levels: int) -> bytes:
     return key[:at]
 
 
+def prefix_keys(key: bytes) -> Iterator[bytes]:
+    """Yield the keys of the root, of each ancestor, and of the path itself. `key` may also be the bound of a range."""
+    at = 0
+    yield b""
+    while at < len(key):
+        at = at + 9 if key[at] == _TAG_INT else key.find(0, at) + 1
+        if not at:
+            return
+        yield key[:at]
+
+
 def _decode_key(key: bytes) -> Iterator[Element]:
     pos = 0
     while pos < len(key):

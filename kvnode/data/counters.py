@@ -6,7 +6,8 @@ A counter is the sum of the numbers at its path and directly below it, its *shar
     PATH.NODE           those of the node's earlier runs, and those of clients of release 0.6
 
 A node's name is not a single writer: after a crash or a restore, its peers may hold a newer share than it does. A run
-is one, so its share never conflicts. :mod:`kvnode.node.upkeep.counters` keeps the number of shares small.
+is one, so its share never conflicts. :mod:`kvnode.node.upkeep.counters` keeps the number of shares small, and
+:mod:`kvnode.node.clients.totals` shows them to clients as one entry.
 """
 
 from __future__ import annotations
@@ -16,6 +17,8 @@ import re
 from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any, Final
+
+from kvnode.core.path import Path
 
 _RUN: Final = re.compile(r"(.+)~[0-9a-f]{16}")
 
@@ -29,6 +32,16 @@ def node_of_run(element: str | int) -> str | None:
     """Return the node in the name of a run's share, or None for any other path element."""
     match = _RUN.fullmatch(element) if isinstance(element, str) else None
     return None if match is None else match[1]
+
+
+def counter_of_run_share(path: tuple[str | int, ...]) -> Path | None:
+    """Return the counter's path if `path` names the share of a run. The system tree has no counters."""
+    name = path[-1] if len(path) > 1 else 0
+    if isinstance(name, int) or "~" not in name:  # every write passes here
+        return None
+    if path[0] == "@" or node_of_run(name) is None:
+        return None
+    return tuple.__new__(Path, path[:-1])
 
 
 def is_number(value: Any) -> bool:

@@ -50,10 +50,20 @@ class AccessPolicy(Protocol):
 class WriteCheck(Protocol):
     """The last check of each batch from a client. Peers' writes are never checked: that would split the tree."""
 
-    def check(self, changes: Sequence[Change], author: str, *, rights: Rights, mono: int, work: Budget) -> None:
+    def check(
+        self,
+        changes: Sequence[Change],
+        author: str,
+        *,
+        rights: Rights,
+        mono: int,
+        work: Budget,
+        as_read: Callable[[Change], Change],
+    ) -> None:
         """Raise RequestError or RefusedError to refuse a batch that arrived at `mono`.
 
         A costly check subtracts its steps from `work`. The client is paused when that is used up.
+        `as_read` turns an addition to a counter into a write of its total, and returns any other change as it is.
         """
 
 

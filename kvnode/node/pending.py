@@ -14,6 +14,7 @@ from .acks import AckLevel
 from .errors import NodeError
 
 T = TypeVar("T")
+_ALL: Final = slice(None)
 
 
 class Port(Protocol):
@@ -36,13 +37,15 @@ class PendingWrite:
     called once; it must not raise or block. `id` is for the caller's use.
     """
 
-    __slots__ = ("answered", "changes", "done", "due", "error", "group", "id", "level", "wrote")
+    __slots__ = ("answered", "changes", "done", "due", "error", "group", "id", "level", "requested", "wrote")
 
     def __init__(
         self, changes: Sequence[Change], level: AckLevel, due: int, done: Callable[[PendingWrite], None], id: int = 0
     ) -> None:
         self.id = id
         self.changes = changes
+        self.requested = _ALL
+        """The changes that the client has asked for, if the node has added others."""
         self.level = level
         self.due = due
         self.done = done

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -35,6 +35,25 @@ async def background_tasks() -> AsyncIterator[TaskGroup]:
             raise
     if failure is not None:
         raise failure
+
+
+@asynccontextmanager
+async def guarded_by(task: Callable[[], Awaitable[None]]) -> AsyncIterator[None]:
+    """Run `task` during the block. If it fails, the block is cancelled, and raises its error unwrapped."""
+    failures: list[Exception] = []
+
+    async def run() -> None:
+        try:
+            await task()
+        except Exception as error:  # raised again below
+            failures.append(error)
+            tasks.cancel_scope.cancel()
+
+    async with background_tasks() as tasks:
+        tasks.start_soon(run)
+        yield
+    if failures:
+        raise failures[0]
 
 
 def first_in(error: BaseException, *kinds: type[BaseException]) -> BaseException | None:

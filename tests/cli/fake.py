@@ -131,7 +131,7 @@ class FakeClient:
         after: Path | None = None,
     ) -> AsyncIterator[Any]:
         is_device = path.is_below(SOURCES) or path.is_below(ABOUT)
-        if not is_device and after is None:  # kv set looks for a device and for a counter first
+        if not is_device and (depth, keys) != (0, True):  # kv set looks for a device and for a counter first
             self._called("tree", path, pattern, depth)
 
         async def rows() -> AsyncIterator[Reading]:

@@ -101,7 +101,7 @@ def test_delete_below_a_path(kv: Kv, fake: FakeClient) -> None:
     assert kv("delete", "-r", "home", "--yes", "--ack", "all").out == "3 values at and below home deleted\n"
     assert sorted(map(str, fake.entries)) == ["@.policy.x", "homes"]
     (batch,) = [call for call in fake.calls if call[0] == "batch"]
-    assert batch[2] == {"ack": "all", "timeout": 5.0}
+    assert batch[2] == {"ack": "all", "timeout": 5.0, "author": None}
     fake.put(reading("home.a", 1))
     assert kv("delete", "-r", "home").err == "kv: this would delete 1 value at and below home; confirm with --yes\n"
     assert kv("delete", "-r", "home", "--yes").out == "1 value at and below home deleted\n"
@@ -118,7 +118,7 @@ def test_delete_everything_spares_the_system(kv: Kv, fake: FakeClient) -> None:
 
 
 def test_delete_below_a_path_goes_in_batches(kv: Kv, fake: FakeClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kvnode.cli.recursive.BATCH_PATHS", 2)
+    monkeypatch.setattr("kvnode.client.subtrees.BATCH_PATHS", 2)
     _house(fake)
     assert kv("delete", "-r", "home", "--yes", "--format", "json").json["batches"] == 2
 

@@ -38,7 +38,7 @@ def test_status_names_the_backlog_and_a_script_can_wait(kv: Kv, fake: FakeClient
 
 
 def test_a_recursive_delete_says_how_far_it_got(kv: Kv, fake: FakeClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kvnode.cli.recursive.BATCH_PATHS", 2)
+    monkeypatch.setattr("kvnode.client.subtrees.BATCH_PATHS", 2)
     fake.put(*(reading(f"d.k{number}", number) for number in range(5)))
     batch = fake.batch
 

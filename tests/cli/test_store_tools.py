@@ -65,19 +65,6 @@ def test_a_counter_is_the_sum_of_its_nodes(kv: Kv, tree: SyncClient) -> None:
     assert "visits.note is not a number" in kv("add", "visits", "1", "--counter").err
 
 
-def test_plain_commands_on_a_counter_say_what_to_use(kv: Kv, tree: SyncClient) -> None:
-    tree.increment("visits", 5)
-    missing = kv("get", "visits")
-    assert missing.code == 1
-    for done in (missing, kv("set", "visits", "0"), kv("get", "visits"), kv("add", "visits", "1")):
-        assert "visits is a counter: read it with kv get visits --counter" in done.err
-    assert "is not part of its total" in kv("set", "visits", "none").err
-    assert tree.counter("visits") == 5
-    assert kv("delete", "--recursive", "--yes", "visits").err == ""
-    tree.set("room.temperature", 20)
-    assert kv("set", "room", "1").err == ""
-
-
 def test_edit_changes_only_the_given_keys(kv: Kv, tree: SyncClient) -> None:
     tree.set("map", {"keep": b"x", "old": 1, "other": 2}, ttl=600)
     assert kv("edit", "map", "n=5", "url=a=b", "--remove", "old").code == 0

@@ -13,7 +13,8 @@ from kvagents.framework.cli.overview import read_status
 from kvagents.framework.running.run import serve
 from kvhouse.testing import House, run_house
 from kvnode.building.election.entries import is_house_in
-from kvnode.client import Del, LockLost, Outcome, Refused
+from kvnode.client import ABSENT, LockLost, Outcome, Path, Refused
+from kvnode.client.counters import counter_shares
 from tests.houses.test_house import Diarist
 
 pytestmark = pytest.mark.slow
@@ -159,7 +160,8 @@ async def totals_and_entries(house: House) -> tuple[float, float, int]:
     await anyio.sleep(60)
     async with house.client("attic") as attic, house.client("cellar") as cellar:
         assert await attic.conflicts() == []
-        return await attic.counter("visits"), await cellar.counter("visits"), len(await attic.children("visits"))
+        shares = await counter_shares(attic, Path.parse("visits"))
+        return await attic.counter("visits"), (await cellar.get("visits")).value, len(shares)
 
 
 @pytest.mark.parametrize("loses", ["the last write", "its card"])
@@ -192,7 +194,7 @@ def test_a_counter_does_not_grow_with_restarts_and_a_reset_holds_for_a_node_that
         assert await totals_and_entries(house) == (8, 8, 3)
         house.power_off("attic")
         async with house.client("cellar") as kv:
-            await kv.batch([Del(share.path) for share in await kv.children("visits")])
+            await kv.delete("visits")
         await house.power_on("attic")
         await add_one(house, "attic")
         assert await totals_and_entries(house) == (1, 1, 1)
@@ -286,3 +288,53 @@ def test_a_lock_survives_a_short_restart_of_its_node_and_is_given_up_before_its_
         assert house.now < ends[0]
 
     run_bare(story, ("attic",))
+
+
+def test_a_kept_lease_outlasts_its_time_and_an_outage() -> None:
+    async def story(house: House) -> None:
+        async with house.client("attic") as attic, house.client("cellar") as cellar:
+            async with attic.lease("printer", "ready", ttl=5):
+                await anyio.sleep(20)
+                assert not (await cellar.get("printer")).expired
+                house.power_off("attic")
+                await anyio.sleep(40)
+                assert (await cellar.get("printer")).expired
+                await house.power_on("attic")
+                await cellar.wait_for("printer", "ready", timeout=60)
+            await cellar.wait_for("printer", ABSENT, timeout=1)
+
+    run_bare(story)
+
+
+def test_in_a_cluster_the_token_of_an_ended_lock_expires() -> None:
+    async def story(house: House) -> None:
+        await anyio.sleep(20)
+        async with house.client("attic") as attic, house.client("cellar") as cellar:
+            async with attic.lock("job") as lock:
+                pass
+            last = await cellar.wait_for("job.token", lock.token, timeout=5)
+            assert last.expiry / 1000 - last.time.timestamp() == pytest.approx(86_400, abs=1)
+            assert (await cellar.get("@.locks.attic")).value == lock.token
+
+    run_bare(story)
+
+
+def test_a_mirror_follows_a_total_through_folds_and_an_empty_node() -> None:
+    async def story(house: House) -> None:
+        async with house.client("attic") as attic, attic.mirror("visits") as mirror:
+            for host in ("attic", "cellar", "attic", "attic"):
+                await restart(house, host)
+                await add_one(house, host)
+            await anyio.sleep(60)
+            assert list(mirror.items()) == [(("visits",), 4)]
+            house.cut("cellar")
+            await house.replace_card("attic")
+            await anyio.sleep(60)
+            await add_one(house, "attic")
+            await anyio.sleep(5)
+            assert mirror["visits"] == 4
+            house.network.heal()
+            await anyio.sleep(60)
+            assert list(mirror.items()) == [(("visits",), 5)]
+
+    run_bare(story)

@@ -89,7 +89,8 @@ export class Client {
     const connection = await this.#connection();
     /** @type {Entry[]} */
     const entries = [];
-    for await (const [tag, , rows] of connection.stream(Tag.tree, path, null, 1, CREDITS)) {
+    const shares = [null, false, false, false, true]; // the last field: all of the counter, or a refusal
+    for await (const [tag, , rows] of connection.stream(Tag.tree, path, null, 1, CREDITS, ...shares)) {
       if (tag === Tag.rows) entries.push(...rows.map(entryOf));
     }
     const isShare = (/** @type {Entry} */ entry) => entry.path.length > path.length || entry.values.every(isNumber);

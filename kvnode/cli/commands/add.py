@@ -8,8 +8,7 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.counter_hints import counter_advice
-from kvnode.cli.errors import complain
+from kvnode.cli.counter_hints import is_counter
 from kvnode.cli.rows import NUMBER, ack_option, path_argument
 from kvnode.cli.session import CommandSession
 from kvnode.cli.writing import write_limit
@@ -22,21 +21,20 @@ if TYPE_CHECKING:
 @command("add", examples=("kv add home.attic.target -0.5", "kv add home.door.openings 1 --counter"))
 @path_argument
 @click.argument("amount", metavar="N", type=NUMBER)
-@click.option("--counter", is_flag=True, help="Add to the counter at PATH, and print its total.")
+@click.option("--counter", is_flag=True, help="Make PATH a counter, unless it is one already.")
 @ack_option
 async def add(console: Console, path: Path, amount: float, counter: bool, ack: str) -> None:
     """Add N to the number at PATH, and print the sum. A missing value counts as 0.
 
-    Additions on one node are atomic: none is lost. Concurrent additions on different nodes become a conflict. With
-    --counter they all count, even across a cut; kv get --counter reads the total. A lease keeps its remaining time.
+    Additions on one node are atomic: none is lost. Concurrent additions on different nodes become a conflict. In a
+    counter they all count, even across a cut. A lease keeps its remaining time.
     """
     from kvnode.client.counters import increment
     from kvnode.client.rows import written_row
 
     out = console.output()
     async with console.session() as link:
-        if not counter and (advice := await counter_advice(link, path)):
-            complain(advice)
+        counter = counter or await is_counter(link, path)
         with write_limit(link, out, path):
             if counter:
                 total, written = await increment(link.client, path, amount, ack, link.timeout_s)

@@ -16,7 +16,9 @@ from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.session import CommandSession
-from kvnode.client import ABSENT, AckTimeout, CasFailed, Del, KvError, NotFound, Unavailable
+from kvnode.client import ABSENT, CasFailed, Del, KvError, NotFound, Unavailable
+from kvnode.client.leases import keep_renewing
+from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.upgrade import CLAIM, UpgradeState
 
 LEASE_S: Final = 60.0
@@ -92,7 +94,7 @@ class Rollout:
         self._wait_s: Final = wait_s
         self._session: Final = secrets.token_hex(8)
         self._claim: dict[str, Any] = {"holder": own_label(), "session": self._session, "force": force, "node": None}
-        self._renew_now = anyio.Event()
+        self._renew_now: Final = Wakeup()
 
     async def run(self, names: Sequence[str], script: str | None) -> dict[str, dict[str, Any]]:
         """Return each node's answer. Raises CliError at the first node that fails."""
@@ -102,7 +104,7 @@ class Rollout:
                 await self._kv.set(CLAIM, self._claim, expect=ABSENT, ttl=LEASE_S, ack="all", timeout=self._timeout_s)
             await self._check_claim()
             async with anyio.create_task_group() as tasks:
-                tasks.start_soon(self._renew)
+                tasks.start_soon(keep_renewing, self._renew, RENEW_S, self._renew_now)
                 for number, name in enumerate(names, start=1):
                     complain(f"upgrading {name} ({number} of {len(names)})")
                     if script:
@@ -126,13 +128,8 @@ class Rollout:
                     raise CliError(f"{holder} is already upgrading the cluster; {hint}", Exit.REFUSED)
 
     async def _renew(self) -> None:
-        while True:
-            with anyio.move_on_after(RENEW_S):
-                await self._renew_now.wait()
-            self._renew_now = anyio.Event()
-            with suppress(Unavailable, AckTimeout):  # our own node restarts too
-                await self._check_claim()
-                await self._kv.set(CLAIM, self._claim, ttl=LEASE_S)
+        await self._check_claim()
+        await self._kv.set(CLAIM, self._claim, ttl=LEASE_S)
 
     async def _turn(self, name: str) -> dict[str, Any]:
         self._claim = self._claim | {"node": name}

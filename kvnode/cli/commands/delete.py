@@ -8,6 +8,7 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.counter_hints import is_counter, warn_of_partial_reset
 from kvnode.cli.errors import CliError, Exit, usage
 from kvnode.cli.hints import existing
 from kvnode.cli.recursive import can_ask, delete_below
@@ -66,4 +67,7 @@ async def delete(console: Console, path: Path, ack: str, expect: tuple[Dot, ...]
         must_ask = is_in_use and not sure and can_ask()
         if must_ask and not confirm(f"Delete {path}?"):
             raise CliError("nothing was deleted", Exit.NOT_FOUND)
+        was_counter = await is_counter(link, path)
         await write_and_print(link, console.output(), path, write, f"{path} deleted")
+        if was_counter:
+            await warn_of_partial_reset(link)

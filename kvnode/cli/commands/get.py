@@ -9,7 +9,6 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.counter_hints import counter_advice
 from kvnode.cli.described import may_be_point
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.hints import existing
@@ -19,7 +18,6 @@ from kvnode.cli.session import CommandSession
 from kvnode.cli.template import FIELDS, template_option, values_output
 from kvnode.cli.value_files import write_value
 from kvnode.core.path import Path
-from kvnode.data.counters import is_number
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data
 
@@ -39,7 +37,7 @@ if TYPE_CHECKING:
 @click.argument("path", type=PATH, nargs=-1, required=True)
 @click.option("--details", is_flag=True, help="Also print dot, time, author, and all concurrent versions.")
 @click.option("--file", metavar="FILE", help="Write the exact bytes or text to FILE. - is standard output.")
-@click.option("--counter", is_flag=True, help="Print the total of a counter from kv add --counter.")
+@click.option("--counter", is_flag=True, help="Sum the numbers at and directly below PATH, as for a counter of 0.6.")
 @template_option
 async def get(
     console: Console, path: tuple[Path, ...], details: bool, template: str | None, file: str | None, counter: bool
@@ -86,14 +84,8 @@ async def _read(link: CommandSession, path: Path) -> tuple[Reading, Verdict | No
         return await _read_point(link, path)
     with link.limit():
         reading = await existing(link, path)
-    await _warn_of_counter(link, reading)
     _warn_of_expiry(reading)
     return reading, None
-
-
-async def _warn_of_counter(link: CommandSession, reading: Reading) -> None:
-    if is_number(reading.value) and (advice := await counter_advice(link, reading.path)):
-        complain(advice)
 
 
 def _warn_of_expiry(reading: Reading) -> None:
@@ -123,8 +115,6 @@ async def _read_point(link: CommandSession, path: Path) -> tuple[Reading, Verdic
                 raise
             why = points.judge(path, None, datetime.now(UTC)).reason
             raise CliError(f"no value at {path}: {why}", Exit.NOT_FOUND) from None
-    if path not in points.sources:
-        await _warn_of_counter(link, reading)
     _warn_of_expiry(reading)
     verdict = points.judge(path, reading, datetime.now(UTC))
     if not verdict.is_fresh and not reading.expired:

@@ -93,6 +93,8 @@ def _table(out: Output, found: History) -> None:
 
 def no_past(found: History) -> str:
     """Explain why there is no history."""
+    if found.reading is not None and found.reading.is_counter:
+        return f"no history is kept for {found.path}: it is a counter; the series agent can record its total"
     if found.path[:1] == ("@",) and found.path[1:2] != ("about",):
         return f"no history is kept for {found.path}: entries below @ have none"
     if found.keeps is None:

@@ -22,15 +22,17 @@ from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.file_rows import rows_of
 from kvnode.cli.hints import DOTS, has_slash
 from kvnode.cli.lines import Item, item_of, opened, record_of
+from kvnode.cli.loaded_counters import LoadedCounters
 from kvnode.cli.progress import Progress
 from kvnode.cli.rows import ack_option
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path
+from kvnode.data.counters import counter_of_run_share, is_number
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
-    from kvnode.client import Put
+    from kvnode.client import Del, Put
 
 BATCH_PATHS: Final = 256
 BATCH_BYTES: Final = 1 << 20
@@ -154,17 +156,29 @@ class _Batch:
     refused: Callable[[Path, str], None] | None = None
     items: dict[Path, Item] = field(default_factory=dict)
     size: int = 0
+    counters: LoadedCounters = field(default_factory=LoadedCounters)
 
     async def add(self, item: Item) -> None:
+        if len(self.items) >= BATCH_PATHS and not self._continues_counter(item):
+            await self.flush()
+        self.counters.note(item)
         self.items[item.path] = item
         self.size += len(item.packed)
-        if len(self.items) >= BATCH_PATHS or self.size >= BATCH_BYTES:
+        if len(self.items) >= 2 * BATCH_PATHS or self.size >= BATCH_BYTES:
             await self.flush()
+
+    def _continues_counter(self, item: Item) -> bool:
+        """Return True if the item may belong to the same counter as the last one, which should change only once."""
+        last = next(reversed(self.items))
+        parent = item.path.parent
+        if parent == last:
+            return is_number(item.value)
+        return parent == last.parent and any(map(counter_of_run_share, (last, item.path)))
 
     async def flush(self) -> None:
         if self.items:
             items, self.items, self.size = self.items, {}, 0
-            await _write_batch(self.link, items, self.counts, self.ack, self.refused)
+            await _write_batch(self, items)
             self.progress()
 
 
@@ -181,9 +195,8 @@ async def _stream(items: AsyncIterator[Item], batch: _Batch) -> None:
     await batch.flush()
 
 
-async def _write_batch(
-    link: CommandSession, items: dict[Path, Item], counts: Counts, ack: str, refused: Callable[[Path, str], None] | None
-) -> None:
+async def _write_batch(batch: _Batch, items: dict[Path, Item]) -> None:
+    link = batch.link
     same: set[Path] = set()
 
     async def compare(item: Item) -> None:
@@ -198,25 +211,28 @@ async def _write_batch(
         async with anyio.create_task_group() as tasks:
             for item in items.values():
                 tasks.start_soon(compare, item)
-    puts = [_put(item) for path, item in items.items() if path not in same]
-    while puts and (found := await _refused(link, puts, ack)):
-        path, why = found
-        if refused is None:
+    planned: dict[Path, Put | Del | None] = {path: _put(item) for path, item in items.items() if path not in same}
+    planned |= await batch.counters.writes(link, items)
+    writes = {path: write for path, write in planned.items() if write is not None}
+    while writes and (refusal := await _refused(link, list(writes.values()), batch.ack)):
+        path, why = refusal
+        if batch.refused is None or path not in writes:
             raise CliError(f"{path}: {why}", Exit.REFUSED)
-        refused(path, str(why))
-        puts = [put for put in puts if put.path != path]
-        items.pop(path)
-    counts.written += len(puts)
-    counts.unchanged += len(items) - len(puts)
+        batch.refused(path, str(why))
+        del writes[path]
+        items.pop(path, None)
+    written = len(writes.keys() & items.keys())
+    batch.counts.written += written
+    batch.counts.unchanged += len(items) - written
 
 
-async def _refused(link: CommandSession, puts: list[Put], ack: str) -> tuple[Path, Exception] | None:
+async def _refused(link: CommandSession, writes: list[Put | Del], ack: str) -> tuple[Path, Exception] | None:
     """Write the items atomically, or return the path that the node refuses and the reason."""
     from kvnode.client import Refused
 
     with link.limit(extra_s=WRITE_GRACE_S):
         try:
-            await link.client.batch(puts, ack=ack, timeout=link.timeout_s)
+            await link.client.batch(writes, ack=ack, timeout=link.timeout_s)
         except Refused as exc:
             path = exc.fields.get("path")
             if not isinstance(path, str):

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.counter_hints import warn_of_partial_reset
 from kvnode.cli.errors import CliError, Exit, reported, usage
 from kvnode.cli.readings import readings
 from kvnode.cli.rows import PATH, ack_option
@@ -18,7 +21,7 @@ from kvnode.core.path import Path, PathError
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
-    from kvnode.client import Del, Put
+    from kvnode.client import Client, Del, Put, Reading
 
 MAX_VALUES: Final = 5_000
 """Each moved value uses two of the 10,000 changes allowed in a batch."""
@@ -47,8 +50,11 @@ async def move(console: Console, source: Path, dest: Path, force: bool, ack: str
     if not source or source == dest:
         raise usage("SOURCE and DEST are the same" if source else "the root cannot be moved")
     out = console.output()
-    sources, writes = await _plan(console, source, dest, force)
+    old = await _read(console, source)
+    sources = set(old)
     async with console.session() as link:
+        with link.limit():
+            writes = await _plan(link.client, old, partial(_moved, source=source, dest=dest), force=force)
         if await known_to_agents(link, source, below=True):
             written = {Path(write.path): write.value for write in writes if isinstance(write, Put)}
             await warn_of_edit(link, written, sources - written.keys())
@@ -57,31 +63,66 @@ async def move(console: Console, source: Path, dest: Path, force: bool, ack: str
                 await link.client.batch(writes, ack=ack, timeout=link.timeout_s)
         except CasFailed as error:
             path = Path.parse(error.fields["path"])
-            why = "changed meanwhile; try again" if path in sources else "has a value; --force overwrites it"
+            why = (
+                "changed meanwhile; try again"
+                if sources & {path, path.parent}
+                else "has a value; --force overwrites it"
+            )
             raise CliError(f"nothing was moved: {path} {why}", Exit.REFUSED) from None
         except AckTimeout as error:
             print_unacked(out, dest, error)
             raise
+        if any(reading.is_counter for reading in old.values()):
+            await warn_of_partial_reset(link)
     row = {"source": str(source), "dest": str(dest), "moved": len(sources)}
     out.one(row, lambda: f"{counted(len(sources), 'value')} moved from {source} to {dest}")
 
 
-async def _plan(console: Console, source: Path, dest: Path, force: bool) -> tuple[set[Path], list[Put | Del]]:
-    """Return the paths to move and the batch that does it. A path can be both a source and a destination."""
-    from kvnode.client import ABSENT, Del
-    from kvnode.client.updates import successor
+def _moved(path: Path, source: Path, dest: Path) -> Path:
+    with reported(PathError, subject=f"{path} cannot be moved"):
+        return Path((*dest, *path[len(source) :]))
 
-    old, new, size = {}, {}, 0
+
+async def _read(console: Console, source: Path) -> dict[Path, Reading]:
+    """Read the values to move. Raises CliError if there are none, or too many."""
+    old = {}
+    size = 0
     async with readings(console, source, None, None) as rows:
         async for reading in rows:
-            with reported(PathError, ValueCodecError, subject=f"{reading.path} cannot be moved"):
-                old[reading.path] = new[Path((*dest, *reading.path[len(source) :]))] = reading
+            with reported(ValueCodecError, subject=f"{reading.path} cannot be moved"):
+                old[reading.path] = reading
                 size += len(pack(reading.value))
             if len(old) > MAX_VALUES or size > MAX_MIB << 20:
                 limit = f"{MAX_VALUES} values or {MAX_MIB} MiB"
                 raise CliError(f"{source} holds more than {limit}; move it in parts", Exit.REFUSED)
     if not old:
         raise CliError(f"no value at or below {source}", Exit.NOT_FOUND)
+    return old
+
+
+async def _plan(
+    client: Client, values: dict[Path, Reading], moved: Callable[[Path], Path], *, force: bool
+) -> list[Put | Del]:
+    """Return the batch that moves these values, with a counter's shares. A source can also be a destination."""
+    from kvnode.client import ABSENT, Del
+    from kvnode.client.counters import stored_entries
+    from kvnode.client.entries import reading_or_none
+    from kvnode.client.updates import successor
+
+    old: dict[Path, Reading] = {}
+    overwritten: dict[Path, Reading] = {}
+    for path, reading in values.items():
+        if not reading.is_counter:
+            old[path] = reading
+            continue
+        old |= await stored_entries(client, path)
+        target = await reading_or_none(client, moved(path))
+        if target is None or target.path in values:
+            continue
+        if not force:
+            raise CliError(f"nothing was moved: {target.path} has a value; --force overwrites it", Exit.REFUSED)
+        overwritten |= await stored_entries(client, target.path) if target.is_counter else {target.path: target}
+    new = {moved(path): reading for path, reading in old.items()}
     vacant = None if force else ABSENT
     puts = [successor(reading, path, reading.value, old.get(path, vacant)) for path, reading in new.items()]
-    return set(old), [*puts, *(Del(path, reading) for path, reading in old.items() if path not in new)]
+    return [*puts, *(Del(path, reading) for path, reading in (old | overwritten).items() if path not in new)]

@@ -50,7 +50,7 @@ async def wait(
     With --current and no PATH, wait until the node has tried every member, and caught up with those that it can reach.
     If it has reached none, there is a warning, and --format json prints "alone": true. --absent also waits for this.
     """
-    from kvnode.client import ABSENT
+    from kvnode.client import ABSENT, OMITTED
 
     if current:
         if path is not None or absent or equals is not None:
@@ -62,27 +62,22 @@ async def wait(
     if absent and equals is not None:
         raise usage("--equals and --absent cannot be combined")
     if absent:
-        await _keep_trying(console, partial(_until_absent, path=path), f"{path} to be deleted")
+        await _wait(console, path, ABSENT, "be deleted")
         return
     if equals is None:
-        value = await _wait(console, path, lambda found: found is not ABSENT, "have a value")
+        value = await _wait(console, path, OMITTED, "have a value")
     else:
         wanted = await value_of(equals, as_text)
-        value = await _wait(console, path, lambda found: _equal(found, wanted), f"be {short_value(wanted)}")
+        value = await _wait(console, path, wanted, f"be {short_value(wanted)}")
     out = console.output()
     out.one(to_data(value), lambda: full_value(value, terminal=out.terminal))
 
 
-async def _wait(console: Console, path: Path, accepts: Callable[[Any], bool], goal: str) -> Any:
-    return await _keep_trying(console, partial(first_accepted, path=path, accepts=accepts), f"{path} to {goal}")
+async def _wait(console: Console, path: Path, wanted: Any, goal: str) -> Any:
+    from kvnode.client.waiting import until_value
 
-
-async def _until_absent(client: Client, path: Path) -> None:
-    from kvnode.client import ABSENT
-
-    if client.behind != 0:  # a value that has yet to arrive is not absent
-        await _until_current(client)
-    await first_accepted(client, path, lambda found: found is ABSENT)
+    reading = await _keep_trying(console, partial(until_value, path=path, wanted=wanted), f"{path} to {goal}")
+    return reading.value
 
 
 def _report_reach(console: Console, status: dict[str, Any]) -> None:
@@ -95,14 +90,10 @@ def _report_reach(console: Console, status: dict[str, Any]) -> None:
 
 
 async def _until_current(client: Client) -> dict[str, Any]:
+    from kvnode.client.waiting import until_current
+
     with Progress() as progress:
-        while True:
-            status = await client.status()
-            behind = status.get("behind", 0)
-            if behind == 0 and status.get("current", True):
-                return status
-            progress.show(catching_up(behind or None))
-            await anyio.sleep(RETRY_S)
+        return await until_current(client, lambda behind: progress.show(catching_up(behind)))
 
 
 async def _keep_trying(console: Console, until: Callable[[Client], Awaitable[Any]], goal: str) -> Any:
@@ -124,33 +115,3 @@ async def _keep_trying(console: Console, until: Callable[[Client], Awaitable[Any
             await anyio.sleep(RETRY_S)
     what, code = (goal, Exit.NOT_FOUND) if connected else ("the node", Exit.UNREACHABLE)
     raise CliError(f"timed out after {console.timeout_s:g} s waiting for {what}", code)
-
-
-async def first_accepted(client: Client, path: Path, accepts: Callable[[Any], bool]) -> Any:
-    """Wait for a value at `path` that is accepted and not stale. A missing value is passed as ABSENT."""
-    from kvnode.client import ABSENT, Change, NotFound, Uptodate
-
-    try:
-        await client.get(path)  # raises if access is denied; to a watch the path would just look empty
-    except NotFound:
-        if accepts(ABSENT):
-            return ABSENT
-    seen = False
-    async with client.watch(path, depth=0) as items:
-        async for item in items:
-            if isinstance(item, Change):
-                seen = True
-                if not item.expired and accepts(item.value):
-                    return item.value
-            elif isinstance(item, Uptodate) and not seen and accepts(ABSENT):
-                return ABSENT
-    raise CliError("the node closed the watch", Exit.UNREACHABLE)
-
-
-def _equal(one: Any, other: Any) -> bool:
-    """Equality as in JSON: 1 equals 1.0, but not true."""
-    if isinstance(one, dict) and isinstance(other, dict):
-        return one.keys() == other.keys() and all(_equal(one[key], other[key]) for key in one)
-    if isinstance(one, list) and isinstance(other, list):
-        return len(one) == len(other) and all(map(_equal, one, other))
-    return isinstance(one, bool) == isinstance(other, bool) and bool(one == other)

@@ -20,6 +20,8 @@ from kvnode.core.entry import Version
 from kvnode.core.history import Recorder, parts_of, place_at, place_of, read_past, row_key, rows_end
 from kvnode.core.path import Path, Pattern
 from kvnode.core.pattern_index import PatternIndex
+from kvnode.core.ticks import name_of
+from kvnode.data.counters import counter_of_run_share
 from kvnode.node.driver import Driver
 from kvnode.node.errors import NodeError
 from kvnode.store.base import StoreError
@@ -27,6 +29,7 @@ from kvnode.store.base import StoreError
 from .rows import View
 from .streams import FRAME_BYTES, TURN_KEYS, Emit, Stream
 from .sweep import Sweep, shows
+from .totals import TotalsTree
 
 FEW_ROWS, MANY_ROWS = 8, 500
 """The smallest and largest number of history rows read at once."""
@@ -89,11 +92,13 @@ class ChangesStream(Stream):
         driver: Driver,
         most_bytes: int,
         view: View | None = None,
+        totals: TotalsTree | None = None,
     ) -> None:
         super().__init__(request.id, request.credits)
         self._driver: Final = driver
         self._patterns: Final = patterns
         self._view: Final = view
+        self._totals: Final = totals
         self._since: Final = place_at(request.since_ms)
         self._after: Final = request.after or b""
         self._earliest: Final = Earliest(most_bytes)
@@ -122,7 +127,14 @@ class ChangesStream(Stream):
         self.wake()
 
     def _add(self, key: bytes, current: list[Version], past: list[Version], reaches: bool) -> None:
-        """Add the known versions of one path."""
+        """Add the known versions of one path. Of a counter, only the present total is known."""
+        if self._totals is not None:
+            if self._totals.is_counter(key):
+                current = current[:1]
+                past = []
+                reaches = False
+            elif self._totals.is_share(key) or any(map(_was_share, (*past, *current))):
+                return
         by_place = {_place(version): version for version in (*past, *current)}
         if not by_place:
             return
@@ -134,7 +146,7 @@ class ChangesStream(Stream):
     async def _of_tree(self) -> dict[bytes, list[Version]]:
         """Return, by path, the current versions written since the start time."""
         found: dict[bytes, list[Version]] = {}
-        sweep = Sweep(self._patterns, self._view)
+        sweep = Sweep(self._patterns, self._view, self._totals)
         while not sweep.done:
             for key, siblings in sweep.next(self._driver.replica):
                 versions = [version for version in siblings if _place(version) >= self._since]
@@ -209,6 +221,15 @@ class ChangesStream(Stream):
         if self._at == len(self._rows):
             self.ended = True
             emit(Done(self.id, self._more))
+
+
+def _was_share(version: Version) -> bool:
+    """Recognise the share of a run, or a folded one, even if its counter has been deleted."""
+    body = version.details
+    if counter_of_run_share(body.path):
+        return True
+    is_by_node = body.author == "node" and not version.is_tombstone
+    return is_by_node and body.path[0] != "@" and body.path[-1] == name_of(version.inc)
 
 
 def _row(found: _Found) -> msgspec.Raw:

@@ -23,6 +23,7 @@ from kvnode.core.ticks import Incarnation, Known
 from .rows import Scope, View
 from .streams import Cursor
 from .sweep import Sweep
+from .totals import TotalsTree
 
 MAX_HOLES: Final = 10_000
 """The dots of the deletes are cut off after this many gaps between them."""
@@ -45,9 +46,9 @@ class FilteredContext:
         self._deletes = Known()
         return _NotingCursor(scope, self)
 
-    def sweep(self, patterns: Iterable[Pattern], view: View | None) -> Sweep:
+    def sweep(self, patterns: Iterable[Pattern], view: View | None, totals: TotalsTree | None) -> Sweep:
         """Return a scan of some patterns of a follow stream."""
-        return _NotingSweep(patterns, view, self)
+        return _NotingSweep(patterns, view, totals, self)
 
     def note_change(self, siblings: Siblings) -> None:
         """Record the writers of an entry in the scope."""
@@ -75,8 +76,10 @@ class FilteredContext:
 
 
 class _NotingSweep(Sweep):
-    def __init__(self, patterns: Iterable[Pattern], view: View | None, context: FilteredContext) -> None:
-        super().__init__(patterns, view)
+    def __init__(
+        self, patterns: Iterable[Pattern], view: View | None, totals: TotalsTree | None, context: FilteredContext
+    ) -> None:
+        super().__init__(patterns, view, totals)
         self._context: Final = context
 
     def next(self, replica: Replica) -> Iterator[tuple[bytes, Siblings]]:

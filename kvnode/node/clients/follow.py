@@ -32,6 +32,7 @@ from .passes import Entry, Pass, bytes_of, news_for, send_rows
 from .rows import RowEncoder, View
 from .streams import FRAME_BYTES, MAX_QUEUE_BYTES, TURN_KEYS, Emit, Stream
 from .sweep import Sweep, shows
+from .totals import TotalsTree
 from .validation import RequestError
 from .watch import MAX_QUEUE, MAX_ROUTES, REFRESH_AFTER
 
@@ -72,6 +73,7 @@ class FollowStream(Stream):
         tag: int = 0,
         view: View | None = None,
         filtered: FilteredContext | None = None,
+        totals: TotalsTree | None = None,
         max_queue: int = MAX_QUEUE,
         refresh_after: int = REFRESH_AFTER,
     ) -> None:
@@ -81,6 +83,7 @@ class FollowStream(Stream):
         self.tag: Final = tag or None
         self._view: Final = view
         self._filtered: Final = filtered
+        self._totals: Final = totals
         self._index: Final = index
         self._replica: Final = replica
         self._encoder: Final = encoder
@@ -152,8 +155,8 @@ class FollowStream(Stream):
 
     def _sweep(self, patterns: Iterable[Pattern]) -> Sweep:
         if self._filtered is None:
-            return Sweep(patterns, self._view)
-        return self._filtered.sweep(patterns, self._view)
+            return Sweep(patterns, self._view, self._totals)
+        return self._filtered.sweep(patterns, self._view, self._totals)
 
     # -- input -----------------------------------------------------------------------------------------------
 

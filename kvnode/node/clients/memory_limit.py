@@ -14,12 +14,12 @@ import mmap
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from kvnode.codec.values import unpack
 from kvnode.core.effects import Change
 from kvnode.core.path import Path
 from kvnode.core.state import State
 from kvnode.core.system import SYSTEM
 
+from .lock_tokens import token_of_claim
 from .validation import RequestError
 
 NEAR: Final = 0.9
@@ -118,7 +118,7 @@ class MemoryLimit:
         claim, *others = changes
         if claim.ttl_ms is None or any(other.path != (*claim.path, "token") for other in others):
             return False
-        if sum(len(change.value or b"") for change in changes) > LOCK_BYTES or not _is_claim(claim.value):
+        if sum(len(change.value or b"") for change in changes) > LOCK_BYTES or token_of_claim(claim.value) is None:
             return False
         if len(self._locks) < MAX_LOCKS:
             self._locks.add(claim.path)
@@ -129,8 +129,3 @@ class MemoryLimit:
             return False
         sizes = [len(v.details.value) for v in self._state.tree.at(change.path) if not v.is_tombstone]
         return not sizes or len(change.value) > max(*sizes, SMALL_BYTES)
-
-
-def _is_claim(packed: bytes | None) -> bool:
-    value = None if packed is None else unpack(packed)
-    return isinstance(value, dict) and value.keys() >= {"token", "session", "holder"}

@@ -13,14 +13,18 @@ from msgspec.structs import replace
 
 from kvnode.codec import client_messages as p
 from kvnode.codec.follow_messages import Changes, Follow
+from kvnode.core.path import Pattern
 from kvnode.core.ticks import Known
+from kvnode.core.view import holds_only
+from kvnode.data.counters import run_name
 from kvnode.transport.base import Connection, ConnectionClosed
 from kvnode.transport.callbacks import callback
 
 from .changes import ChangesStream
+from .counter_rights import may_sum
 from .filtered_context import FilteredContext
 from .follow import FollowStream
-from .gate import Gate
+from .gate import Gate, denied
 from .outline import OutlineStream
 from .resuming import Resumption, has_peers
 from .rows import RowEncoder, Scope
@@ -56,8 +60,19 @@ class OpenStreams:
     """
 
     def __init__(
-        self, shared: Shared, connection: Connection, tasks: TaskGroup, gate: Gate, send: Emit, owner: object
+        self,
+        shared: Shared,
+        connection: Connection,
+        tasks: TaskGroup,
+        gate: Gate,
+        send: Emit,
+        owner: object,
+        *,
+        wants_totals: bool,
     ) -> None:
+        self._totals: Final = shared.totals if wants_totals else None
+        self._watches: Final = shared.watches if wants_totals else shared.share_watches
+        self._followers: Final = shared.followers if wants_totals else shared.share_followers
         self._shared: Final = shared
         self._driver: Final = shared.driver
         self._limits: Final = shared.limits
@@ -99,7 +114,7 @@ class OpenStreams:
 
     def begin_anew(self) -> None:
         """Restart watch and follow streams, because what the client may see has changed."""
-        self._shared.watches.routes.clear()
+        self._watches.routes.clear()
         for stream in self._streams.values():
             if isinstance(stream, (WatchStream, FollowStream)) and stream.has_begun:
                 stream.begin(p.FULL)
@@ -189,7 +204,7 @@ class OpenStreams:
     def _forget(self, stream: Stream) -> None:
         """Unsubscribe a stream from notifications."""
         if isinstance(stream, WatchStream):
-            self._shared.watches.remove(stream)
+            self._watches.remove(stream)
         elif isinstance(stream, EventStream):
             self._shared.events.pop(stream, None)
         elif isinstance(stream, (BackupStream, FollowStream)):
@@ -202,6 +217,9 @@ class OpenStreams:
         replica = self._driver.replica
         encoder = self._encoder_for(request)
         scope = self._scope_of(request)
+        if request.shares:
+            self._check_sum(request.path)
+            scope.totals = None
         if request.conflicts:
             cursor: Cursor = ConflictCursor(scope, request.after, replica)
         elif request.branches and request.depth is not None:
@@ -212,9 +230,20 @@ class OpenStreams:
             cursor = Cursor(scope, request.after)
         self._open(TreeStream(request.id, request.credits, cursor, replica, encoder, conflicts=request.conflicts))
 
+    def _check_sum(self, counter: p.Elements) -> None:
+        """Raise RequestError if the client would get only a part of a counter."""
+        replica = self._driver.replica
+        own_share = checked_path((*counter, run_name(replica.name, replica.session)))
+        if not may_sum(self._shared.totals, self._gate.rights, own_share):
+            raise denied(f"read the counter {own_share.parent}")
+        if replica.state.view is not None and not replica.state.in_view(own_share):
+            needed = Pattern.below(own_share.parent).text
+            raise RequestError("reserved", f"a counter needs {needed}, but {holds_only(replica.state.view)}")
+
     def _scope_of(self, request: p.Tree | p.Watch) -> Scope:
         scope = checked_scope(request, self._gate.view)
         scope.sees_all = partial(self._gate.sees_all_below, request.path)
+        scope.totals = self._totals
         return scope
 
     def _dump(self, request: p.Dump) -> None:
@@ -228,7 +257,14 @@ class OpenStreams:
 
     def _changes(self, request: Changes) -> None:
         patterns = checked_patterns(request.patterns)
-        stream = ChangesStream(request, patterns, self._driver, self._limits.changes_bytes, self._gate.view_of_the_past)
+        stream = ChangesStream(
+            request,
+            patterns,
+            self._driver,
+            most_bytes=self._limits.changes_bytes,
+            view=self._gate.view_of_the_past,
+            totals=self._totals,
+        )
         self._open(stream)
         self._tasks.start_soon(stream.begin)
 
@@ -256,7 +292,7 @@ class OpenStreams:
             filtered=filtered,
         )
         self._open(watch)
-        self._shared.watches.add(watch)
+        self._watches.add(watch)
         self._begin(watch, request, context)
 
     def _follow(self, request: Follow) -> None:
@@ -272,7 +308,7 @@ class OpenStreams:
         stream = FollowStream(
             request.id,
             request.credits,
-            self._shared.followers.index,
+            self._followers.index,
             self._driver.replica,
             self._encoder_for(request),
             latest=request.latest,
@@ -281,6 +317,7 @@ class OpenStreams:
             tag=request.tag,
             view=self._gate.view,
             filtered=filtered,
+            totals=self._totals,
         )
         self._open(stream)
         self._change_patterns(stream, request)

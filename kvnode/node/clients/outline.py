@@ -41,6 +41,7 @@ class OutlineStream(TreeStream):
     def _until_jump(self) -> Generator[tuple[Any, int], None, bool]:
         """Yield rows until the cursor's step ends, or has been cut short by counting a whole branch."""
         cursor = self._cursor
+        tree = cursor.scope.totals or self._replica.tree
         is_filtered = cursor.scope.is_filtered()
         for key, siblings in cursor.next(self._replica):
             branch = ancestor_key(key, self._levels)
@@ -56,7 +57,7 @@ class OutlineStream(TreeStream):
                 self._count += self._encoder.reads(siblings)
             else:
                 cursor.at = key_range_end(branch)
-                self._count += self._replica.tree.count_values(key, cursor.at)
+                self._count += tree.count_values(key, cursor.at)
                 return True
         return False
 

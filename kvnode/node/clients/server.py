@@ -114,8 +114,8 @@ class ClientServer(Shared):
         clients = {
             "connections": len(sessions),
             "streams": sum(s.stream_count for s in sessions),
-            "watches": len(self.watches),
-            "followed": len(self.followers),
+            "watches": len(self.watches) + len(self.share_watches),
+            "followed": len(self.followers) + len(self.share_followers),
         }
         plain = sorted({session.label for session in sessions if session.is_plain})
         status = self.driver.status() | {"clients": clients} | ({"plain_clients": plain} if plain else {})
@@ -143,10 +143,15 @@ class ClientServer(Shared):
     def _notify(self, changes: Sequence[Notify]) -> None:
         if self.memory is not None:
             self.memory.note_change()
+        with_totals = self.totals.update(changes)
         if len(self.watches):
-            self.watches.notify(changes)
+            self.watches.notify(with_totals)
         if len(self.followers):
-            self.followers.notify(changes)
+            self.followers.notify(with_totals)
+        if len(self.share_watches):
+            self.share_watches.notify(changes)
+        if len(self.share_followers):
+            self.share_followers.notify(changes)
 
     def _deliver(self, event: Event) -> None:
         sender = self.senders.pop(event.seq, None) if event.session == self.driver.replica.session else None
@@ -156,6 +161,8 @@ class ClientServer(Shared):
             if stream.deliver(event, row):
                 stream.wake()
         self.followers.deliver(row, sender)
+        if len(self.share_followers):
+            self.share_followers.deliver(row, sender)
 
 
 def _no_common_version(hello: p.ClientHello) -> str:

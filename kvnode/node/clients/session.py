@@ -17,6 +17,7 @@ import anyio.lowlevel
 from anyio.abc import TaskGroup
 
 from kvnode.codec import client_messages as p
+from kvnode.codec.admin_messages import History, Recalled
 from kvnode.codec.client import FEATURES, LAST_REQUEST, WireError, decode_request, encode_part, framed, id_of
 from kvnode.codec.framing import FrameError, frame
 from kvnode.core.path import path_key
@@ -32,6 +33,7 @@ from .gate import Gate
 from .open_streams import OpenStreams
 from .outside_view import check_read
 from .shared import Shared
+from .totals import is_total
 from .trust import TrustCalls
 from .validation import RequestError, checked_path, failure
 from .writes import ClientWrites
@@ -61,7 +63,9 @@ class ClientSession:
         self._caller: Final = caller
         self._author: Final = hello.author
         self._signed: Final = lru_cache(AUTHORS_KEPT)(partial(shared.signed, caller))
-        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.access)
+        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.access, shared.totals)
+        wants_totals = p.TOTALS in hello.features
+        self._entry_at: Final = shared.totals.total_or_stored if wants_totals else shared.driver.replica.tree.get
         self._encoder: Final = shared.encoder_for(self._gate)
         self._trust: Final = TrustCalls(shared.membership, caller, shared.access)
         self._shared: Final = shared
@@ -71,7 +75,7 @@ class ClientSession:
         self._connection: Final = connection
         self._frames: Final = frames
         self._tasks: Final = tasks
-        self._writes: Final = ClientWrites(shared, self._gate, self._send, self._author_of, caller.user)
+        self._writes: Final = ClientWrites(shared, self._gate, self._send, self._author_of, caller.user, hello.features)
         self._read_at = 0
         self._room = READ_BYTES
         """The bytes of writes and events that may come before the reader waits for the driver."""
@@ -80,7 +84,9 @@ class ClientSession:
         self._heard = True
         self._calls: Final = ClientCalls(shared, tasks, self._send, self._author_of, caller.user)
         self._calls.answer(self._trust.answers)
-        self._streams: Final = OpenStreams(shared, connection, tasks, self._gate, self._send, self._calls)
+        self._streams: Final = OpenStreams(
+            shared, connection, tasks, self._gate, self._send, self._calls, wants_totals=wants_totals
+        )
         self._handlers: Final[dict[type[p.Message], Callable[[Any], None]]] = {
             p.Get: self._get,
             p.Batch: self._batch,
@@ -90,6 +96,7 @@ class ClientSession:
             p.Cancel: self._cancel,
             **self._calls.handlers,
             **self._streams.handlers,
+            History: self._history,
         }
 
     def _author_of(self, claimed: str | None) -> str:
@@ -264,7 +271,18 @@ class ClientSession:
 
     def _get(self, request: p.Get) -> None:
         id, key = request.id, request.key
-        self._send_encoded(id, self._encoder.got(id, key, self._driver.replica.tree.get(key)))
+        self._send_encoded(id, self._encoder.got(id, key, self._entry_at(key)))
+
+    def _history(self, request: History) -> None:
+        """Answer for a counter with its total alone, since only its shares have earlier versions."""
+        path = checked_path(request.path)
+        entry = self._entry_at(path.key)
+        if not is_total(entry):
+            self._calls.handlers[History](request)
+            return
+        row = self._shared.encoder.encode(path.key, entry[:1])
+        policy = str(self._driver.replica.policy_of(path))
+        self._send(p.Done(request.id, Recalled(row, vectors={}, policy=policy, keeps=None, past=(), more=False)))
 
     def _status(self, request: p.Status) -> None:
         status = self._shared.status()

@@ -13,11 +13,13 @@ from .admin import Inspector
 from .follow import Followers, Sender
 from .gate import Gate
 from .limits import ClientLimits
+from .lock_tokens import LockTokens
 from .memory_limit import MemoryLimit
 from .recent_events import RecentEvents
 from .rows import RowEncoder
 from .scan_budget import ScanBudget
 from .streams import EventStream
+from .totals import TotalsTree
 from .watch import WatchIndex
 
 
@@ -45,6 +47,11 @@ class Shared(ABC):
         self.scans: Final = ScanBudget(driver)
         self.watches: Final = WatchIndex()
         self.followers: Final = Followers()
+        self.totals: Final = TotalsTree(driver.replica.state, driver.wall_ms)
+        self.share_watches: Final = WatchIndex()
+        self.share_followers: Final = Followers()
+        """These two hold the streams of the clients that get counters as they are stored."""
+        self.lock_tokens: Final = LockTokens(driver.replica, driver.wall_ms)
         self.events: Final[dict[EventStream, None]] = {}
         self.recent: Final = RecentEvents()
         self.senders: Final[dict[int, Sender]] = {}

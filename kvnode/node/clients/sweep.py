@@ -14,6 +14,7 @@ from kvnode.core.replica import Replica
 from .passes import Entry
 from .rows import View
 from .streams import TURN_KEYS
+from .totals import TotalsTree
 
 
 class Sweep:
@@ -22,7 +23,8 @@ class Sweep:
     `at` is the current key.
     """
 
-    def __init__(self, patterns: Iterable[Pattern], view: View | None = None) -> None:
+    def __init__(self, patterns: Iterable[Pattern], view: View | None = None, totals: TotalsTree | None = None) -> None:
+        self._totals: Final = totals
         self._view: Final = view
         ranges: list[tuple[bytes, bool, Pattern]] = []
         for pattern in patterns:
@@ -48,7 +50,8 @@ class Sweep:
     def next(self, replica: Replica) -> Iterator[Entry]:
         """Yield the next entries, examining at most :data:`TURN_KEYS`, like :meth:`.streams.Cursor.next`."""
         left = TURN_KEYS
-        tree, ranges = replica.tree, self._ranges
+        tree = self._totals or replica.tree
+        ranges = self._ranges
         while ranges:
             low, high = ranges[0]
             if high is None:

@@ -15,6 +15,7 @@ from typing import Any, Final
 import anyio
 from anyio.to_thread import run_sync
 
+from kvnode.client.counters import counter_shares
 from kvnode.data.counters import node_of_run
 from kvnode.testing.console import Say
 
@@ -284,9 +285,11 @@ async def _is_upkeep_done(hand: Recorder, statuses: dict[str, dict[str, Any]]) -
     running = {f"{node}~{status['session']}" for node, status in statuses.items()}
     async with hand.client.tree(TOOLS, keys=True) as rows:
         readings = [reading async for reading in rows]
-    earlier = [
-        reading.path for reading in readings if node_of_run(reading.path[-1]) and reading.path[-1] not in running
-    ]
+    earlier = []
+    for reading in readings:
+        if reading.is_counter:
+            stored = await counter_shares(hand.client, reading.path)
+            earlier += [path for path in stored if node_of_run(path[-1]) and path[-1] not in running]
     shares = Counter((path.parent, node_of_run(path[-1])) for path in earlier)
     return max(shares.values(), default=0) <= 1 and not any(reading.lease for reading in readings)
 

@@ -276,3 +276,15 @@ def test_a_body_of_too_many_items_is_refused_before_it_is_parsed(web: WebProcess
         assert (answer.status, "items" in answer.data["detail"]) == (413, True)
     assert web.ask("POST", "session", raw=b" " * 200_000).status == 413
     assert web.ask("PUT", "entries/text", '\\",[' * 200_000).status == 200
+
+
+def test_a_counter_is_one_entry(web: WebProcess):
+    for share, amount in (("cellar", 40), ("cellar~0000000000000001", 2)):
+        web.ask("PUT", place(f"counted.{share}"), amount)
+    read = web.ask("GET", place("counted"))
+    assert (read.data["value"], read.data["counter"], read.data["conflict"]) == (42, True, False)
+    assert web.ask("GET", "entries?path=counted").data["rows"] == [read.data]
+    tag = {"If-Match": read.headers["etag"]}
+    assert web.ask("PUT", place("counted"), 43, tag).data["code"] == "unsuitable"
+    assert web.ask("DELETE", place("counted"), headers=tag).status == 200
+    assert web.ask("GET", "entries?path=counted").data["rows"] == []

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import anyio
 import pytest
 
-from kvnode.client import Put, Unavailable, connect
+from kvnode.client import Put, Refused, Unavailable, connect
+from kvnode.client.additions import AdditionQueue
 from kvnode.testing.served import served_client
 from kvnode.transport.memory import MemoryTransport
 from tests.unit.client.test_saved_watch import copy
@@ -33,3 +35,48 @@ async def test_an_addition_gives_up_without_a_node() -> None:
         with pytest.raises(Unavailable) as caught:
             await kv.increment("visits", timeout=0.01)
         assert caught.value.outcome == "not_done"
+
+
+async def test_simultaneous_additions_all_count_in_a_few_writes() -> None:
+    async def add() -> None:
+        totals.append(await kv.increment("visits", timeout=60))
+
+    totals: list[float] = []
+    async with served_client() as (node, kv):
+        async with anyio.create_task_group() as tasks:
+            for _ in range(500):
+                tasks.start_soon(add)
+        assert sorted(totals) == list(range(1, 501))
+        assert node.driver.counters["writes"] + node.driver.counters["refused"] <= 3
+        assert not kv._additions
+
+
+async def test_a_bad_amount_does_not_fail_the_additions_beside_it() -> None:
+    async def add_nonsense() -> None:
+        with pytest.raises(Refused, match="nan"):
+            await kv.increment("visits", float("nan"))
+
+    async with served_client() as (_, kv):
+        async with anyio.create_task_group() as tasks:
+            for _ in range(5):
+                tasks.start_soon(kv.increment, "visits")
+                tasks.start_soon(add_nonsense)
+        assert await kv.counter("visits") == 5
+
+
+async def test_a_caller_that_is_cancelled_still_writes_for_the_others() -> None:
+    async def add_all(amounts):
+        first.cancel()
+        await anyio.lowlevel.checkpoint()
+        writes.append(amounts)
+        return amounts, None
+
+    async def add_first() -> None:
+        with first:
+            await queue.add(1, None, add_all, 0)
+
+    queue, first, writes = AdditionQueue(), anyio.CancelScope(), []
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(add_first)
+        tasks.start_soon(queue.add, 2, None, add_all, 0)
+    assert writes == [[1, 2]]

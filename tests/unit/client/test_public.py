@@ -21,6 +21,7 @@ NAMES = {
     "errors", "EventItem", "EventsLost", "EventStream", "Expect", "FollowItem", "FollowStream", "Gap", "History",
     "Item", "KvError", "LiveMirror", "MISSING", "NotFound", "Omitted", "OMITTED", "Options", "parse_address",
     "Hold", "Outcome", "PointState", "Quality", "Result", "Verdict", "Lock", "LockLost", "SavedWatch",
+    "Path", "Pattern",
     "ProtocolError", "Put", "Reading", "Recorded", "Refused", "Sibling", "StoreUnavailable", "TreeStream",
     "Unavailable", "Undecodable", "Unfit", "Unrecorded", "Update", "Uptodate", "WatchStream", "Written",
 }  # fmt: skip
@@ -29,7 +30,7 @@ CALLS = {
     "backup", "batch", "changes", "children", "close", "compact", "conflicts", "delete", "dump", "events", "follow",
     "gc_explain", "get", "history", "inspection", "is_connected", "user", "link_changes", "load", "mirror", "node",
     "retire", "send", "set", "status", "tree", "trust", "undo", "watch", "point", "command", "hold", "release", "holds",
-    "post", "post_batch", "counter", "increment", "lock", "resume_watch", "update",
+    "post", "post_batch", "counter", "increment", "lock", "resume_watch", "update", "wait_for", "delete_tree", "lease",
 }  # fmt: skip
 INC = "attic~0123456789abcdef"
 

@@ -7,6 +7,7 @@ import pytest
 from kvnode.building.access.policy import HouseholdPolicy
 from kvnode.core.path import Path, Pattern
 from kvnode.node.clients.gate import Gate
+from kvnode.node.clients.totals import TotalsTree
 from kvnode.security.rights import Rights, Rule
 from kvnode.testing.inprocess import TestNode
 
@@ -27,7 +28,10 @@ from kvnode.testing.inprocess import TestNode
 )
 def test_only_the_agent_and_the_asker_hear_each_other(user: str, grant: str, path: str, heard: bool) -> None:
     mode, pattern = grant.split()
-    policy = HouseholdPolicy(TestNode("a").driver)
-    view = Gate(Rights([Rule(Pattern(pattern), (), mode)]), user, policy).view
+    driver = TestNode("a").driver
+    policy = HouseholdPolicy(driver)
+    view = Gate(
+        Rights([Rule(Pattern(pattern), (), mode)]), user, policy, TotalsTree(driver.replica.state, driver.wall_ms)
+    ).view
     assert view is not None
     assert view(Path.parse(path)) is heard

@@ -56,7 +56,7 @@ class Raw:
             return got
 
 
-HELLO = p.ClientHello(1, 1, "raw", "rawauthor")
+HELLO = p.ClientHello(1, 1, "raw", "rawauthor", features=(p.TOTALS,))
 
 
 @asynccontextmanager
