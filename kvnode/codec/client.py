@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from functools import cache
 from hashlib import blake2b
-from typing import ClassVar, Final, NamedTuple, get_args
+from typing import Annotated, ClassVar, Final, NamedTuple, get_args
 
 import msgspec
 
@@ -34,6 +34,11 @@ class TooOld(WireError):
     code: ClassVar[str] = "too_old"
 
 
+class _Tagged(msgspec.Struct, array_like=True):
+    tag: Annotated[int, msgspec.Meta(ge=0)]
+
+
+_tagged: Final = msgspec.msgpack.Decoder(_Tagged)
 encode_part: Final = msgspec.msgpack.Encoder().encode
 """Encode part of a message, for embedding as :class:`msgspec.Raw`."""
 AnyRequest = Request | ip.InspectRequest | fm.FollowRequest | tm.TrustRequest | ip.Metrics
@@ -72,13 +77,11 @@ def first_frame(payload: bytes) -> ClientHello | bytes:
 
 
 def _tag(payload: bytes) -> int | None:
-    """Return the small integer at the start of an array, or None if the data is not such an array."""
-    if not payload:
+    """Return the integer at the start of an array, in any encoding, or None if the data is not such an array."""
+    try:
+        return _tagged.decode(payload).tag
+    except (msgspec.MsgspecError, ValueError, RecursionError):
         return None
-    start = 1 if 0x90 < payload[0] <= 0x9F else 3 if payload[0] == 0xDC else 0
-    if not start or len(payload) <= start or payload[start] > 0x7F:
-        return None
-    return payload[start]
 
 
 @cache
