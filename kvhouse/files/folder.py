@@ -115,7 +115,7 @@ def _add(found: Sections, section: Item) -> list[str]:
     if section.value is None:
         return []
     if not isinstance(section.value, Map):
-        return [where.says("expected a map of names")]
+        return [where.says("expected a map of names, each on an indented line of the form name: settings")]
     problems = []
     for key, value in section.value.items():
         item = Item(value, Where(where.file, section.value.lines[key], key))

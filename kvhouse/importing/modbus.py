@@ -33,7 +33,8 @@ def add_modbus(draft: Draft) -> None:
             if isinstance(hub, dict):
                 _add_hub(draft, hub)
             else:
-                draft.left.append(f"modbus: {hub.reason if isinstance(hub, Unreadable) else 'a hub is not a map'}")
+                expected = "expected the settings of a hub, such as {type: tcp, host: meter.lan, port: 502}"
+                draft.left.append(f"modbus: {hub.reason if isinstance(hub, Unreadable) else expected}")
 
 
 def _add_hub(draft: Draft, hub: Mapping[str, Any]) -> None:

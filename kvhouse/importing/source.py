@@ -64,7 +64,8 @@ def read_source(place: FilePath) -> Source:
         raise usage(f"{place}: expected the folder of Home Assistant, which has {MAIN}")
     folder = load_folder(place)
     if not isinstance(folder.config, dict):
-        raise usage(folder.config.reason if isinstance(folder.config, Unreadable) else f"{place / MAIN}: not a map")
+        expected = f"{place / MAIN}: expected Home Assistant's sections, such as automation: !include automations.yaml"
+        raise usage(folder.config.reason if isinstance(folder.config, Unreadable) else expected)
     secrets = load_data(_bytes_of(place / "secrets.yaml"), place / "secrets.yaml")
     return Source(
         folder,

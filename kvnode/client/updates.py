@@ -64,7 +64,10 @@ def with_keys(path: Path, value: Any, keys: Mapping[Any, Any]) -> dict[Any, Any]
     if value is ABSENT:
         value = {}
     if not isinstance(value, dict):
-        raise refused("unsuitable", f"the value at {path} is not a map")
+        raise refused(
+            "unsuitable",
+            f"the value at {path} is not a map, so it has no keys to change; set it to one first, such as {{}}",
+        )
     return {key: item for key, item in {**value, **keys}.items() if item is not ABSENT}
 
 

@@ -139,7 +139,10 @@ def _read(config: Config, path: Path) -> Binding | None:
     is_action = role == "call" and PLACEHOLDER not in attributes.get("args", ())
     output = read_output(config, path, is_action=is_action)
     if input is None and (output is None or role == "signal"):
-        raise AttributeProblem(role, "needs dest" if role == "signal" else "needs dest or src")
+        needed = (
+            "dest: the path of its events" if role == "signal" else "dest or src: the path of its value or commands"
+        )
+        raise AttributeProblem(role, f"needs {needed}, such as dest: home.battery.alarm")
     if role == "item":
         name = _checked("item", attributes["item"].strip("/"), ITEM.fullmatch, "vebus/276/Mode")
         return GxItem(origin, address, name, input, output)

@@ -12,10 +12,10 @@ from kvnode.core.path import Path
 from kvnode.model.literals import time_of_day
 
 
-def required(attributes: Mapping[str, Any], key: str) -> Any:
+def required(attributes: Mapping[str, Any], key: str, example: str = "") -> Any:
     """The value of an attribute that has no default."""
     if key not in attributes:
-        raise AttributeProblem(key, "is required")
+        raise AttributeProblem(key, f"is required, such as {key}: {example}" if example else "is required")
     return attributes[key]
 
 
@@ -23,7 +23,7 @@ def path_of(attributes: Mapping[str, Any], key: str, default: Path | None = None
     """A path; required unless there is a default."""
     if key not in attributes and default is not None:
         return default
-    return attribute_path(key, required(attributes, key))
+    return attribute_path(key, required(attributes, key, "home.energy" if key == "dest" else "home.cellar.device"))
 
 
 def clock_of(key: str, text: object) -> time:

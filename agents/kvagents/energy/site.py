@@ -70,7 +70,7 @@ class Circuit(Meter):
 
     def __post_init__(self) -> None:
         if self.max_power == self.max_current == math.inf:
-            raise AttributeProblem("max_current", "a circuit needs max_current or max_power")
+            raise AttributeProblem("max_current", "a circuit needs max_current or max_power, such as max_current: 32")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -135,7 +135,9 @@ class Storage(SiteDevice):
 
     def __post_init__(self) -> None:
         if self.start_soc < self.buffer_soc:
-            raise AttributeProblem("start_soc", "needs a buffer_soc that is not above it")
+            raise AttributeProblem(
+                "start_soc", "needs a buffer_soc that is not above it, such as buffer_soc: 70 with start_soc: 90"
+            )
         if self.buffer_soc < self.priority_soc:
             raise AttributeProblem("buffer_soc", f"must not be below priority_soc ({self.priority_soc:g})")
         if self.reserve >= self.full:
@@ -249,7 +251,9 @@ class Site:
             if name not in circuits:
                 raise AttributeProblem("circuit", f"{part.name}: there is no circuit {name!r}")
             if name in chain:
-                raise AttributeProblem("circuit", f"{name} lies within itself")
+                raise AttributeProblem(
+                    "circuit", f"{name} lies within itself; name the circuit that feeds it, or leave circuit out"
+                )
             chain.append(name)
             name = circuits[name].circuit
         return chain
@@ -313,7 +317,7 @@ def read_site(config: Config) -> tuple[Site | None, list[Problem]]:
 
 
 def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) -> SiteDevice:
-    kind = TYPES[required(given, "type")]
+    kind = TYPES[required(given, "type", "grid")]
     at = path_of(given, "at", Path(("circuit", name)) if kind is Circuit else None)
     values = {key: value for key, value in given.items() if key not in ("type", "at", "enabled")}
     if unknown := values.keys() - {one.name for one in fields(kind)}:
@@ -336,7 +340,7 @@ def _read_part(name: str, given: Mapping[str, Any], tree: Mapping[Path, Any]) ->
     if kind is Circuit:
         values["is_metered"] = "at" in given or "paths" in given
     if kind is Storage:
-        values.setdefault("max_power", required(given, "capacity") * 500)
+        values.setdefault("max_power", required(given, "capacity", "10") * 500)
     for one in fields(kind):
         if one.default is MISSING:
             required(values, one.name)

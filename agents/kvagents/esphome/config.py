@@ -106,7 +106,9 @@ def _board_of(config: Config, path: Path) -> Path | None:
 def _read(config: Config, path: Path) -> Board | None:
     own, board = config.own(path), _board_of(config, path)
     if "entity" in own and "dest" not in own:
-        raise AttributeProblem("entity", "a dest is required")
+        raise AttributeProblem(
+            "entity", "a dest is required: the path of the entity's value, such as dest: home.garage.temp"
+        )
     if "dest" in own and board != path and (board is None or "entity" not in own):
         raise AttributeProblem("dest", "give the adopt_device or host of a board, or an entity of the board above")
     if board != path:

@@ -57,9 +57,9 @@ def read_pin(config: Config, path: Path) -> Pin | None:
     takes_commands = is_output or mode == "count"
     output = read_output(config, path, is_action=mode == "oneshot", takes_text=False) if takes_commands else None
     if is_output and output is None:
-        raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from")
+        raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from, such as home.pump.set")
     if not is_output and input is None:
-        raise AttributeProblem("mode", f"{mode} needs dest, the path that the value goes to")
+        raise AttributeProblem("mode", f"{mode} needs dest, the path that the value goes to, such as home.door")
     if mode == "count" and input is not None:
         check_reversible(input.converter)
     if mode == "button" and input is not None:

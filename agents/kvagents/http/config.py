@@ -182,5 +182,7 @@ def _read_value(config: Config, path: Path, request: Request, quantity: Quantity
         input = replace(input, stale_after_s=longest_s * STALE_HEARTBEATS if selector.time is None else None)
     current = read_path(config, path, "current")
     if current == input.dest:
-        raise AttributeProblem("current", "must differ from dest")
+        raise AttributeProblem(
+            "current", "must differ from dest; give the present value its own path, such as home.price_now"
+        )
     return Value(selector, input, current)

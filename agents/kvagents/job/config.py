@@ -43,7 +43,7 @@ def read_job(config: Config, path: Path) -> Spec | None:
     """The job at `path`; None for an entry that only holds shared attributes. Raises AttributeProblem."""
     if "program" not in config.own(path):
         if path != config.root and not config.has_below(path):
-            raise AttributeProblem("program", "a job needs the name of a program")
+            raise AttributeProblem("program", "a job needs the name of a program, such as backup.sh")
         return None
     attributes = config.inherited(path)
     if not _FILE_NAME.fullmatch(attributes["program"]):
@@ -73,5 +73,7 @@ def read_job(config: Config, path: Path) -> Spec | None:
     if is_service and (at or spec.interval_s or spec.when):
         raise AttributeProblem("service", "a service runs all the time: remove at, interval and when")
     if spec.result is not None and spec.result == spec.when:
-        raise AttributeProblem("result", "the job would trigger itself")
+        raise AttributeProblem(
+            "result", "the job would trigger itself; write its result to another path, such as home.backup.result"
+        )
     return spec

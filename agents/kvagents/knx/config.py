@@ -297,7 +297,10 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
     input = read_input(config, path, speaks=True)
     output = read_output(config, path, is_action=is_action, takes_text=main_type not in ("1", "5"))
     if input is None and output is None:
-        raise AttributeProblem("address", "an address needs dest or src")
+        raise AttributeProblem(
+            "address",
+            "an address needs dest or src: the path of its value or of its commands, such as dest: home.hall.temp",
+        )
     if datapoint.number in CELSIUS_TYPES:
         input = input and replace(input, converter=from_celsius(input.converter, input.unit))
         output = output and replace(output, converter=from_celsius(output.converter, output.unit))
@@ -345,7 +348,9 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
 
 def _read_reset(own: Mapping[str, Any], datapoint: Datapoint, *, has_input: bool) -> float:
     if "reset_after" in own and not (datapoint.is_binary and has_input):
-        raise AttributeProblem("reset_after", "needs a value that is read, and is on or off")
+        raise AttributeProblem(
+            "reset_after", "needs a value that is read, and is on or off, such as one with kind: motion"
+        )
     return float(own.get("reset_after", 0))
 
 
@@ -354,7 +359,7 @@ def _read_travel(own: Mapping[str, Any], meaning: str | None, *, has_input: bool
     if given is None:
         return None
     if meaning != "cover" or not has_input:
-        raise AttributeProblem("travel", "needs a value of the kind cover")
+        raise AttributeProblem("travel", "needs a value of the kind cover: add kind: cover, or remove travel")
     stops = _read_addresses(given.get("stop"), "travel")
     steps = _read_addresses(given.get("step"), "travel")
     return Travel(
@@ -371,7 +376,7 @@ def _read_shift(own: Mapping[str, Any], *, is_reported: bool) -> Shift | None:
     if given is None:
         return None
     if not is_reported:
-        raise AttributeProblem("shift", "needs the state_address of the setpoint")
+        raise AttributeProblem("shift", "needs the state_address of the setpoint, such as state_address: 3/0/2")
     with attribute_errors("shift"):
         address = address_number(str(given["state_address"]))
         datapoint = Datapoint(type_number(given["dpt"])) if "dpt" in given else None

@@ -121,7 +121,10 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
     input = read_input(config, path)
     output = read_output(config, path, takes_text=register.type == "text") if is_writable else None
     if input is None and output is None:
-        raise AttributeProblem("register", "a register needs dest or src")
+        raise AttributeProblem(
+            "register",
+            "a register needs dest or src: the path of its value or of its commands, such as dest: home.grid.power",
+        )
     low, high = attributes.get("min"), attributes.get("max")
     if output is not None and (low, high) != (None, None):
         details = replace(output.details, min=low, max=high)

@@ -88,5 +88,5 @@ def _read_point(config: Config, path: Path) -> ServedPoint | None:
     register = read_register(attributes)
     value = read_output(config, path)
     if value is None:
-        raise AttributeProblem("src", "a served register needs src, the path of its value")
+        raise AttributeProblem("src", "a served register needs src, the path of its value, such as home.grid.power")
     return ServedPoint(path, register, value, read_input(config, path) if register.table.is_writable else None)

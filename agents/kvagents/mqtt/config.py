@@ -199,11 +199,13 @@ def _reading(config: Config, path: Path, attributes: dict[str, Any]) -> TopicVal
     if input is not None and input.kind == "button":
         input = replace(input, is_event=True)
     if input is not None and "topic" not in attributes:
-        raise AttributeProblem("dest", "a topic is required to read the value from")
+        raise AttributeProblem("dest", "a topic is required to read the value from, such as topic: attic/temp")
     command = None
     if output is not None:
         if "command_topic" not in attributes:
-            raise AttributeProblem("src", "a command_topic is required to publish commands to")
+            raise AttributeProblem(
+                "src", "a command_topic is required to publish commands to, such as cmnd/attic/POWER"
+            )
         where, retain = _path(attributes, "command_topic"), bool(attributes.get("command_retain", False))
         command = Command(where, attributes.get("command_field"), retain, attributes.get("command_template"))
     kind = kinds().get(str(attributes.get("kind")))
@@ -279,9 +281,11 @@ def _flows(config: Config, path: Path, part: AnnouncedPart, announced: Details) 
     """Return a part's input and output. One that the device does not report shows its last command."""
     input, output = read_input(config, path, speaks=True), read_output(config, path, is_action=part.is_action)
     if input is None:
-        raise AttributeProblem("entity", "a dest is required")
+        raise AttributeProblem(
+            "entity", "a dest is required: the path of the entity's value, such as dest: home.hall.lamp"
+        )
     if output is not None and part.write is None:
-        raise AttributeProblem("src", "this part takes no commands")
+        raise AttributeProblem("src", "this part takes no commands; remove src")
     details = replace(announced, category=input.details.category or announced.category)
     converter = input.converter
     if part.options and not converter.pairs:
@@ -319,7 +323,7 @@ def _device(own: Mapping[str, Any], dest: Path | None, part: str) -> PartOf | No
 def _request(config: Config, path: Path, own: Mapping[str, Any]) -> AdoptionRequest:
     key = "adopt" if "adopt" in own else "adopt_device"
     if "dest" not in own:
-        raise AttributeProblem(key, "a dest is required to put the values below")
+        raise AttributeProblem(key, "a dest is required to put the values below, such as dest: home")
     with attribute_errors(key):
         levels = parse_filter(own["adopt"]).levels if "adopt" in own else ()
     return AdoptionRequest(path, own.get("adopt_device"), levels, attribute_path("dest", own["dest"]))
@@ -405,7 +409,9 @@ def _bridge(path: Path, attributes: dict[str, Any]) -> Bridge:
     with attribute_errors("bridge"):
         address = parse_address(attributes["bridge"], TLS_PORT if tls else PORT)
     if not attributes.get("topics"):
-        raise AttributeProblem("bridge", "the bridge has no topics to exchange")
+        raise AttributeProblem(
+            "bridge", "the bridge has no topics to exchange; list them, as in topics: [sensors/# in 1]"
+        )
     exchanges = tuple(read_exchange(text) for text in attributes["topics"])
     client_id = attributes.get("client_id") or own_client_id(path)
     return Bridge(address, tls, client_id, exchanges, attributes["bridge"])

@@ -298,7 +298,10 @@ class _Planner:
             meaning = kind or (quantity.kind if both_ways == IDENTITY else None)
             output = Output(here, src, state, both_ways, rules, read_turn(attributes), meaning, unit, details)
         if dest is None and output is None and (has_name or src is None):
-            raise AttributeProblem("dest", "there is no path to write to, here or in an entry above")
+            raise AttributeProblem(
+                "dest",
+                "there is no path to write to, here or in an entry above; add one, such as dest: home.attic.temp",
+            )
         converter = read_converter(attributes, both_ways=False)
         plan = DevicePlan(here, rom, dest, _settings(attributes), quantity, converter, output, kind, unit, details)
         self._check_duplicates(path, plan)

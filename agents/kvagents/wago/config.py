@@ -102,10 +102,10 @@ def _read_job(config: Config, path: Path) -> LevelInput | Metering | Switching:
     if mode in OUTPUT_MODES:
         output = read_output(config, path, is_action=mode == "oneshot", takes_text=False)
         if output is None:
-            raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from")
+            raise AttributeProblem("mode", f"{mode} needs src, the path that commands come from, such as home.pump.set")
         return Switching(mode, output, input, attributes.get("t_on", 1.0), attributes.get("t_off", 1.0))
     if input is None:
-        raise AttributeProblem("mode", f"{mode} needs dest, the path that the value goes to")
+        raise AttributeProblem("mode", f"{mode} needs dest, the path that the value goes to, such as home.door")
     if mode == "read":
         return LevelInput(input)
     check_reversible(input.converter)

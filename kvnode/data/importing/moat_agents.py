@@ -215,7 +215,7 @@ def convert(tree: Mapping[Path, Any]) -> Iterator[Conversion]:
             job.failed.append(Skipped(str(other), f"{prefix} takes its place"))
         for key in entries:
             if key not in job.old:
-                job.fail(key, "it is not a map of attributes")
+                job.fail(key, "it is not a map of attributes, such as {dest: [home, temp]}")
             elif kind in _CONVERTERS:
                 with job.entry(key):
                     _CONVERTERS[kind](job, key)

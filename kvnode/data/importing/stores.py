@@ -76,7 +76,7 @@ def read_redis(data: bytes, into: Imported) -> None:
 def _redis_records(text: str, skip: Callable[[str, str], None]) -> Iterator[dict[str, Any]]:
     for number, record in enumerate(json_records(text)):
         if not isinstance(record, dict):
-            skip(f"item {number + 1}", "it is not a map; expected the output of redis-dump --json")
+            skip(f"item {number + 1}", "expected keys with their values, as redis-dump --json writes them")
             continue
         if isinstance(record.get("key"), str) and "value" in record:
             yield {"db": 0} | record

@@ -8,8 +8,9 @@ from pathlib import Path as FilePath
 import anyio
 import pytest
 
+from kvagents.framework import AttributeProblem
 from kvagents.framework.running.survey import survey
-from kvagents.framework.toolbox.inbox import INBOX, Question, entry_of
+from kvagents.framework.toolbox.inbox import INBOX, Question, entry_of, read_buttons
 from kvagents.notify import ntfy
 from kvagents.notify.message import Notification
 from kvagents.notify.outbox import Outbox
@@ -164,3 +165,8 @@ async def test_buttons_that_phones_cannot_reach_are_reported(phone: Phone, topic
         await phone.tree.send("home.notify", GARAGE)
         await anyio.sleep(5)
         assert "set server" in phone.tree.error("notify.house.phone.buttons")
+
+
+def test_a_repeated_button_is_named_with_an_example():
+    with pytest.raises(AttributeProblem, match=r"the button 'yes' twice; .* as in \[Switch off, Leave it\]"):
+        read_buttons(["Yes", "No", "yes"])

@@ -44,9 +44,9 @@ def read_pack(config: Config, path: Path) -> Pack | None:
         return None
     given = {key: value for key, value in config.inherited(path).items() if key not in ("home", "enabled")}
     given |= {"at": path_of(config.own(path), "at"), "sensors": path_of(given, "sensors")}
-    given |= {"cells": int(required(given, "cells")), "max_age": seconds_of(given, "max_age", 15, least=1)}
+    given |= {"cells": int(required(given, "cells", "16")), "max_age": seconds_of(given, "max_age", 15, least=1)}
     for key in ("charge_current", "discharge_current"):
-        given.setdefault(key, required(given, "amp_hours") / 2)
+        given.setdefault(key, required(given, "amp_hours", "280") / 2)
     pack = Pack(**given)
     for key, values, order in (
         ("high", pack.high, "rise"),

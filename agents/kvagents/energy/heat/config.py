@@ -144,7 +144,7 @@ def is_still_wanted(plant: Plant, config: Config) -> bool:
 
 
 def _part(name: str, given: Mapping[str, Any], has_buffer: bool) -> PlantComponent:
-    kind = required(given, "type")
+    kind = required(given, "type", "circuit")
     known = {"type", "at", "paths", "max_age", "enabled", *_ATTRIBUTES.get(kind, "").split()}
     if unknown := given.keys() - known:
         raise AttributeProblem(min(unknown), f"does not apply to type {kind}")
@@ -182,7 +182,7 @@ def _paths(given: Mapping[str, Any], signals: list[str]) -> dict[str, Path]:
         if signal not in signals:
             raise AttributeProblem("paths", f"unknown name {signal!r}; expected one of {', '.join(signals)}")
         if path is None and signal in ("out", "set.on", "temp"):
-            raise AttributeProblem("paths", f"{signal} is required")
+            raise AttributeProblem("paths", f"{signal} is required; give it a path, such as home.heating.{signal}")
     paths = {one: path_of(named, one, at / tuple(one.split("."))) for one in signals if named.get(one, at) is not None}
     return paths | ({"room": path_of(given, "room")} if "room" in given else {})
 

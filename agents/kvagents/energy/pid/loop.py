@@ -38,7 +38,7 @@ def read_loop(config: Config, path: Path) -> Loop | None:
         return None
     at = path_of(config.own(path), "at", Path(path[1:]))
     output = path_of(config.own(path), "output")
-    goal = finite(required(given, "goal"))
+    goal = finite(required(given, "goal", "21"))
     inputs = {"input": path_of(given, "input"), "manual": at / "manual", "saved": at / "saved"}
     if goal is None:
         inputs["goal"] = path_of(given, "goal")
@@ -51,7 +51,7 @@ def read_loop(config: Config, path: Path) -> Loop | None:
         raise AttributeProblem("max", f"must be above min ({low:g})")
     interval_s = seconds_of(given, "interval", 5, least=0.1)
     filter_s = seconds_of(given, "filter", 2 * interval_s)
-    gains = Gains(required(given, "kp"), given.get("ki", 0), given.get("kd", 0), filter_s)
+    gains = Gains(required(given, "kp", "10"), given.get("ki", 0), given.get("kd", 0), filter_s)
     if min(gains[:3]) < 0 < max(gains[:3]):
         raise AttributeProblem("kp", "kp, ki and kd must have the same sign")
     turn = path_of(given, "turn") if "turn" in given else None

@@ -50,10 +50,10 @@ def read_settings(config: Config, path: Path) -> ScheduleSettings:
     site, problems = read_site(Config(root, entries))
     if site is None:
         raise AttributeProblem("site", str(problems[0]) if entries and problems else f"no ems is configured at {root}")
-    required(given, "buy")
-    latitude, longitude = required(given, "place") if site.all(Pv) else (0, 0)
+    required(given, "buy", "0.30")
+    latitude, longitude = required(given, "place", "[52.5, 13.4]") if site.all(Pv) else (0, 0)
     if not abs(latitude) <= 90:
-        raise AttributeProblem("place", "the latitude comes first, and is from -90 to 90")
+        raise AttributeProblem("place", "the latitude comes first, and is from -90 to 90, as in [37.8, -122.4]")
     paths = {key: _paths(key, given[key]) for key in SERIES if isinstance(given.get(key), (str, Path, list))}
     timetables: dict[str, Timetable] = {
         key: _timetable(key, given[key]) for key in SERIES if key in given and key not in paths

@@ -44,7 +44,9 @@ def _complete(node: ast.AST, domains: Mapping[str, Domain]) -> None:
             node.body, node.orelse = literal(node.body), literal(node.orelse)
         case ast.Call(func=ast.Name("next"), args=[ast.Name(name)]) if name in domains:
             if not domains[name].options:
-                raise Misfit(f"{name} has no options for next to choose from")
+                raise Misfit(
+                    f"{name} has no options for next to choose from; give it some, such as options: [eco, comfort]"
+                )
             node.args += map(ast.Constant, domains[name].options)
 
 

@@ -125,7 +125,7 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text
         return IDENTITY
     scale = float(attributes.get("scale", 1.0))
     if scale == 0.0:
-        raise AttributeProblem("scale", "0 would make all values equal")
+        raise AttributeProblem("scale", "0 would make all values equal; expected a factor such as 0.1")
     pairs, curve = _read_table(attributes.get("table"), both_ways)
     domain = domain_of(attributes)
     if domain.type in ("boolean", "number") and attributes.keys().isdisjoint({"scale", "offset", "expr"}):
@@ -136,7 +136,9 @@ def read_converter(attributes: Mapping[str, Any], *, both_ways: bool, takes_text
     pairs = meant + pairs if takes_text else pairs + meant  # a command takes the last key that has its value
     expr, inverse = _read_expression(attributes, "expr"), _read_expression(attributes, "inverse")
     if both_ways and expr is not None and inverse is None:
-        raise AttributeProblem("inverse", "values also go to the device, so expr needs an inverse")
+        raise AttributeProblem(
+            "inverse", "values also go to the device, so expr needs an inverse, such as value * 10 for value / 10"
+        )
     return Converter(pairs, curve, scale, float(attributes.get("offset", 0.0)), expr, attributes.get("digits"), inverse)
 
 
@@ -177,7 +179,9 @@ def _read_table(table: Any, both_ways: bool) -> tuple[tuple[tuple[str, Any], ...
         return pairs, ()
     curve = tuple((float(x), float(y)) for x, y in table)
     if any(b[0] <= a[0] for a, b in pairwise(curve)):
-        raise AttributeProblem("table", "the first numbers of the pairs must rise from pair to pair")
+        raise AttributeProblem(
+            "table", "the first numbers of the pairs must rise from pair to pair, as in [[0, 0], [10, 100]]"
+        )
     steps = {math.copysign(1, b[1] - a[1]) if b[1] != a[1] else 0.0 for a, b in pairwise(curve)}
     if both_ways and (len(steps) > 1 or 0.0 in steps):
         raise AttributeProblem(

@@ -44,7 +44,7 @@ def read_times(attributes: Mapping[str, Any], key: str) -> tuple[tuple[str, Mome
     given = attributes.get(key, [])
     texts = given if isinstance(given, list) else [given]
     if key in attributes and not texts:
-        raise AttributeProblem(key, "the list of times is empty")
+        raise AttributeProblem(key, "the list of times is empty; expected a time such as 07:00")
     with attribute_errors(key):
         return tuple((text, Moment.parse(text)) for text in map(time_text, texts))
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
+from itertools import combinations
 from typing import Any, Final, Self
 
 import msgspec
@@ -102,8 +103,10 @@ def read_buttons(given: Any) -> tuple[Button, ...]:
     buttons = tuple(map(_button, given if isinstance(given, list) else [given]))
     if len(buttons) > MAX_BUTTONS:
         raise AttributeProblem("actions", f"a message can have up to three actions, and this one has {len(buttons)}")
-    if len({button.action.casefold() for button in buttons}) < len(buttons):
-        raise AttributeProblem("actions", "two actions of the message are the same")
+    for first, second in combinations(buttons, 2):
+        if first.action.casefold() == second.action.casefold():
+            advice = "no two may be the same, as in [Switch off, Leave it]"
+            raise AttributeProblem("actions", f"the message has the button {second.action!r} twice; {advice}")
     return buttons
 
 
@@ -111,7 +114,10 @@ def _button(given: Any) -> Button:
     if not isinstance(given, dict):
         return Button(_label(given), _label(given))
     if "action" not in given or given.keys() - {"action", "title"}:
-        raise AttributeProblem("actions", "each of the actions is a text, or a map with action and title")
+        raise AttributeProblem(
+            "actions",
+            "each of the actions is a text, or a map with action and title, such as {action: shut, title: Close it}",
+        )
     return Button(_label(given["action"]), _label(given.get("title", given["action"])))
 
 

@@ -173,12 +173,12 @@ def _read_step(given: Mapping[str, Any], *, is_last: bool) -> AlarmStep:
             raise AttributeProblem(key, f"unknown key {shown(key)}; use {', '.join(_KEYS)}")
     paths = {key: given[key] for key in ("set", "send", "state") if key in given}
     if not all(path and isinstance(path, (str, Path)) for path in paths.values()):
-        raise AttributeProblem("set", "set, send and state must be paths")
+        raise AttributeProblem("set", "set, send and state must be paths, such as home.siren")
     if not paths.keys() & {"set", "send"}:
-        raise AttributeProblem("set", "needs set or send")
+        raise AttributeProblem("set", "needs set or send, such as set: home.siren or send: home.notify")
     value, idle = given.get("value", True), given.get("else", False)
     if value == idle:
-        raise AttributeProblem("else", "value and else must differ")
+        raise AttributeProblem("else", "value and else must differ, such as value: true with else: false")
     return AlarmStep(
         value=value,
         idle=idle,

@@ -125,7 +125,9 @@ def _read(config: Config, path: Path) -> Adopted | ServiceCalls | None:
     if path != config.root and "part" not in config.own(path):
         return None
     if "url" not in config.own(config.root):
-        raise AttributeProblem("url", f"give {config.root} the address of Home Assistant")
+        raise AttributeProblem(
+            "url", f"give {config.root} the address of Home Assistant, such as http://homeassistant.local:8123"
+        )
     server = Connection(config.root, config.own(config.root)["url"].rstrip("/"))
     if path == config.root:
         events, notify = (tuple(attributes.get(key, ())) for key in ("events", "notify"))
@@ -149,7 +151,7 @@ def _read(config: Config, path: Path) -> Adopted | ServiceCalls | None:
     if input is not None and part.read is None:
         raise AttributeProblem("dest", f"the {name} of {entity} cannot be read; use state")
     if input is None and output is None:
-        raise AttributeProblem("dest", "give the path of the value")
+        raise AttributeProblem("dest", "give the path of the value, such as home.hall.lamp")
     return Adopted(
         server,
         entity,

@@ -65,7 +65,9 @@ def read_person(config: Config, path: Path) -> Person | None:
     own, attributes = config.own(path), config.inherited(path)
     if not any(own.get(key) for key in SOURCES):
         if "dest" in own and not config.has_below(path):
-            raise AttributeProblem("phone", "a person needs at least one of phone, owntracks and value")
+            raise AttributeProblem(
+                "phone", "a person needs at least one of phone, owntracks and value, such as phone: '02:5b:11:c4:7e:90'"
+            )
         return None
     dest = read_path(config, path, "dest")
     if dest is None:

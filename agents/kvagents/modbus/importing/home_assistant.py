@@ -323,7 +323,7 @@ def _switch(kind: str) -> Callable[[Entity], Points]:
         codes = number(entity, "command_on", 1), number(entity, "command_off", 0)
         verify = entity.get("verify") or {}
         if not isinstance(verify, dict):
-            raise Unconvertible("verify is not a map")
+            raise Unconvertible("verify: expected settings, such as {address: 10, delay: 1}")
         require_known(verify, {"address", "input_type", "state_on", "state_off", "delay"})
         table = _table(verify, "input_type", _table(entity, "write_type", "holding"))
         state = {"register": number(verify, "address", number(entity, "address")), "register_type": table}

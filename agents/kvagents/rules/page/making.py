@@ -115,7 +115,11 @@ async def scene(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
         if not own:
             left_out.append(device.name)
     if not values:
-        raise Failed("bad_request", f"no lamp, fan or blind in {room} has a present value")
+        raise Failed(
+            "bad_request",
+            f"a scene saves how the lamps, fans and blinds in {room} are set, but none has reported its state; "
+            "switch one on and try again",
+        )
     names = (f"{arguments.get('name', 'Scene')} {number}" for number in count(1))
     name = next(name for name in names if all(device.name != name for device in neighbours))
     slug = _slug(f"{room} {name}")

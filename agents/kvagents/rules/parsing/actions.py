@@ -85,7 +85,9 @@ class Actions:
                 steps.append(waiting)
             waiting = wait
         if waiting != Step():
-            raise AttributeProblem(self._key, "the list must not end with a delay")
+            raise AttributeProblem(
+                self._key, "the list must not end with a delay; add what follows it, as in [5 min, {lamp: off}]"
+            )
         return steps
 
     def _cases(self, step: Mapping[Any, Any]) -> list[Mapping[Any, Any]]:
@@ -104,7 +106,11 @@ class Actions:
         cases = [*cases, {"else": step["else"]}] if "else" in step else cases
         for case in cases:
             if case.keys() != {"if", "then"} and (case is not cases[-1] or case.keys() != {"else"}):
-                raise AttributeProblem(self._key, "each case needs if and then; the last one may have else instead")
+                raise AttributeProblem(
+                    self._key,
+                    "each case needs if and then; the last one may have else instead, "
+                    "as in [{if: dark, then: {lamp: on}}, {else: {lamp: off}}]",
+                )
         return cases
 
     def _branch(self, waiting: Step, cases: list[Mapping[Any, Any]]) -> list[Step]:

@@ -49,7 +49,10 @@ def entries_of(document: Any, agent: str, name: str) -> dict[Path, Any]:
     """Turn a map of rules into entries of `agent`. `name` is the file's name. Raises :class:`Failed`."""
     if not isinstance(document, dict):
         what = "a list" if isinstance(document, list) else "a single value"
-        raise Failed("bad_file", f"{name} holds {what}, not a map of rules by name")
+        raise Failed(
+            "bad_file",
+            f"{name} holds {what}, not a map of rules by name, such as porch: {{at: sunset, do: {{home.lamp: on}}}}",
+        )
     root = RULES / (agent,)
     own: dict[str, Any] = {}
     found: dict[Path, Any] = {}

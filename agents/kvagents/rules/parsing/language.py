@@ -127,7 +127,9 @@ class _Reader:
         if len(found) > 1 and set(found) not in ({"while", "during"}, {"when", "at"}):
             raise AttributeProblem(found[-1], f"a rule cannot have both {found[0]} and {found[-1]}: write two rules")
         if "match" in self._own and "when" not in found:
-            raise AttributeProblem("match", "allowed only with when")
+            raise AttributeProblem(
+                "match", "allowed only with when, which names the event, such as when: home.knx.event"
+            )
         if found == ["compute"]:
             if others := sorted(self._own.keys() & {"do", "else", "if", "until", "for", "linger", "repeat"}):
                 raise AttributeProblem(others[0], "not allowed with compute: write two rules")
@@ -187,7 +189,9 @@ class _Reader:
         if "repeat" not in own:
             return 0.0
         if "do" not in own:
-            raise AttributeProblem("repeat", "allowed only with do")
+            raise AttributeProblem(
+                "repeat", "allowed only with do, which has the actions to repeat, such as do: {bell: on}"
+            )
         if own.keys() & {"when", "at"} and "until" not in own:
             raise AttributeProblem("repeat", "it would never end: add until, such as until: not button")
         repeat_s = read_seconds(own, "repeat")
@@ -200,7 +204,9 @@ class _Reader:
         if spread_s > MAX_SPREAD_S:
             raise AttributeProblem("random", "must be at most 6 h")
         if spread_s and not self._own.keys() & {"at", "during"}:
-            raise AttributeProblem("random", "allowed only with at or during")
+            raise AttributeProblem(
+                "random", "allowed only with at or during, whose times it shifts, such as at: sunset"
+            )
         return spread_s
 
     def _spans(self, spread_s: float) -> tuple[Span, ...]:

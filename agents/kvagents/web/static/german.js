@@ -43,7 +43,7 @@ export const GERMAN_REASONS = {
   "{path} is an action, which cannot be held": "{path} ist eine Aktion und lässt sich nicht halten", "{name} cannot follow a week": "{name} kann keinem Wochenplan folgen",
   "{name} cannot be switched by a remote": "{name} lässt sich nicht mit einer Fernbedienung schalten", "{name} has no keys": "{name} hat keine Tasten",
   "{remote} controls {lamp} already": "{remote} steuert {lamp} bereits",
-  "no lamp, fan or blind in {room} has a present value": "In {room} hat keine Lampe, kein Ventilator und kein Rollladen einen aktuellen Wert",
+  "a scene saves how the lamps, fans and blinds in {room} are set, but none has reported its state; switch one on and try again": "Eine Szene speichert die Lampen, Ventilatoren und Rollläden in {room}, aber kein Gerät hat seinen Zustand gemeldet. Eines einschalten und erneut versuchen",
   "the rule is empty": "Die Regel ist leer",
   // Commands that were not carried out
   "the safety rule {rule} holds it": "die Sicherheitsregel {rule} hält es fest", "it is held by {name}": "{name} hält es fest",
