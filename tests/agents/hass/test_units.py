@@ -13,6 +13,7 @@ from kvagents.hass.view import View
 from kvnode.client import ABSENT
 from kvnode.model.locale import LOCALE
 from tests.agents.hass.house import P, entities, show, source
+from tests.agents.hass.test_components import check
 
 AGENT = P("agent.hass.house")
 
@@ -32,6 +33,7 @@ def test_a_week_follows_the_households_locale(unit, stored, shown):
     view.take(P("@.about.home.week"), {"kind": "week", "unit": unit})
     for tag, state in (("en-US", shown), (ABSENT, stored)):
         assert view.take(LOCALE, tag)
+        check(view.devices)
         template = entities(list(view.devices))["home.week"]["val_tpl"]
         assert ImmutableSandboxedEnvironment().from_string(template).render(value=stored) == state
 

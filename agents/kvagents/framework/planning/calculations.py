@@ -267,7 +267,7 @@ def _converted(term: ast.expr, old: str, new: str, weight: int) -> ast.expr:
     convert = conversion(old, new, is_difference=weight == DIFFERENCE)
     if number is not None and written_unit in (None, old):
         number = convert(number) if convert else number
-        return ast.Constant(int(number) if convert and number == int(number) else number)
+        return ast.Constant(int(number) if convert and float(number).is_integer() else number)
     if convert is None or isinstance(term, ast.Constant):
         return term
     formula = ast.BinOp(term, ast.Mult(), ast.Constant(scale_between(old, new)))

@@ -45,7 +45,9 @@ class UnitConversion:
         self.converts_result = False
         self.is_temperature = False
         """True if the result is certain to be in the degrees of `result`, whatever text follows it."""
-        if not any(domain.unit for domain in domains.values()) and not any(map(is_quantity, ast.walk(tree))):
+        units = {domain.unit for domain in domains.values()} - {None}
+        needs_check = result.unit is not None or len(units) > 1
+        if not needs_check and not any(map(is_quantity, ast.walk(tree))):
             return
         self._join_signs()
         self.is_temperature = result.unit in DEGREES and all(map(self._is_temperature, results_of(self.tree)))
