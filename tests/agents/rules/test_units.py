@@ -114,6 +114,7 @@ def test_a_condition_with_units_holds(condition):
         ("porch", "a - b", 9),
         ("porch", "-4 °F", "-4 °F"),
         ("dial", "goal * 1.8 + 32", 68),
+        ("plain", "max(spread, 50 °F)", 10),
         ("power", "max(pv, 1)", 1500),
     ],
 )

@@ -185,8 +185,9 @@ class Calculation:
     def _weights(self, result: Domain | None) -> Weights:
         """Decide which terms are readings, and which are differences."""
         choices = list(self._valid_choices())
-        is_plain_comparison = result is None and not any(isinstance(part, ast.BinOp) for part in self._parts)
-        if is_plain_comparison or (result is not None and result.kind is not None):
+        has_arithmetic = any(isinstance(part, ast.BinOp) for part in self._parts)
+        is_plain_limit = not has_arithmetic and any(map(is_quantity, self.terms))
+        if is_plain_limit or (result is not None and result.kind is not None):
             choices = [(weights, total) for weights, total in choices if total == READING] or choices
         if not choices:
             raise Unclear("expected a temperature or a difference of two, such as (a + b) / 2 or a - b")
