@@ -3,17 +3,14 @@
     python -m tests.support.offered add VERSION COMMIT    add what is new in a release to the list
     python tests/support/offered.py check                 print what the installed kvnode lacks of the list
 
-Each line of the list is a sort and a name. A release is described by its own code, so this file uses only what every
-release has.
+Each line of the list is a sort and a name. A release is described by its own code.
 """
 
 from __future__ import annotations
 
-import ast
 import inspect
 import json
 import os
-import pkgutil
 import re
 import shutil
 import subprocess
@@ -24,24 +21,14 @@ from contextlib import suppress
 from enum import EnumType
 from importlib import import_module
 from importlib.util import find_spec
+from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).parents[2]
 LIST = ROOT / "tests/fixtures/releases/offered.txt"
-WHOLE = ("kvnode.client",)
-"""Every public name in these packages is offered."""
-DATA = "kvnode.data"
-"""Up to 0.5.0, so was every one in this package. A newer one is offered if its list or the manual mentions it."""
-MODEL = "kvnode.model"
-"""The model of a point was in `DATA` up to 0.6.0, and took the list for plug-ins with it."""
-HOUSE = "kvhouse.testing"
-"""All that this package exports is offered."""
-FRAMEWORK = "kvagents.framework"
-"""A name in this package is offered if a guide for plug-ins mentions it, even without its module."""
-NEVER_CONSTRUCTED = {"Link"}
-"""Plug-ins are handed instances of these classes, so their constructors are not offered."""
-_DOTTED = r"\b(?:kvnode|kvagents|kvhouse)(?:\.[A-Za-z]\w*)+"
+CHOSEN = "tests/fixtures/releases/chosen-names.txt"
+"""A new Python name is offered only if this file has it."""
 
 
 # -- commands, settings, routes and entries --------------------------------------------------------------------
@@ -108,22 +95,6 @@ def interfaces(checkout: Path) -> set[str]:
 # -- Python's names --------------------------------------------------------------------------------------------
 
 
-def _modules(package: str) -> Iterator[Any]:
-    yield (top := import_module(package))
-    for found in pkgutil.walk_packages(top.__path__, f"{package}."):
-        if "._" not in found.name and ".example" not in found.name:
-            yield import_module(found.name)
-
-
-def _defined(module: Any) -> Iterator[str]:
-    """Yield the public names that a module defines or exports."""
-    yield from getattr(module, "__all__", ())
-    for node in ast.parse(inspect.getsource(module) if Path(module.__file__).stat().st_size else "").body:
-        targets = getattr(node, "targets", None) or [getattr(node, "target", node)]
-        names = (getattr(target, "id", None) or getattr(target, "name", "") for target in targets)
-        yield from (name for name in names if name[:1].isalpha() and name != "log")
-
-
 def _members(cls: type) -> set[str]:
     own = [base for base in cls.__mro__ if base.__module__.startswith("kv")]
     return {name for base in own for name in (*vars(base), *vars(base).get("__annotations__", ())) if name[0] != "_"}
@@ -143,35 +114,6 @@ def _parameters(thing: Any) -> list[str]:
     return []
 
 
-def _described(module: str, name: str, mentioned: set[str] | None) -> Iterator[str]:
-    """Yield the lines for a name, and for the members of a class: those that are `mentioned`, or with None all."""
-
-    def line(dotted: str, thing: Any) -> str:
-        is_own = str(getattr(thing, "__module__", "")).startswith("kv") and not isinstance(thing, EnumType)
-        parameters = _parameters(thing) if is_own and dotted not in NEVER_CONSTRUCTED else []
-        return f"name {module}:{dotted}" + (f"({','.join(parameters)})" if parameters else "")
-
-    thing = getattr(import_module(module), name)
-    if inspect.ismodule(thing):
-        yield f"module {module}.{name}"
-        return
-    yield line(name, thing)
-    for member in _members(thing) if inspect.isclass(thing) else ():
-        if mentioned is None or member in mentioned:
-            yield line(f"{name}.{member}", getattr(thing, member, None))
-
-
-def _texts(checkout: Path) -> Iterator[str]:
-    """Yield the manual, the examples and the lists for plug-ins. Of the internals, only the code counts."""
-    for file in (checkout / "README.md", *checkout.glob("docs/**/*.md"), *checkout.glob("docs/examples/**/*.py")):
-        text = file.read_text(encoding="utf-8")
-        yield "\n".join(re.findall(r"```.*?```", text, re.DOTALL)) if "internals" in file.parts else text
-    yield f"{FRAMEWORK} {import_module(FRAMEWORK).__doc__}"
-    model = MODEL if _is_module(MODEL) else DATA
-    for module, row in re.findall(r"^(\w+) +(``.*)", import_module(model).__doc__ or "", re.MULTILINE):
-        yield from (f"{model}.{module}.{name}" for name in re.findall(r"``(\w+)``", row))
-
-
 def _is_module(name: str) -> bool:
     try:
         return find_spec(name) is not None
@@ -179,45 +121,20 @@ def _is_module(name: str) -> bool:
         return False
 
 
-def _spelled_out(text: str) -> Iterator[tuple[str, str]]:
-    """Yield each module that a text imports or names in full, with a name in it or an empty one."""
-    for module, names in re.findall(rf"from ({_DOTTED}|kvnode) import (\([^)]*\)|.*)", text):
-        yield from ((module, name) for name in re.findall(r"(?<!as )\b\w+", names))
-    for dotted in re.findall(_DOTTED, text):
-        module, name = dotted, ""
-        while not _is_module(module):
-            module, _, name = module.rpartition(".")
-        if "." in module:
-            yield module, name
-
-
-def _mentioned(checkout: Path) -> Iterator[str]:
-    """Yield the lines for all that the manual, the examples and the lists for plug-ins mention."""
-    texts = list(_texts(checkout))
-    guides = "\n".join(text for text in texts if re.search(rf"{FRAMEWORK}|from kv\S+ import", text))
-    code = " ".join(re.findall(r"```python.*?```|`[^`\n]+`", guides, re.DOTALL))
-    examples = " ".join(file.read_text(encoding="utf-8") for file in checkout.glob("docs/examples/**/*.py"))
-    members = {*re.findall(r"\w+", code), *re.findall(r"(?:\.|def )(\w+)", examples)}
-    quoted = set(re.findall(r"(?<!`)``?(\w+)[(`]", "\n".join(text for text in texts if FRAMEWORK in text)))
-
-    names = {pair for text in texts for pair in _spelled_out(text)}
-    names |= {(FRAMEWORK, name) for row in getattr(import_module(FRAMEWORK), "_PUBLIC", {}).values() for name in row}
-    names |= {(module.__name__, name) for module in _modules(FRAMEWORK) for name in quoted & set(_defined(module))}
-    for module, name in names:
-        if _is_module(module):
-            yield f"module {module}"
-            if name and hasattr(import_module(module), name):
-                yield from _described(module, name, members)
-    programs = {name for text in texts for name in re.findall(rf"-m ({_DOTTED})", text)}
-    yield from (f"program {name}" for name in programs if _is_module(name))
-
-
 def python_names(checkout: Path) -> set[str]:
-    """Return the lines for the modules, programs and names of the kvnode that is first on the path."""
-    whole = [(module.__name__, name) for package in WHOLE for module in _modules(package) for name in _defined(module)]
-    if _is_module(HOUSE):
-        whole += [(HOUSE, name) for name in import_module(HOUSE).__all__]
-    return {*(line for module, name in whole for line in _described(module, name, None)), *_mentioned(checkout)}
+    """Return the lines for the names that a checkout has chosen, as the kvnode that is first on the path has them."""
+    lines = set()
+    for row in (checkout / CHOSEN).read_text(encoding="utf-8").splitlines():
+        if row and not row.startswith("#"):
+            module, *names = row.split()
+            lines |= {f"module {module}", *(_described(module, name) for name in names)}
+    return lines
+
+
+def _described(module: str, dotted: str) -> str:
+    thing = attrgetter(dotted)(import_module(module))
+    parameters = [] if isinstance(thing, EnumType) else _parameters(thing)
+    return f"name {module}:{dotted}" + (f"({','.join(parameters)})" if parameters else "")
 
 
 def _exists(sort: str, text: str) -> bool:
@@ -268,10 +185,6 @@ def add(version: str, commit: str) -> None:
         env = os.environ | {"PYTHONPATH": str(work / "wheel"), "PYTHONSAFEPATH": "1"}
         lines = subprocess.check_output([sys.executable, __file__, "describe", work / "source"], env=env, text=True)
     new = sorted(set(lines.splitlines()) - set(listed()))
-    if version == "0.1.0":  # its client's inner modules were rewritten before 0.2.0 made the first promise
-        new = [
-            line for line in new if not line.startswith(("name kvnode.client.mirror:", "name kvnode.client.session:"))
-        ]
     with LIST.open("a", encoding="utf-8") as file:
         file.write("\n".join([f"\n# new in {version}", *new, ""]))
 

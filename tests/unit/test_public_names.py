@@ -8,6 +8,7 @@ from importlib import import_module
 import pytest
 
 import kvagents.framework
+import kvnode.client
 from tests.support import offered
 from tests.support.releases import VERSIONS
 
@@ -42,11 +43,19 @@ def test_the_check_notices_what_is_gone() -> None:
     assert offered.missing([*gone, "name kvnode.client:Client.set(path,value)", "option kv set --raw"]) == gone
 
 
-@pytest.mark.proof
-def test_a_new_name_of_the_model_is_offered_only_if_it_is_listed() -> None:
-    names = offered.python_names(offered.ROOT)
-    assert "name kvnode.model.device_model:find_devices(points,others)" in names
-    assert not [name for name in names if "wiring_of" in name]
+def test_a_new_name_is_offered_only_if_it_is_chosen(tmp_path) -> None:
+    chosen = tmp_path / offered.CHOSEN
+    chosen.parent.mkdir(parents=True)
+    chosen.write_text("# a remark\nkvnode.client Del\n")
+    (tmp_path / "README.md").write_text("from kvnode.client import Put")
+    assert offered.python_names(tmp_path) == {"module kvnode.client", "name kvnode.client:Del(path,expect)"}
+
+
+def test_all_that_the_client_exports_is_offered() -> None:
+    lines = [*offered.listed(), *offered.python_names(offered.ROOT)]
+    names = {line.removeprefix("name kvnode.client:").partition("(")[0] for line in lines}
+    calls = {f"Client.{name}" for name in dir(kvnode.client.Client) if not name.startswith("_")}
+    assert {*kvnode.client.__all__, *calls} - names == {"errors"}  # a module
 
 
 def test_a_moved_module_is_the_same_under_both_names() -> None:
