@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
+from tests.support.releases import unpacked_for_a_house
 from tests.support.zigbee2mqtt import NEEDS
 
 
@@ -56,8 +58,10 @@ def test_a_lead_whose_disk_fails_gives_way(capfd: pytest.CaptureFixture[str]) ->
 @pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "git:history")
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("release", ["0.3.0", "0.4.6", "0.5.0", "0.6.0"])
-def test_a_running_house_is_upgraded_host_by_host(release: str, capfd: pytest.CaptureFixture[str]) -> None:
-    run_apart(capfd, "tests.failover.upgrade", release)
+def test_a_running_house_is_upgraded_host_by_host(
+    release: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
+    run_apart(capfd, "tests.failover.upgrade", release, str(unpacked_for_a_house(release, tmp_path)))
 
 
 @pytest.mark.proof

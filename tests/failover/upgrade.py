@@ -1,4 +1,7 @@
-"""Upgrades a running two-host house, host by host: ``python -m tests.failover.upgrade RELEASE``."""
+"""Upgrades a running two-host house, host by host: ``python -m tests.failover.upgrade RELEASE FOLDER``.
+
+FOLDER holds the unpacked release.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from pathlib import Path
 from tests.failover.devices import PATIENCE_S, Knxd
 from tests.failover.lan import DEVICES, ROUTER, Host, Machine, make_switch, until
 from tests.failover.tour import AWAY_S, QUIET_S, say, standing_of
-from tests.support.releases import environment_of, unpacked
+from tests.support.releases import environment_of
 
 HOUSE = f"""
 hosts:
@@ -38,7 +41,7 @@ rules:
 class Upgrade:
     """A house whose hosts both run the agents of a KNX bus."""
 
-    def __init__(self, folder: Path, release: str) -> None:
+    def __init__(self, folder: Path, release: str, unpacked: Path) -> None:
         make_switch()
         self.release = release
         self.router = Machine("router", ROUTER)
@@ -46,7 +49,7 @@ class Upgrade:
         files = {"house.yaml": HOUSE}
         self.hosts = [Host(name, f"10.77.0.{n}", folder / name, files) for n, name in ((1, "attic"), (2, "cellar"))]
         for host in self.hosts:
-            host.release = environment_of(unpacked(release, folder))
+            host.release = environment_of(unpacked)
 
     def expect_one_press(self, what: str) -> None:
         """Wait until the house works, and check that a press then opens the door once."""
@@ -111,9 +114,9 @@ class Upgrade:
             assert self.bus.writes["1/0/1"] == before, "the door has opened again"
 
 
-def main(release: str) -> None:
+def main(release: str, unpacked: Path) -> None:
     with tempfile.TemporaryDirectory(prefix="kv-") as folder:
-        upgrade = Upgrade(Path(folder), release)
+        upgrade = Upgrade(Path(folder), release, unpacked)
         try:
             upgrade.go()
         except BaseException:
@@ -127,4 +130,4 @@ def main(release: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(sys.argv[1], Path(sys.argv[2]))

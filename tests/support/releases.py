@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import shutil
+import subprocess
+import sys
 import zipfile
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -19,6 +21,8 @@ COMMITS: Final[dict[str, str]] = dict(
     re.findall(r"^\| ([\d.]+) \| (\w{40}) \|", (RELEASES / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
 )
 """The commit of each release. A clone may lack the tags."""
+FORMER_LIBRARIES: Final = {"0.6.0": "lucide==1.1.4"}
+"""The library that the page of a release needs, and today's does not."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +40,15 @@ def unpacked(version: str, folder: Path) -> Path:
     place = folder / f"kvnode-{version}"
     with zipfile.ZipFile(built_wheel(COMMITS[version])) as archive:
         archive.extractall(place)
+    return place
+
+
+def unpacked_for_a_house(version: str, folder: Path) -> Path:
+    """Unpack a release, and install beside it what its page needs. That takes a package index."""
+    place = unpacked(version, folder)
+    if version in FORMER_LIBRARIES:
+        options = ["--quiet", "--no-deps", "--only-binary", ":all:", "--target", place]
+        subprocess.run([sys.executable, "-m", "pip", "install", *options, FORMER_LIBRARIES[version]], check=True)
     return place
 
 
