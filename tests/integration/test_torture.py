@@ -48,6 +48,7 @@ def test_no_law_breaks_under_kills_and_cuts(tmp_path: Path, capsys: pytest.Captu
     assert "lost reading" in report.done
     assert report.done["aimed kill"] == report.done["restore"] == report.done["new disk"] == 1
     assert report.counts["added"] > 0
+    assert report.counts["shown"] > 0
 
 
 # -- a long partition ----------------------------------------------------------------------------------------

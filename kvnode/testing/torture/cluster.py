@@ -10,8 +10,10 @@ from typing import Any, Final
 
 from kvnode.testing.processes import NodeProcess, run_kv
 
-from .history import LAZY_MS
+from .history import LAZY_MS, MIRRORED
 from .network import Network
+
+SUBSCRIBER: Final = "subscriber"
 
 
 class Cluster:
@@ -21,6 +23,8 @@ class Cluster:
         self.network: Final = network
         self.folder: Final = folder
         self.nodes: Final = {host: _node(network, host, folder, sockets) for host in network.hosts}
+        self.subscriber_token = ""
+        """In a secured cluster, the password with which :data:`SUBSCRIBER` logs in to a broker."""
 
     def secure(self) -> None:
         """Secure and lock the running cluster, and restart it, so that no unencrypted link is left."""
@@ -28,7 +32,11 @@ class Cluster:
         run_kv(
             "cluster", "provision", *(str(node.socket) for node in self.nodes.values()), "--timeout", "60", env=admin
         )
-        run_kv("cluster", "lock", "--node", next(iter(self.nodes.values())).address, "--timeout", "60", env=admin)
+        at_first_node = ("--node", next(iter(self.nodes.values())).address, "--timeout", "60")
+        run_kv("user", "add", SUBSCRIBER, *at_first_node, env=admin)
+        run_kv("grant", SUBSCRIBER, "read", f"{MIRRORED}.#", *at_first_node, env=admin)
+        self.subscriber_token = run_kv("user", "token", SUBSCRIBER, "mqtt", *at_first_node, env=admin).stdout.strip()
+        run_kv("cluster", "lock", *at_first_node, env=admin)
         self.restart_all()
 
     def start(self, name: str, *, moved: bool = False) -> None:

@@ -162,6 +162,28 @@ class Retired(_Record, frozen=True):
     path: str
 
 
+class Stored(_Record, frozen=True):
+    """A write to a mirrored path (None for its delete) was acknowledged, so no fault may lose it."""
+
+    path: str
+    value: int | None
+
+
+class Shown(_Record, frozen=True):
+    """A running reader has got a value at a mirrored path (None for a delete). A message must not come twice."""
+
+    reader: str
+    path: str
+    value: int | None
+    is_message: bool = False
+
+
+class Copied(_Record, frozen=True):
+    """The nodes agree, and a running reader should show what they have."""
+
+    reader: str
+
+
 class Resumed(_Record, frozen=True):
     """A run of the watch with a state file: the values that it reported (None for a delete), and any error `code`."""
 
@@ -182,7 +204,7 @@ class BecameCurrent(_Record, frozen=True):
     has_probe: bool
 
 
-ToolRecord = Added | Counted | Updated | Held | Retired | Resumed | BecameCurrent
+ToolRecord = Added | Counted | Updated | Held | Retired | Stored | Shown | Copied | Resumed | BecameCurrent
 Record = Invoke | Ok | Stands | Fail | Info | Watching | Seen | Mark | Fault | ToolRecord
 
 _encoder: Final = msgspec.json.Encoder()

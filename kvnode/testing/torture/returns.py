@@ -27,6 +27,7 @@ from .faults import POLL_S, SIGN_PATH, Faults
 from .history import TOOLS, BecameCurrent, Fault, History, WriteOf
 from .load import Recorder
 from .network import partition
+from .readers import Readers
 from .tools import Tools
 
 KINDS: Final = ("aimed kill", "restore", "new disk", "new address")
@@ -36,7 +37,7 @@ CUT_S: Final = 1.5
 """How long it then stays cut off, with its clients at work."""
 AIMED_PATH: Final = f"{TOOLS}.aimed"
 """The last write before an aimed kill. The kill has hit if the node returns without it."""
-_KEYS: Final = ("key.pem", "trust")
+_KEYS: Final = ("key.pem", "trust", "members")
 
 
 class Returns:
@@ -49,6 +50,7 @@ class Returns:
         *,
         faults: Faults,
         tools: Tools,
+        readers: Readers,
         history: History,
         rng: random.Random,
     ) -> None:
@@ -56,6 +58,7 @@ class Returns:
         self._hands: Final = hands
         self._faults: Final = faults
         self._tools: Final = tools
+        self._readers: Final = readers
         self._history: Final = history
         self._rng: Final = rng
         self._count = 0
@@ -71,9 +74,13 @@ class Returns:
         kind = KINDS[self._count % len(KINDS)]
         self._count += 1
         name, witness = self._rng.sample(list(self._hands), 2)
+        is_for_broker = kind == "new disk" and self._count <= len(KINDS)  # even the shortest run has this case
+        if is_for_broker and name != self._readers.broker_node:
+            witness = name
+            name = self._readers.broker_node
         hand = self._hands[name]
         node = self._cluster.nodes[name]
-        is_cut = kind == "aimed kill" or (kind != "new address" and self._rng.random() < CUT_SHARE)
+        is_cut = is_for_broker or kind == "aimed kill" or (kind != "new address" and self._rng.random() < CUT_SHARE)
         async with hand.turnstile.closed():
             await _write_until_acked(hand, "all")
             is_hit = kind == "aimed kill" and await self._write_past_the_disk(hand, node)
@@ -92,6 +99,7 @@ class Returns:
         await self._check_current(hand, probe, is_cut=is_cut)
         if is_cut:
             await anyio.sleep(CUT_S)
+            await self._readers.probe(hand)
         if kind == "new address":  # back to the address that the peers' settings and backups name
             self._history.add(Fault(self._history.now, "kill", name))
             await run_sync(node.kill)
@@ -127,6 +135,8 @@ class Returns:
                 status = await hand.client.status()
                 if status["current"] and status["behind"] == 0:
                     break
+                if is_cut and not status["starting"]:
+                    return  # it knows that it has lost its store
             await anyio.sleep(POLL_S)
         has_probe = await _holds(hand, probe.path, probe.value)
         self._history.add(BecameCurrent(self._history.now, hand.node, is_cut, status.get("alone", False), has_probe))

@@ -28,6 +28,7 @@ from .history import COUNTERS, TOOLS, History, read_history
 from .load import Load, Recorder, Watcher, recorder
 from .networks import Kind, open_network
 from .plan import ROUND_S, Round, make_plan
+from .readers import Readers
 from .returns import KINDS, Returns
 from .tools import MirrorScript, Tools
 from .turnstile import Turnstile
@@ -44,6 +45,7 @@ _TOOL_COUNTS: Final = {
     "updated": "map updates",
     "held": "locks held",
     "resumed": "runs with a state file",
+    "shown": "changes in mirrors and at the broker",
 }
 
 
@@ -149,6 +151,7 @@ class _Run:
         self._say: Final = say
         self._turnstiles: Final = {node: Turnstile() for node in cluster.nodes}
         self._tools: Final = Tools(history, random.Random(rng.random()))
+        self._readers: Final = Readers(cluster, history)
         self._script: Final = MirrorScript(cluster.folder / "mirror.state", history)
 
     async def whole(self, plan: list[Round]) -> None:
@@ -162,6 +165,9 @@ class _Run:
                     tasks.start_soon(watcher.run)
                 for hand in hands.values():
                     tasks.start_soon(self._watch_anew, hand)
+                tasks.start_soon(self._readers.run)
+                with anyio.fail_after(QUIET_LIMIT_S):
+                    await self._readers.probe(hands[self._readers.broker_node])
                 faults = Faults(self._cluster, hands, self._history)
                 await self._under_load(plan, faults, hands=hands, loads=loads, users=users)
                 await self._lose_reading(faults, next(iter(hands)))
@@ -200,7 +206,15 @@ class _Run:
         stop = anyio.Event()
         self._report.done, self._report.healing_s = faults.done, faults.healing_s
         tool_pause_s = TOOL_PAUSES * self._config.pause_s
-        returns = Returns(self._cluster, hands, faults=faults, tools=self._tools, history=self._history, rng=self._rng)
+        returns = Returns(
+            self._cluster,
+            hands,
+            faults=faults,
+            tools=self._tools,
+            readers=self._readers,
+            history=self._history,
+            rng=self._rng,
+        )
         await faults.heal()
         async with anyio.create_task_group() as tasks:
             for load in loads:
@@ -261,6 +275,8 @@ class _Run:
         with anyio.move_on_after(QUIET_LIMIT_S):
             for watcher in watchers:
                 await watcher.until_shows(dict(parse_dump(self._report.dumps[watcher.node])))
+            await self._readers.until_complete(values_in(self._report.dumps[self._readers.broker_node]))
+        self._readers.finish()
         for watcher in watchers:
             watcher.finish()
 

@@ -14,7 +14,7 @@ import anyio
 from kvnode.client import Change, KvError, Refused, Unavailable, Uptodate
 from kvnode.client.errors import NOT_DONE
 
-from .history import COUNTERS, MAPS, MIRRORED, TOOLS, Added, Counted, Held, History, Resumed, Retired, Updated
+from .history import COUNTERS, MAPS, MIRRORED, TOOLS, Added, Counted, Held, History, Resumed, Retired, Stored, Updated
 from .load import TIMEOUT_S, Recorder
 
 PARALLEL_COUNTERS: Final = 2
@@ -138,9 +138,11 @@ class Tools:
                 path = f"{MIRRORED}.{client.name}.n{max(number - 2, 0)}"
                 self._history.add(Retired(self._history.now, path))
                 await client.client.delete(path, ack=ack, timeout=TIMEOUT_S)
+                self._history.add(Stored(self._history.now, path, None))
             else:
                 path = f"{MIRRORED}.{client.name}.n{number + 1}"
                 await client.client.set(path, writes, ack=ack, timeout=TIMEOUT_S)
+                self._history.add(Stored(self._history.now, path, writes))
 
 
 class MirrorScript:

@@ -6,8 +6,17 @@ import anyio
 import pytest
 
 from kvagents.web.feeds import Feed, Scope, Watching
-from kvnode.client import Put, connect
+from kvnode.client import Put, Uptodate, connect
 from kvnode.core.path import Path
+
+
+@pytest.mark.anyio
+async def test_viewers_learn_when_the_node_is_behind_and_when_that_ends():
+    viewer = Watching(lambda: None)
+    feed = Feed(Scope(Path(("home",))), listeners={viewer: None})
+    for is_current in (False, True):
+        feed.take(Uptodate(is_current=is_current))
+        assert viewer.take() == ([], {"current": is_current, "uptodate": True})
 
 
 @pytest.mark.anyio

@@ -8,7 +8,19 @@ from typing import Any
 import pytest
 
 from kvnode.testing.torture.checker import check
-from kvnode.testing.torture.history import Added, BecameCurrent, Counted, Held, Record, Resumed, Retired, Updated
+from kvnode.testing.torture.history import (
+    Added,
+    BecameCurrent,
+    Copied,
+    Counted,
+    Held,
+    Record,
+    Resumed,
+    Retired,
+    Shown,
+    Stored,
+    Updated,
+)
 
 COUNTER, MAP, PATH = "tools.count.n0", "tools.map.n0", "tools.mirror.a.n1"
 ADDITIONS = [Added(1, "a", COUNTER, digit, outcome) for digit, outcome in enumerate(("ok", "info", "fail"))]
@@ -20,6 +32,12 @@ def counted(total: str) -> list[Record]:
 
 def resumed(*values: int | None, **how: Any) -> list[Record]:
     return [Resumed(1, "a", ((PATH, value),), **how) for value in values]
+
+
+def shown(*values: int | None) -> list[Record]:
+    """Let a broker show values. The writes of 1 and 2 were acknowledged."""
+    messages = [Shown(1, "broker", PATH, value, is_message=True) for value in values]
+    return [Stored(0, PATH, 1), Stored(0, PATH, 2), *messages]
 
 
 def held(start: int, token: int) -> list[Record]:
@@ -46,6 +64,13 @@ CASES: dict[str, tuple[list[Record], dict[str, Any], str | None]] = {
     "a value goes back on request": ([*resumed(2), *resumed(1, allows_older=True), *resumed(1)], {}, None),
     "a failure changes the file": ([Resumed(1, "a", code="behind", is_file_changed=True)], {}, "state file"),
     "the copy ends wrong": (resumed(1, final=True), {PATH: 2}, "state file"),
+    "a reader follows": ([Retired(0, PATH), *shown(1, 2, None), Copied(2, "broker")], {}, None),
+    "a reader drops an unacknowledged write": (shown(2, 3, 2), {}, None),
+    "a reader goes back": (shown(2, 1), {}, "broker"),
+    "a reader empties": (shown(1, None), {}, "broker"),
+    "a reader revives a value": ([Retired(0, PATH), Stored(0, PATH, None), *shown(2, None, 2)], {}, "broker"),
+    "a message is repeated": (shown(1, 1), {}, "broker"),
+    "a reader ends wrong": ([*shown(1), Copied(2, "broker")], {PATH: 2}, "broker"),
     "alone, and says so": ([BecameCurrent(1, "a", is_cut=True, is_alone=True, has_probe=False)], {}, None),
     "alone in silence": ([BecameCurrent(1, "a", is_cut=True, is_alone=False, has_probe=False)], {}, "current"),
     "current on old data": ([BecameCurrent(1, "a", is_cut=False, is_alone=True, has_probe=False)], {}, "current"),

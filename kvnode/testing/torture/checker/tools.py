@@ -1,4 +1,4 @@
-"""The promises of counters, map updates, locks, state files and ``--current`` (docs/explanation/promises.md)."""
+"""The promises of counters, updates, locks, state files, readers and ``--current`` (docs/explanation/promises.md)."""
 
 from __future__ import annotations
 
@@ -15,11 +15,14 @@ from kvnode.testing.torture.history import (
     TOOLS,
     Added,
     BecameCurrent,
+    Copied,
     Counted,
     Held,
     Record,
     Resumed,
     Retired,
+    Shown,
+    Stored,
     Updated,
 )
 
@@ -42,6 +45,7 @@ def tools_keep_their_promises(records: Sequence[Record], dumps: Mapping[str, str
     yield from _updates_are_kept(records, final)
     yield from _locks_exclude(records)
     yield from _state_file_goes_forward(records, final)
+    yield from _readers_go_forward(records, final)
     yield from _current_is_true(records)
 
 
@@ -142,7 +146,36 @@ def _state_file_goes_forward(records: Sequence[Record], final: Mapping[str, list
         if run.allows_older:
             highest = dict(copy)
         if run.final and not run.code:
-            yield from _copy_is_complete(copy, final)
+            yield from _copy_is_complete("state file", copy, final)
+
+
+def _readers_go_forward(records: Sequence[Record], final: Mapping[str, list[Any]]) -> Iterator[Violation]:
+    """A running reader never goes back behind an acknowledged write that it has shown. A kill may lose the others."""
+    stored = {(record.path, record.value) for record in records if isinstance(record, Stored)}
+    retired: set[str] = set()
+    copies: dict[str, dict[str, int]] = defaultdict(dict)
+    highest: dict[tuple[str, str], int] = {}
+    for record in records:
+        match record:
+            case Retired(path=path):
+                retired.add(path)
+            case Copied(reader=reader):
+                yield from _copy_is_complete(reader, copies[reader], final)
+            case Shown(reader=reader, path=path, value=value):
+                copy = copies[reader]
+                # A delete at a node that lacks the value is concurrent with it, and loses.
+                is_gone = path not in copy and (path, None) in stored and not final.get(path)
+                floor = highest.get((reader, path), 0)
+                if floor and (text := _step_back(value, floor, is_in_copy=not is_gone, is_retired=path in retired)):
+                    yield Violation(reader, path, f"it shows {text}")
+                if value is None:
+                    copy.pop(path, None)
+                    continue
+                if record.is_message and copy.get(path) == value:
+                    yield Violation(reader, path, f"it repeats {value}")
+                copy[path] = value
+                if (path, value) in stored:
+                    highest[reader, path] = value
 
 
 def _step_back(value: int | None, highest: int, *, is_in_copy: bool, is_retired: bool) -> str:
@@ -153,11 +186,11 @@ def _step_back(value: int | None, highest: int, *, is_in_copy: bool, is_retired:
     return f"{value} again after its delete" if value == highest and not is_in_copy else ""
 
 
-def _copy_is_complete(copy: Mapping[str, int], final: Mapping[str, list[Any]]) -> Iterator[Violation]:
+def _copy_is_complete(law: str, copy: Mapping[str, int], final: Mapping[str, list[Any]]) -> Iterator[Violation]:
     stored = {path: values for path, values in final.items() if path.startswith(f"{MIRRORED}.") and values}
     for path in sorted(copy.keys() | stored.keys()):
         if copy.get(path) not in stored.get(path, ()):
-            yield Violation("state file", path, f"the copy ends with {copy.get(path)}, the nodes {stored.get(path)}")
+            yield Violation(law, path, f"the copy ends with {copy.get(path)}, the nodes {stored.get(path)}")
 
 
 def _current_is_true(records: Sequence[Record]) -> Iterator[Violation]:
