@@ -58,7 +58,7 @@ class SyncMirror(Generic[V]):
 
     @property
     def is_current(self) -> bool:
-        """See :attr:`LiveMirror.is_current`."""
+        """False while disconnected, and while the node lacks changes that the mirror has seen."""
         return self._read(lambda: self._mirror.is_current)
 
     def accept_older(self) -> None:

@@ -80,7 +80,10 @@ class Returns:
             name = self._readers.broker_node
         hand = self._hands[name]
         node = self._cluster.nodes[name]
-        is_cut = is_for_broker or kind == "aimed kill" or (kind != "new address" and self._rng.random() < CUT_SHARE)
+        if is_for_broker or kind == "aimed kill":
+            is_cut = True
+        else:
+            is_cut = kind != "new address" and self._rng.random() < CUT_SHARE
         async with hand.turnstile.closed():
             await _write_until_acked(hand, "all")
             is_hit = kind == "aimed kill" and await self._write_past_the_disk(hand, node)
