@@ -50,7 +50,15 @@ async def write(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
 
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(follow_read_back, link, pin.output, read, look_s)
-        await drive(link, pin.output, apply, read=line.get, resume=pin.output.rules.restore, forgets=True)
+        await drive(
+            link,
+            pin.output,
+            apply,
+            read=line.get,
+            resume=pin.output.rules.restore,
+            forgets=True,
+            read_back=lambda _: read(),
+        )
 
 
 def as_level(value: Any) -> bool:

@@ -11,11 +11,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 import anyio
 from pymodbus import ModbusException
@@ -36,10 +36,12 @@ from pymodbus.pdu.register_message import (
 )
 
 from kvagents.framework import Failed, Lost, TurnedAway
+from kvagents.framework.driving.pending_writes import read_pauses
 from kvagents.framework.toolbox.tcp import discard_late_data
 from kvagents.modbus.clients import connect_client, make_client
 from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.late import Late, shape
+from kvagents.modbus.pending_words import PendingWords
 from kvagents.modbus.registers import ALL_BITS, TABLE_OF_FUNCTION, Table
 from kvagents.modbus.rtu import COPIED_FUNCTIONS, ReplyFramer
 
@@ -133,6 +135,7 @@ class Master:
         """The unit and function code of each request type known to be unsupported."""
         self._ignored: Final[set[tuple[int, int]]] = set()
         """The same for write functions whose last request got no answer. Some devices ignore what they lack."""
+        self._pending: Final = defaultdict[int, PendingWords](PendingWords)
         self._missed: Final = Counter[int]()
         self._returns: Final = Counter[int]()
         self._connections = 0
@@ -224,11 +227,13 @@ class Master:
         """Set registers or bits."""
         async with self._lock:
             await self._ask_either(_writes(unit, table, address, values))
+            self._note_write(unit, table, address, values)
 
     async def write_multiple(self, unit: int, table: Table, address: int, values: Sequence[int]) -> None:
         """Set registers or bits by function 16 or 15, even a single one."""
         async with self._lock:
             await self._ask(_writes(unit, table, address, values)[-1])
+            self._note_write(unit, table, address, values)
 
     async def set_bits(self, unit: int, address: int, keep: int, set: int, *, needs_multiple: bool = False) -> None:
         """Change bits of a holding register. Those in `keep` are preserved, and the others are taken from `set`.
@@ -236,28 +241,38 @@ class Master:
         If the unit lacks or ignores that function, or `needs_multiple`, this falls back to read-modify-write, during
         which the unit or another master may change other bits.
         """
-        set &= ~keep & ALL_BITS
-        mask = MaskWriteRegisterRequest(address=address, and_mask=keep, or_mask=set, dev_id=unit)
-        known = unit, mask.function_code
-        async with self._lock:
-            if not needs_multiple and known not in self._unsupported and known not in self._ignored:
-                try:
-                    await self._ask(mask)
+        await self._change_bits(unit, address, keep, set, needs_multiple=needs_multiple, is_pulse=False)
+
+    async def pulse_bits(self, unit: int, address: int, keep: int, set: int, *, needs_multiple: bool = False) -> None:
+        """Like :meth:`set_bits`, for bits that start an action. Later writes do not carry them over."""
+        await self._change_bits(unit, address, keep, set, needs_multiple=needs_multiple, is_pulse=True)
+
+    async def _change_bits(
+        self, unit: int, address: int, keep: int, set: int, *, needs_multiple: bool, is_pulse: bool
+    ) -> None:
+        mask = ~keep & ALL_BITS
+        request = MaskWriteRegisterRequest(address=address, and_mask=keep, or_mask=set & mask, dev_id=unit)
+        began = anyio.current_time()
+        for pause_s in read_pauses():
+            async with self._lock:
+                is_written = not needs_multiple and await self._try_mask_write(request)
+                if is_written or await self._try_write_back(request, began, needs_multiple=needs_multiple):
+                    self._pending[unit].note_write(address, mask, set, anyio.current_time(), is_pulse=is_pulse)
                     return
-                except NoAnswer:
-                    self._ignored.add(known)
-                    raise
-                except Refused as error:
-                    if not error.is_unknown_function:
-                        raise
-                    self._unsupported.add(known)
-            try:
-                (word,) = await self._read(unit, Table.HOLDING, address, 1)
-            except NoAnswer:
-                self._ignored.discard(known)  # the unit is silent, so that said nothing about the function
-                raise
-            writes = _writes(unit, Table.HOLDING, address, [word & keep | set])
-            await self._ask_either(writes[-1:] if needs_multiple else writes)
+            await anyio.sleep(pause_s)
+
+    async def read_as_written(self, unit: int, address: int, count: int) -> list[int]:
+        """Read holding registers, including the writes that the unit is still to show."""
+        pending = self._pending[unit]
+        pauses = read_pauses()
+        began = anyio.current_time()
+        while True:
+            words = await self.read(unit, Table.HOLDING, address, count)
+            waited_s = anyio.current_time() - began
+            completed = [pending.completed(at, word, ALL_BITS, waited_s) for at, word in enumerate(words, address)]
+            if None not in completed:
+                return cast("list[int]", completed)
+            await anyio.sleep(next(pauses))
 
     async def ask(self, request: ModbusPDU) -> ModbusPDU:
         """Send any other request and return its reply."""
@@ -265,6 +280,43 @@ class Master:
             return await self._ask(request)
 
     # -- called with the lock held -----------------------------------------------------------------------------
+
+    def _note_write(self, unit: int, table: Table, address: int, values: Sequence[int]) -> None:
+        if table is Table.HOLDING:
+            for place, word in enumerate(values, address):
+                self._pending[unit].note_write(place, ALL_BITS, word, anyio.current_time())
+
+    async def _try_mask_write(self, request: MaskWriteRegisterRequest) -> bool:
+        """Send a mask write. Return False if the unit lacks that function."""
+        known = request.dev_id, request.function_code
+        if known in self._unsupported or known in self._ignored:
+            return False
+        try:
+            await self._ask(request)
+        except NoAnswer:
+            self._ignored.add(known)
+            raise
+        except Refused as error:
+            if not error.is_unknown_function:
+                raise
+            self._unsupported.add(known)
+            return False
+        return True
+
+    async def _try_write_back(self, request: MaskWriteRegisterRequest, began: float, *, needs_multiple: bool) -> bool:
+        """Imitate a mask write by a read and a write. Return False if an earlier write has to show first."""
+        unit = request.dev_id
+        try:
+            (reading,) = await self._read(unit, Table.HOLDING, request.address, 1)
+        except NoAnswer:
+            self._ignored.discard((unit, request.function_code))  # its silence said nothing about the function
+            raise
+        word = self._pending[unit].completed(request.address, reading, request.and_mask, anyio.current_time() - began)
+        if word is None:
+            return False
+        writes = _writes(unit, Table.HOLDING, request.address, [word & request.and_mask | request.or_mask])
+        await self._ask_either(writes[-1:] if needs_multiple else writes)
+        return True
 
     async def _read(self, unit: int, table: Table, address: int, count: int) -> list[int]:
         if self._late is not None and not self._late.may_ask(unit, shape(table, count)):
@@ -290,6 +342,8 @@ class Master:
             raise
         if self._late is not None:
             self._late.answered(unit)
+        if table is Table.HOLDING:
+            self._pending[unit].note_reading(address, found, anyio.current_time())
         return found[:count]
 
     async def _ask_either(self, requests: Sequence[ModbusPDU]) -> None:

@@ -92,6 +92,7 @@ class ModbusPoint:
     output: Output | None
     range: tuple[float | None, float | None] = (None, None)
     is_flash: bool = False
+    may_be_flash: bool = False
     sunspec: tuple[Name, ...] = ()
     expect: Expect | None = None
     is_optional: bool = False
@@ -133,6 +134,7 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
     factor = attributes.get("scale_register")
     has_type_marks = output is None and "sunspec" not in attributes and is_screened(attributes)
     marks = marks_of(register, input.kind) if input and has_type_marks else ()
+    is_setting = output is not None and not output.rules.is_action and not register.table.has_bits
     return ModbusPoint(
         path=path,
         line=line,
@@ -147,6 +149,7 @@ def read_point(config: Config, path: Path) -> ModbusPoint | None:
         output=output,
         range=(low, high),
         is_flash=attributes.get("flash", False),
+        may_be_flash=is_setting and "flash" not in attributes,
         sunspec=read_sunspec(attributes),
         expect=_read_expect(attributes["expect"], register) if "expect" in attributes else None,
         is_optional=attributes.get("optional", False),

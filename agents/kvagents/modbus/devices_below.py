@@ -83,7 +83,9 @@ def device_parts(config: Config, top: Path, device: Description, *, is_served: b
             state = _state(config, top / path) if path in device.unreadable and not is_served else {}
             if not is_served and _feeds_control(device, path, {**pace, **config.inherited(top / path)}):
                 pace |= CONTROL_PACE
-            entries[top / path] = {**pace, **state, **device.points[path], **config.own(top / path)}
+            is_written_often = device.kind == "wallbox" or "repeat" in device.points[path]
+            wear = {"flash": False} if is_written_often and not is_served else {}
+            entries[top / path] = {**pace, **state, **wear, **device.points[path], **config.own(top / path)}
         yield Config(config.root, entries)
 
 

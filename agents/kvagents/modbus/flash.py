@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections import deque
-from typing import Final
+from typing import Any, Final
 
 from kvagents.framework import Failed
+from kvagents.framework.driving.pending_writes import PendingWrites
 
 WRITES_A_DAY: Final = 20
 DAY_S: Final = 86400
+ADVICE: Final = (
+    f"was rewritten with the same value {WRITES_A_DAY} times in 24 h, which wears out flash memory: "
+    "set flash: true to write only changes, or flash: false if the register is meant to be written often"
+)
 
 
 class FlashBudget:
@@ -16,9 +21,30 @@ class FlashBudget:
 
     def __init__(self) -> None:
         self._times: Final[deque[float]] = deque(maxlen=WRITES_A_DAY)
+        self.pending: Final = PendingWrites()
 
     def spend(self, now: float, *, is_fail_safe: bool) -> None:
         """Count a write, or raise :class:`Failed`. The fail-safe value is never refused."""
-        if len(self._times) == WRITES_A_DAY and now < self._times[0] + DAY_S and not is_fail_safe:
+        if _is_used_up(self._times, now) and not is_fail_safe:
             raise Failed("flash_wear", f"the register is in flash memory and was written {WRITES_A_DAY} times in 24 h")
         self._times.append(now)
+
+
+class Rewrites:
+    """Counts the writes that repeat the one before, for a register that may or may not be in flash memory."""
+
+    def __init__(self) -> None:
+        self._times: Final[deque[float]] = deque(maxlen=WRITES_A_DAY)
+        self._last: Any = None
+        self.are_frequent = False
+
+    def note_write(self, raw: Any, now: float) -> None:
+        """Note a write. Once rewrites `are_frequent`, that stays so."""
+        if raw == self._last:
+            self._times.append(now)
+            self.are_frequent |= _is_used_up(self._times, now)
+        self._last = raw
+
+
+def _is_used_up(times: deque[float], now: float) -> bool:
+    return len(times) == WRITES_A_DAY and now < times[0] + DAY_S

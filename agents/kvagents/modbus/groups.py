@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
@@ -13,6 +13,7 @@ import anyio
 from kvagents.framework import Failed, Feed, Input, Link, Lost, shown
 from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.driving.pending_writes import OBEY_S
 from kvagents.framework.planning.expression import Expression
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell
@@ -22,11 +23,11 @@ from kvagents.modbus.once import read_cells, words_of
 from kvagents.modbus.plausible import check_plausible
 from kvagents.modbus.poll import GATHER_S, TRIES
 from kvagents.modbus.reads import Reads
-from kvagents.modbus.registers import Register, ValueProblem
-from kvagents.modbus.writes import evaluate, write_words
+from kvagents.modbus.registers import Register, Table, ValueProblem
+from kvagents.modbus.writes import evaluate, overlap, write_words
 
 SETTLE_S: Final = 1.0
-"""A device may take this long to show what was written."""
+"""For this long after a write, the same commands are not written again."""
 CONTESTED_FOR_S: Final = 40.0
 
 
@@ -77,6 +78,17 @@ def requests_for(words: Mapping[Register, Sequence[int]]) -> list[tuple[Register
     return requests
 
 
+@dataclass(slots=True)
+class _Written:
+    """One write of a group's registers, and the time by which the device must show it."""
+
+    words: Mapping[Register, Sequence[int]]
+    shown_by: float
+
+    def explains(self, register: Register, held: Sequence[int]) -> bool:
+        return [word & register.mask for word in held] == register.placed(self.words.get(register, ()))
+
+
 class GroupDriver:
     """Runs one group. A command that is released counts as None."""
 
@@ -88,7 +100,8 @@ class GroupDriver:
         self._lock: Final = anyio.Lock()
         self._commands: Final[dict[str, Any]] = dict.fromkeys(group.commands)
         self._applied: Mapping[str, Any] | None = None
-        self._written: Mapping[Register, Sequence[int]] = {}
+        self._written: list[_Written] = []
+        """The writes that the device may show now: those of the last ``OBEY_S``, and the one before them."""
         self._written_at = self._overwritten_at = -math.inf
 
     async def run(self) -> None:
@@ -141,12 +154,41 @@ class GroupDriver:
         return words
 
     async def _is_overwritten(self) -> bool:
-        """Return True if the device no longer holds what was last written, in the bits that belong to it."""
-        held = await self._read(self._written)
-        for register, words in self._written.items():
-            if [word & register.mask for word in held[register]] != register.placed(words):
+        """Return True if the device holds something that the group has not written, in the bits that belong to it."""
+        if not self._written:
+            return False
+        self._forget_replaced_writes()
+        oldest = self._written[0]
+        held = await self._read(self._written[-1].words)
+        if all(oldest.explains(register, words) for register, words in held.items()):
+            oldest.shown_by = -math.inf
+        if anyio.current_time() < oldest.shown_by:
+            return False
+        for register, words in held.items():
+            if not any(written.explains(register, words) for written in self._written):
                 return True
         return False
+
+    def _forget_replaced_writes(self) -> None:
+        while len(self._written) > 1 and anyio.current_time() >= self._written[1].shown_by:
+            del self._written[0]
+
+    async def _values_for_write(self) -> dict[str, Any]:
+        """Read the group's values. A register that is changed and written back includes the earlier writes."""
+        group = self._group
+        values = await read_values(group, self._master, self._layouts)
+        for index, (target, expression) in enumerate(group.write):
+            target_cell = await _cell(group, index, target, self._layouts)
+            for name in expression.used:
+                if values.get(name) is None:
+                    continue
+                cell = await _cell(group, name, group.read[name], self._layouts)
+                register = cell.register
+                if register.table is Table.HOLDING and overlap(register, target_cell.register):
+                    words = await self._read(cell.parts[1:])
+                    words[register] = await self._master.read_as_written(register.unit, register.address, register.size)
+                    values[name] = cell.value(words)
+        return values
 
     async def _words(self, values: Mapping[str, Any]) -> dict[Register, Sequence[int]]:
         """Work out what to write."""
@@ -168,13 +210,17 @@ class GroupDriver:
             has_settled = anyio.current_time() >= self._written_at + SETTLE_S
             if commands == self._applied and (is_released or not has_settled):
                 return  # a released device is left to whatever else controls it
-            values = await read_values(self._group, self._master, self._layouts)
+            values = await self._values_for_write()
             words = await self._words(values | commands)
             if self._group.contested and has_settled and await self._is_overwritten():
                 self._overwritten_at = anyio.current_time()
-            self._applied, self._written = None, {}
+            self._forget_replaced_writes()
+            earlier = self._written
+            self._applied = None
+            self._written = []
             for first, held in requests_for(words):
                 await write_words(self._master, first, held)
             self._applied = commands
-            self._written = {} if is_released else words
             self._written_at = anyio.current_time()
+            if not is_released:
+                self._written = [*earlier, _Written(words, self._written_at + OBEY_S)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 import anyio
 
@@ -12,26 +12,32 @@ from kvagents.framework.driving.drive import drive
 from kvagents.framework.toolbox.read_backs import follow_read_back
 from kvagents.modbus.bus import Refused
 from kvagents.modbus.config import ModbusPoint
-from kvagents.modbus.flash import FlashBudget
+from kvagents.modbus.flash import ADVICE, FlashBudget, Rewrites
 from kvagents.modbus.layout import RETRY_S, VALID_S, WrongDevice
 from kvagents.modbus.poll import Poller
-from kvagents.modbus.writes import read_back
+from kvagents.modbus.writes import PointWriter, read_back
 from kvnode.core.path import Path
+from kvnode.data.errors import Severity
+
+FLASH: Final = "flash"
+"""The name of the warning about wear, below the entry of its point."""
+
+Wear = FlashBudget | Rewrites | None
 
 
-async def run_point(point: ModbusPoint, poller: Poller, link: Link, budget: FlashBudget | None) -> None:
+async def run_point(point: ModbusPoint, poller: Poller, link: Link, wear: Wear) -> None:
     """Serve a point until cancelled. One that depends on the device's layout starts again when that changes."""
     if point.expect is None and not point.sunspec:
-        await _serve(point, poller, link, budget)
+        await _serve(point, poller, link, wear)
     while True:
         located = await _locate(point, poller, link)
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(_serve, located, poller, link, budget)
+            tasks.start_soon(_serve, located, poller, link, wear)
             await _wait_for_change(point, located, poller)
             tasks.cancel_scope.cancel()
 
 
-async def _serve(point: ModbusPoint, poller: Poller, link: Link, budget: FlashBudget | None) -> None:
+async def _serve(point: ModbusPoint, poller: Poller, link: Link, wear: Wear) -> None:
     with poller.reading(point, link):
         if point.output is None:
             await anyio.sleep_forever()
@@ -39,11 +45,43 @@ async def _serve(point: ModbusPoint, poller: Poller, link: Link, budget: FlashBu
             is_readable = point.input is None and not point.output.rules.is_action
             read = partial(_read_state, poller, point) if is_readable else None
             is_bit = point.register.table.has_bits or point.register.type == "bit"  # a PLC may reset it after a pulse
-            apply = partial(poller.set, point, budget=budget)
+            commands = _Commands(point, poller, link, wear)
             async with anyio.create_task_group() as tasks:
                 if read is not None:
                     tasks.start_soon(follow_read_back, link, point.output, read, point.interval_s)
-                await drive(link, point.output, apply, read=read, sends_once=is_bit)
+                await drive(
+                    link, point.output, commands.apply, read=read, read_back=commands.read_back, sends_once=is_bit
+                )
+
+
+class _Commands:
+    """Writes the commands of a point, and warns once if they may wear its register out."""
+
+    def __init__(self, point: ModbusPoint, poller: Poller, link: Link, wear: Wear) -> None:
+        self._point: Final = point
+        self._poller: Final = poller
+        self._link: Final = link
+        self._writer: Final = PointWriter(poller.master, point, wear if isinstance(wear, FlashBudget) else None)
+        self._rewrites: Final = wear if isinstance(wear, Rewrites) else None
+        self._answer: Any = None
+        if self._rewrites is None:
+            link.works(point.path / FLASH)
+
+    async def apply(self, raw: Any) -> Any:
+        self._answer = await self._poller.set(self._writer, raw)
+        if self._rewrites is not None and not self._rewrites.are_frequent:
+            self._rewrites.note_write(raw, anyio.current_time())
+            if self._rewrites.are_frequent:
+                message = f"{self._point.register} {ADVICE}"
+                self._link.failed(self._point.path / FLASH, "flash_wear", message, Severity.WARNING)
+        return self._answer
+
+    async def read_back(self, raw: Any) -> Any:
+        answer = await self._writer.read_back(raw)
+        if answer != self._answer:
+            self._answer = answer
+            self._poller.poll_soon(self._point.register)
+        return answer
 
 
 async def _read_state(poller: Poller, point: ModbusPoint) -> Any:

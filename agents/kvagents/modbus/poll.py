@@ -13,13 +13,12 @@ import anyio
 from kvagents.framework import DEFAULT_POLICY, Failed, Feed, Input, Link, Schedule, TurnedAway
 from kvagents.modbus.bus import Master, NoAnswer, Refused
 from kvagents.modbus.config import ModbusPoint
-from kvagents.modbus.flash import FlashBudget
 from kvagents.modbus.layout import Layouts
 from kvagents.modbus.plausible import check_plausible
 from kvagents.modbus.reads import Limits, ReadRequest, Reads
 from kvagents.modbus.registers import Register
 from kvagents.modbus.silence import Unit
-from kvagents.modbus.writes import overlap, write_point
+from kvagents.modbus.writes import PointWriter, overlap
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.model.sources import Quality
@@ -176,18 +175,23 @@ class Poller:
                     await self.master.renew()
             raise
 
-    async def set(self, point: ModbusPoint, raw: Any, budget: FlashBudget | None = None) -> Any:
+    async def set(self, writer: PointWriter, raw: Any) -> Any:
         """Write a point and return the value read back. Raises :class:`Failed`."""
+        point = writer.point
         try:
-            return await write_point(self.master, point, raw, budget)
+            return await writer.write(raw)
         except NoAnswer:
             if point.output is not None and point.output.rules.is_action:  # a door must not open after the failure
                 await self.master.withdraw()
             raise
         finally:
-            same = [path for path, reader in self._readers.items() if overlap(reader.point.register, point.register)]
-            self._schedule.soon(same, anyio.current_time())
-            self._changed.set()
+            self.poll_soon(point.register)
+
+    def poll_soon(self, register: Register) -> None:
+        """Poll the points that share a register, because it may have changed."""
+        sharing = [path for path, reader in self._readers.items() if overlap(reader.point.register, register)]
+        self._schedule.soon(sharing, anyio.current_time())
+        self._changed.set()
 
     # -- one request -------------------------------------------------------------------------------------------
 

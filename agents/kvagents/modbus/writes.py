@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 import anyio
 
 from kvagents.framework import NOTHING, Failed, shown
+from kvagents.framework.driving.obedience import read_until
 from kvagents.framework.planning.expression import Expression, ExpressionError
 from kvagents.modbus.bus import Master
 from kvagents.modbus.cells import Cell, Words
@@ -30,34 +32,73 @@ def overlap(one: Register, other: Register) -> bool:
 
 
 async def write_point(master: Master, point: ModbusPoint, raw: Any, budget: FlashBudget | None = None) -> Any:
-    """Write a converted command to a point. Return the value read back, or None if it is not readable.
+    """Write a converted command to a point, and give the device time to obey. Raises :class:`Failed`.
 
-    Raises :class:`Failed`.
+    Return the value read back, or None if it is not readable.
     """
-    register = point.register
-    needs_number = point.factor is not None or point.range != (None, None)
-    if needs_number and register.type != "text" and not isinstance(raw, (int, float)):
-        raise ValueProblem(f"{register}: expected a number, not {shown(raw)}")
-    _check_range(point, raw)
-    cell = point.cell
-    held = {} if point.factor is None else await _read(master, Cell(point.factor))
-    words = cell.encode(raw, held)
-    expected = cell.value({**held, register: words})
-    writes = _several(point, raw) if point.writes else [(register, words)]
-    mask = _bits_to_write(point, words)
-    if budget is not None:
-        if _is_same(point, await read_back(master, point), expected, mask):
-            return raw
-        budget.spend(anyio.current_time(), is_fail_safe=_is_fail_safe(point, raw))
-    for target, content in writes:
-        await write_words(master, target, content, mask)
-    if point.output is not None and point.output.rules.is_action:
-        return None
+    writer = PointWriter(master, point, budget)
+    answer = await writer.write(raw)
+    if answer is None or answer == raw:
+        return answer
     try:
-        found = await read_back(master, point)
+        return await read_until(raw, partial(writer.read_back, raw))
     except Failed:
-        return None  # a write-only register, or a device that restarts: either way, it has taken the command
-    return raw if _is_same(point, found, expected, mask) else found  # rounding does not count as a mismatch
+        return None
+
+
+class PointWriter:
+    """Writes one point. With a `budget`, it writes only changes. Its methods raise :class:`Failed`."""
+
+    def __init__(self, master: Master, point: ModbusPoint, budget: FlashBudget | None = None) -> None:
+        self._master: Final = master
+        self.point: Final = point
+        self._budget: Final = budget
+        self._mask = ALL_BITS
+        self._expected: Any = None
+        """The last command, as the register holds it."""
+
+    async def write(self, raw: Any) -> Any:
+        """Write a converted command. Return the first read-back, or None if there is none."""
+        point = self.point
+        register = point.register
+        needs_number = point.factor is not None or point.range != (None, None)
+        if needs_number and register.type != "text" and not isinstance(raw, (int, float)):
+            raise ValueProblem(f"{register}: expected a number, not {shown(raw)}")
+        _check_range(point, raw)
+        held = {} if point.factor is None else await _read(self._master, Cell(point.factor))
+        words = point.cell.encode(raw, held)
+        writes = _several(point, raw) if point.writes else [(register, words)]
+        self._mask = _bits_to_write(point, words)
+        self._expected = self._own_bits(point.cell.value({**held, register: words}))
+        if self._budget is not None:
+            answer = await self.read_back(raw)
+            if self._budget.pending.expected(anyio.current_time()) == self._expected:
+                return answer
+            self._budget.spend(anyio.current_time(), is_fail_safe=_is_fail_safe(point, raw))
+        is_action = point.output is not None and point.output.rules.is_action
+        for target, content in writes:
+            await write_words(self._master, target, content, self._mask, is_pulse=is_action)
+        if is_action:
+            return None
+        if self._budget is not None:
+            self._budget.pending.note_write(self._expected, anyio.current_time())
+        try:
+            return await self.read_back(raw)
+        except Failed:
+            return None  # a write-only register, or a device that restarts: either way, it has taken the command
+
+    async def read_back(self, raw: Any) -> Any:
+        """Read the point. Return `raw`, the last command, if only rounding or foreign bits make it differ."""
+        reading = await read_back(self._master, self.point)
+        own = self._own_bits(reading)
+        if self._budget is not None:
+            self._budget.pending.note_reading(own, anyio.current_time())
+        return raw if own == self._expected else reading
+
+    def _own_bits(self, value: Any) -> Any:
+        if self._mask == ALL_BITS or value is None:
+            return value
+        return self.point.register.encode(value)[0] & self._mask
 
 
 def _bits_to_write(point: ModbusPoint, words: Sequence[int]) -> int:
@@ -66,13 +107,6 @@ def _bits_to_write(point: ModbusPoint, words: Sequence[int]) -> int:
         return ALL_BITS
     mask = bits_used(point.register, point.output.converter)
     return ALL_BITS if words[0] & ~mask else mask
-
-
-def _is_same(point: ModbusPoint, found: Any, expected: Any, mask: int) -> bool:
-    """Compare two raw values in the bits that were written."""
-    if mask == ALL_BITS or found is None or expected is None:
-        return bool(found == expected)
-    return point.register.encode(found)[0] & mask == point.register.encode(expected)[0] & mask
 
 
 def _several(point: ModbusPoint, raw: Any) -> list[tuple[Register, list[int]]]:
@@ -89,7 +123,9 @@ def evaluate(expression: Expression, values: Mapping[str, Any]) -> Any:
         raise ValueProblem(str(error)) from None
 
 
-async def write_words(master: Master, register: Register, words: Sequence[int], mask: int = ALL_BITS) -> None:
+async def write_words(
+    master: Master, register: Register, words: Sequence[int], mask: int = ALL_BITS, *, is_pulse: bool = False
+) -> None:
     """Write from this register on, in the way that the device needs. Raises :class:`Failed`.
 
     Bits that lie outside `mask`, or do not belong to the register's value, stay as they are.
@@ -97,7 +133,8 @@ async def write_words(master: Master, register: Register, words: Sequence[int], 
     keep = ALL_BITS & ~(mask & register.mask)
     if keep:
         (word,) = register.placed(words)
-        await master.set_bits(register.unit, register.address, keep, word, needs_multiple=register.needs_multiple)
+        change_bits = master.pulse_bits if is_pulse else master.set_bits
+        await change_bits(register.unit, register.address, keep, word, needs_multiple=register.needs_multiple)
         return
     write = master.write_multiple if register.needs_multiple else master.write
     await write(register.unit, register.table, register.address, words)

@@ -92,6 +92,8 @@ class OneWire(AgentKind[Reads]):
             async with anyio.create_task_group() as tasks:
                 for device in spec.devices:
                     if device.output is not None:
-                        apply, read = partial(server.set, device), partial(server.get, device)
-                        tasks.start_soon(partial(drive, link, device.output, apply, read=read))
+                        apply = partial(server.set, device)
+                        read = partial(server.get, device)
+                        read_back = partial(server.read_back, device)
+                        tasks.start_soon(partial(drive, link, device.output, apply, read=read, read_back=read_back))
                 await anyio.sleep_forever()

@@ -95,6 +95,14 @@ class Owserver:
         self._wake.set()
         return is_on
 
+    async def read_back(self, plan: DevicePlan, raw: Any) -> bool | None:
+        """Read a switch that was set to `raw`. If it has followed by now, have it polled."""
+        is_on = await self.get(plan)
+        if is_on == raw:
+            self._poller.soon([plan.rom], anyio.current_time())
+            self._wake.set()
+        return is_on
+
     async def get(self, plan: DevicePlan) -> bool | None:
         """Read a switch. Return None if it does not answer."""
         bus = self._poller.where.get(plan.rom)

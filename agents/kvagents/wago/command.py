@@ -105,9 +105,11 @@ async def _read(console: Console, host: str, channel: tuple[Channel, ...]) -> Ro
 @click.option("--for", "hold", type=DurationParam(), help="Have the controller switch back after this time.")
 async def _write(console: Console, host: str, channel: Channel, value: bool, hold: float | None) -> None:
     """Set an output. This stops any oneshot or pulse that is running on it."""
+    from kvagents.framework.driving.obedience import read_until
+
     async with _connected(console, host) as controller:
         await controller.write(channel, value, *(() if hold is None else (hold,)))
-        if hold is None and await controller.read(channel) != value:
+        if hold is None and await read_until(value, lambda: controller.read(channel)) != value:
             raise Failed("read_back", f"{channel} did not switch: it still reads {str(not value).lower()}")
     duration = "" if hold is None else f" for {hold:g} s"
     console.answer({**_record(channel, value), "for": hold}, f"{channel} is {str(value).lower()}{duration}")

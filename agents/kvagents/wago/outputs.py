@@ -55,7 +55,15 @@ class Switch:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._watch)
                 forgets = job.mode == "write"
-                await drive(self._link, job.output, self._apply, read=self._read, resume=resume, forgets=forgets)
+                await drive(
+                    self._link,
+                    job.output,
+                    self._apply,
+                    read=self._read,
+                    resume=resume,
+                    forgets=forgets,
+                    read_back=self._read_back,
+                )
         finally:
             if (
                 job.mode == "pulse" and point.host.may_write and not self._link.is_configured
@@ -95,6 +103,11 @@ class Switch:
             self._report(bool(times) or await self._is_active())
             self._pause.cancel()
             return command if self._is_on == bool(command) else self._is_on
+
+    async def _read_back(self, command: Any) -> Any:
+        is_on = await self._read()
+        self._report(is_on)
+        return command if is_on == bool(command) else is_on
 
     async def _read(self) -> bool:
         async with self._lock:

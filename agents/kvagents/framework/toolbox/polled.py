@@ -8,7 +8,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Awaitable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, ClassVar, Final
 
 import anyio
@@ -111,11 +111,15 @@ class PolledDriver(AgentKind[PolledPoint]):
                 await self._bounded(self.write(point, raw))
                 return await poll()
 
+        async def read_back(_: Any) -> Any:
+            async with turn:
+                return await poll()
+
         schedule = Schedule[Path](anyio.current_time(), random=link.random, policy=link.policy)
         schedule.add(path, point["interval"])
         async with anyio.create_task_group() as tasks:
             if spec.output is not None:
-                tasks.start_soon(drive, link, spec.output, apply)
+                tasks.start_soon(partial(drive, link, spec.output, apply, read_back=read_back))
             while True:
                 await anyio.sleep_until(schedule.next_due)
                 began = anyio.current_time()

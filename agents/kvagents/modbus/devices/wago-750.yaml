@@ -14,4 +14,4 @@ repeat:
   - {count: 64, step: 1, points: {"input.{n}": {register: 0, register_type: discrete}}}
   - {count: 64, step: 1, points: {"output.{n}": {register: 0x200, register_type: coil, write: true}}}
   - {count: 16, step: 1, points: {"analogue.input.{n}": {register: 0, register_type: input}}}
-  - {count: 16, step: 1, points: {"analogue.output.{n}": {register: 0x200, write: true}}}
+  - {count: 16, step: 1, points: {"analogue.output.{n}": {register: 0x200, write: true, flash: false}}}
