@@ -9,7 +9,7 @@ import math
 import re
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, MutableSet
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -37,13 +37,15 @@ def kind_of(item: str) -> str | None:
 class Venus(ABC):
     """A connected GX device. `items` has the latest values, with None for an item that has no valid value.
 
-    That includes the items of a device whose ``Connected`` is 0: some drivers keep showing their last readings.
+    That includes the items of a device whose ``Connected`` is 0: some drivers keep showing their last readings. It
+    also includes those of a driver that hangs.
     """
 
     def __init__(self) -> None:
         self.items: Final[dict[str, Any]] = {}
         self._reported: Final[dict[str, Any]] = {}
         self._disconnected: Final[set[str]] = set()
+        self._hung: Final[set[str]] = set()
         self._listeners: dict[str | None, list[Listener]] = defaultdict(list)
 
     @contextmanager
@@ -54,6 +56,17 @@ class Venus(ABC):
             yield
         finally:
             self._listeners[item].remove(listener)
+
+    def trouble(self, item: str) -> str | None:
+        """Explain an item that has no value. Return None if its device is healthy, and merely has none at present."""
+        device, _ = split_item(item)
+        if item not in self.items:
+            return f"the GX device has no value for {item}"
+        if device in self._hung:
+            return f"the GX device has no value for {item}: the driver of {device} does not answer"
+        if device in self._disconnected:
+            return f"the GX device has no value for {item}: {device} is disconnected"
+        return None
 
     async def set(self, item: str, value: Any) -> None:
         """Set an item. None makes it invalid, which releases an override.
@@ -76,39 +89,43 @@ class Venus(ABC):
             value = None
         self._reported[item] = value
         self._show(item)
-        device, name = _split(item)
+        device, name = split_item(item)
         if name == CONNECTED and value is not None:
-            self._note_connection(device, is_lost=value == 0)
+            self._mark(device, self._disconnected, is_marked=value == 0)
 
-    def _note_connection(self, device: str, *, is_lost: bool) -> None:
-        if is_lost == (device in self._disconnected):
+    def _mark(self, device: str, marked: MutableSet[str], *, is_marked: bool) -> None:
+        """Add a device to the disconnected or the hung ones, or take it out, and show its items accordingly."""
+        if is_marked == (device in marked):
             return
-        if is_lost:
-            self._disconnected.add(device)
+        if is_marked:
+            marked.add(device)
         else:
-            self._disconnected.remove(device)
+            marked.remove(device)
         for item in [item for item in self._reported if item.startswith(f"{device}/")]:
             self._show(item)
 
     def _show(self, item: str) -> None:
-        device, name = _split(item)
+        device, name = split_item(item)
         is_outdated = device in self._disconnected and not _OF_DRIVER.fullmatch(name)
-        value = None if is_outdated else self._reported[item]
+        value = None if is_outdated or device in self._hung else self._reported[item]
         self.items[item] = value
+        self._notify(item, value)
+
+    def _notify(self, item: str, value: Any) -> None:
         for listener in (*self._listeners.get(item, ()), *self._listeners[None]):
             listener(item, value)
 
     def _remove(self, item: str) -> None:
         if item in self.items:
-            self._update(item, None)
             del self.items[item]
             del self._reported[item]
-            device, name = _split(item)
+            self._notify(item, None)
+            device, name = split_item(item)
             if name == CONNECTED:  # its driver is leaving, so the other items are not shown again
                 self._disconnected.discard(device)
 
 
-def _split(item: str) -> tuple[str, str]:
+def split_item(item: str) -> tuple[str, str]:
     """Return the device of an item, as ``TYPE/INSTANCE``, and its path there."""
     device_type, instance, name = item.split("/", 2)
     return f"{device_type}/{instance}", name

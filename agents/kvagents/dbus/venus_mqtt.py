@@ -16,9 +16,11 @@ import anyio
 import msgspec
 
 from kvagents.dbus.access import Address
+from kvagents.dbus.driver_probe import READS, DriverProbe
 from kvagents.dbus.values import from_dbus, to_variant
-from kvagents.dbus.venus import MAX_ITEMS, Venus
+from kvagents.dbus.venus import MAX_ITEMS, Venus, split_item
 from kvagents.framework import Failed, Lost, shown
+from kvagents.framework.driving.pending_writes import OBEY_S, read_pauses
 from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
 from kvagents.framework.toolbox.tls import context_from_secrets
 
@@ -27,7 +29,13 @@ _LOGIN_REFUSALS: Final = (4, 5, 0x86, 0x87)
 TIMEOUT_S: Final = 10.0
 KEEPALIVE_S: Final = 15.0
 """The device goes quiet after 60 s without a keep-alive. Until then it sends a heartbeat every 3 s."""
-CONFIRM_S: Final = 2.5
+CONFIRM_S: Final = OBEY_S
+PROBE_S: Final = 10.0
+"""Each driver is asked for a sign of life this often."""
+FIRST_PROBE_S: Final = 5.0
+"""A new connection waits this long for the drivers, since its first values come from the broker's cache."""
+SERIAL: Final = "system/0/Serial"
+"""The only retained item. The broker takes a read of it for a keep-alive."""
 
 
 class MqttVenus(Venus):
@@ -40,6 +48,8 @@ class MqttVenus(Venus):
         self._portal = address.portal
         self._complete = anyio.Event()
         self._is_alive = True
+        self._probes: dict[str, DriverProbe] = {}
+        self._all_answered = anyio.Event()
 
     @classmethod
     @asynccontextmanager
@@ -61,6 +71,8 @@ class MqttVenus(Venus):
                 if not venus._complete.is_set():
                     raise Failed("no_service", f"no GX device with Venus OS 3.20 or later answers at {address}")
                 tasks.start_soon(venus._keep_alive)
+                await venus._check_drivers()
+                tasks.start_soon(venus._keep_probing)
                 yield venus
                 tasks.cancel_scope.cancel()
         finally:
@@ -70,7 +82,7 @@ class MqttVenus(Venus):
     async def _receive(self) -> None:
         with suppress(aiomqtt.MqttError):
             if not self._portal:
-                await self._client.subscribe("N/+/system/0/Serial")  # the only retained topic
+                await self._client.subscribe(f"N/+/{SERIAL}")
                 self._portal = (await anext(self._client.messages)).topic.value.split("/")[1]
             prefix = f"N/{self._portal}/"
             await self._client.subscribe(f"{prefix}#")
@@ -84,6 +96,8 @@ class MqttVenus(Venus):
         self._is_alive = True
         if item == "full_publish_completed":
             self._complete.set()
+            for probe in self._probes.values():
+                probe.note_republish()
         elif not payload:
             self._remove(item)
         else:
@@ -91,7 +105,67 @@ class MqttVenus(Venus):
                 value = msgspec.json.decode(payload)["value"]
             except (msgspec.DecodeError, ValueError, TypeError, KeyError, RecursionError):
                 value = None
+            before = self._reported.get(item)
             self._update(item, value)
+            if item in self.items:
+                self._note_message(item, has_changed=self._reported[item] != before)
+
+    def _note_message(self, item: str, *, has_changed: bool) -> None:
+        device, _ = split_item(item)
+        probe = self._probes.get(device)
+        if probe is None:
+            return
+        was_hung = probe.is_hung
+        if has_changed:
+            probe.note_life()
+        elif item == probe.item:
+            probe.note_message()
+        if was_hung and not probe.is_hung:
+            self._mark(device, self._hung, is_marked=False)
+            if not any(other.is_hung for other in self._probes.values()):
+                self._all_answered.set()
+
+    async def _check_drivers(self) -> None:
+        """Wait for the first answer of each driver."""
+        self._probes = {device: DriverProbe(item) for device, item in self._items_to_probe().items()}
+        await self._probe()
+        if self._probes:
+            with anyio.move_on_after(FIRST_PROBE_S):
+                await self._all_answered.wait()
+        self._mark_hung_drivers()
+
+    async def _keep_probing(self) -> None:
+        while True:
+            await anyio.sleep(PROBE_S)
+            for device, item in self._items_to_probe().items():
+                if device not in self._probes:
+                    self._probes[device] = DriverProbe(item)
+                    self._probes[device].note_life()  # it has only just announced itself
+                self._probes[device].item = item
+            await self._probe()
+            self._mark_hung_drivers()
+
+    def _items_to_probe(self) -> dict[str, str]:
+        """Choose an item of each driver. The broker's own topics have no instance number."""
+        chosen: dict[str, str] = {}
+        for item in self.items:
+            device, name = split_item(item)
+            if name == "DeviceInstance":
+                chosen[device] = item
+            elif device.partition("/")[2].isdecimal() and item != SERIAL:
+                chosen.setdefault(device, item)
+        return chosen
+
+    async def _probe(self) -> None:
+        for probe in self._probes.values():
+            if probe.item in self.items:
+                probe.begin_round()
+                for _ in range(READS):
+                    await self._publish("R", probe.item)
+
+    def _mark_hung_drivers(self) -> None:
+        for device, probe in self._probes.items():
+            self._mark(device, self._hung, is_marked=probe.is_hung)
 
     async def _keep_alive(self) -> None:
         while self._is_alive:
@@ -101,7 +175,7 @@ class MqttVenus(Venus):
         raise Lost("unreachable", f"{self._address} has stopped answering")
 
     async def _set(self, item: str, value: Any) -> None:
-        """Write an item and read it back, because writes get no answer."""
+        """Write an item and read it back, because writes get no answer. Some items never signal a change."""
         signature = {int: "x", float: "d", str: "s"}.get(type(self.items[item]))
         wanted = None if value is None else from_dbus(to_variant(value, signature))
         confirmed = anyio.Event()
@@ -116,8 +190,11 @@ class MqttVenus(Venus):
 
         with self.listening(check, item), anyio.move_on_after(CONFIRM_S):
             await self._publish("W", item, {"value": wanted})
-            await self._publish("R", item)
-            await confirmed.wait()
+            pauses = read_pauses()
+            while not confirmed.is_set():
+                await self._publish("R", item)
+                with anyio.move_on_after(next(pauses)):
+                    await confirmed.wait()
         if not confirmed.is_set():
             raise Failed("refused", f"{item} did not take the value {shown(value)}")
 

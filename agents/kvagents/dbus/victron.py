@@ -76,10 +76,13 @@ async def run_item(spec: GxItem, link: Link) -> None:
     feed = Feed(link, spec.input) if spec.input else None
 
     def report(item: str, value: Any) -> None:
-        if feed and value is None:
-            link.failed(link.path, "no_value", f"the GX device has no value for {item}")
-        elif feed:
+        if feed and value is not None:
             feed.tell(value)
+        elif feed and (trouble := venus.trouble(item)):
+            link.failed(link.path, "no_value", trouble)
+        elif feed:  # such as a released override, or the time to go of a battery that is charging
+            link.works(link.path)
+            feed.unavailable()
         elif spec.output is not None and spec.output.state is not None:
             _show_state(link, spec.output, value)
 
