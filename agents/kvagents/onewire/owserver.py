@@ -5,9 +5,8 @@ from __future__ import annotations
 import logging
 import random
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, replace
-from functools import partial
 from typing import Any, Final, Self
 
 import anyio
@@ -237,16 +236,23 @@ class Owserver:
     async def _read(self, device: PolledDevice, session: OwserverSession) -> Any:
         """Read one quantity. Return None on failure, which does not affect the others."""
         rom, bus, began = device.plan.rom, self._poller.where[device.plan.rom], anyio.current_time()
-        took = partial(self._poller.took, device)
+
+        async def judge(raw: bytes, *, measured: bool = False) -> PollResult:
+            scratchpad = b""
+            if device.needs_scratchpad(raw):
+                with suppress(DeviceError):  # the reading can be judged without it
+                    scratchpad = await session.read(bus, rom, "scratchpad")
+            return self._poller.took(device, raw, began, anyio.current_time(), measured=measured, scratchpad=scratchpad)
+
         outcome = PollResult(measure_again=self._poller.measures_alone(device))
         try:
             if not outcome.measure_again:
-                outcome = took(await session.read(bus, rom, device.attribute), began, anyio.current_time())
+                outcome = await judge(await session.read(bus, rom, device.attribute))
             if outcome.measure_again:
                 raw = await session.measure(bus, rom, device.precision)
                 if device.plan.quantity.in_memory:
                     raw = await session.read(bus, rom, device.attribute)
-                outcome = took(raw, began, anyio.current_time(), measured=True)
+                outcome = await judge(raw, measured=True)
         except DeviceError as error:
             outcome = PollResult(
                 failure=self._poller.failed(device, "no_answer", str(error), began, anyio.current_time())

@@ -19,13 +19,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Container, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kvagents.framework import Schedule
 from kvagents.onewire.bindings import Polled
 from kvagents.onewire.config import DevicePlan, Key
-from kvagents.onewire.model import CONVERSION_S, FAMILIES, ReadingError, Rom, is_power_on_value, parse_value
+from kvagents.onewire.model import CONVERSION_S, FAMILIES, ReadingError, Rom, parse_value
+from kvagents.onewire.power_on import PowerOnCheck
 from kvagents.onewire.scratchpad import MAX31850, chip_of, temperature_in
 from kvnode.core.path import Path
 
@@ -40,8 +41,10 @@ class PolledDevice:
     """The polling state of one quantity of one device."""
 
     plan: DevicePlan
-    believed: float | None = None
-    """The last accepted reading, used to detect the power-on value."""
+    power_on: PowerOnCheck = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.power_on = PowerOnCheck(self.plan.rom)
 
     @property
     def converts(self) -> bool:
@@ -59,6 +62,13 @@ class PolledDevice:
     def precision(self) -> int | None:
         """The resolution to set, None to leave it."""
         return self.plan.settings.precision if FAMILIES[self.plan.rom.family].has_precision else None
+
+    def needs_scratchpad(self, raw: bytes) -> bool:
+        """Return True if the chip's scratchpad helps to judge this reply."""
+        try:
+            return self.converts and self.power_on.needs_scratchpad(parse_value(self.plan.quantity.what, raw))
+        except ReadingError:
+            return False
 
     def wanted(self) -> dict[str, str]:
         """Return the owserver attributes to set when the device is found."""
@@ -204,7 +214,14 @@ class Poller:
         return Cycle(devices, tuple(buses), conversion_s, tuple(failures))
 
     def took(
-        self, device: PolledDevice, raw: bytes, began: float, ended: float, *, measured: bool = False
+        self,
+        device: PolledDevice,
+        raw: bytes,
+        began: float,
+        ended: float,
+        *,
+        measured: bool = False,
+        scratchpad: bytes = b"",
     ) -> PollResult:
         """Evaluate a device's reply. `measured` is True after an individual conversion."""
         quantity = device.plan.quantity
@@ -216,12 +233,11 @@ class Poller:
         except ReadingError as error:
             return PollResult(failure=self.failed(device, "bad_reading", str(error), began, ended))
         has_power_on_value = device.converts and not (quantity.in_memory and chip_of(raw) == MAX31850)
-        if has_power_on_value and is_power_on_value(value, device.believed):
+        if has_power_on_value and not device.power_on.accepts(value, scratchpad):
             if not measured:
                 return PollResult(measure_again=True)
             message = "the sensor answers 85 degC, its power-on value: it cannot measure, perhaps for lack of power"
             return PollResult(failure=self.failed(device, "power_on_value", message, began, ended))
-        device.believed = value
         self._schedule.worked(self._key_if_current(device), began, ended)
         return PollResult(reading=value)
 

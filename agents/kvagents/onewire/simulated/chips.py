@@ -59,7 +59,8 @@ class Sensor(OnBus):
 
     `temperature` gives degrees Celsius and is asked when a conversion ends; `speed` divides the conversion time,
     so that tests need not wait. A sensor starts with the power-on value, as does one that was replugged. One that is
-    not `powered` takes its power from the bus, which has enough for one at a time.
+    not `powered` takes its power from the bus, which has enough for one at a time. Without `has_supply` it still
+    answers, but each conversion resets it.
     """
 
     def __init__(
@@ -73,6 +74,7 @@ class Sensor(OnBus):
     ) -> None:
         self.temperature = temperature
         self.powered = powered
+        self.has_supply = True
         self.speed = speed
         self.conversions = 0
         self.corrupt_reads = 0
@@ -84,6 +86,7 @@ class Sensor(OnBus):
         """Reset volatile state, as after a power loss."""
         self._registers = bytearray(self._eeprom)
         self._celsius = POWER_ON_C
+        self._has_measured = False
         self._busy_until: float | None = None
 
     @property
@@ -143,7 +146,8 @@ class Sensor(OnBus):
     def _finish(self) -> None:
         if self._busy_until is not None and self._clock() >= self._busy_until:
             self._busy_until = None
-            self._celsius = self.temperature()
+            self._has_measured = self.has_supply
+            self._celsius = self.temperature() if self.has_supply else POWER_ON_C
 
     def _store(self, code: int, rest: bytes) -> None:
         size = 2 if self.rom.family == 0x10 else 3
@@ -166,7 +170,8 @@ class Sensor(OnBus):
     def _pad_28(self) -> bytes:
         raw = round(self.celsius * 16)
         config = (self._registers[2] & 0x60) | 0x1F
-        return raw.to_bytes(2, "little", signed=True) + bytes(self._registers[:2]) + bytes((config, 0xFF, 0x0C, 0x10))
+        mark = 0x10 - (raw & 0x0F) if self._has_measured else 0x0C
+        return raw.to_bytes(2, "little", signed=True) + bytes(self._registers[:2]) + bytes((config, 0xFF, mark, 0x10))
 
     @property
     def memory(self) -> bytes:
