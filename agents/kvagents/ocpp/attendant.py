@@ -7,19 +7,23 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
 import anyio
 from ocpp.v16 import call
 
-from kvagents.framework import Failed, Feed, Link, shown
+from kvagents.framework import AWAY, Failed, Feed, Link, shown
 from kvagents.framework.control import finite
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.tree.reads import reading_at
 from kvagents.ocpp.box import OWN_TAG, SAMPLE_S, Box
 from kvagents.ocpp.config import LIVE_STALE_S, MAX_CURRENT, MIN_CURRENT, Charger
 from kvagents.ocpp.limiter import Limiter
 from kvagents.ocpp.messages import Load
+from kvagents.ocpp.restart import Before, excess, known_before
+from kvnode.client import KvError
 from kvnode.data.clock import CLOCK, SYSTEM, until_next
 from kvnode.data.errors import Severity
 from kvnode.data.system.wakeup import Wakeup
@@ -38,10 +42,17 @@ START_S: Final = 30.0
 """The time that a box gets to start a transaction."""
 SWITCH_S: Final = 180.0
 """The time that a box gets to switch phases, which includes a pause for the car."""
+RECALL_S: Final = 1.0
+"""The wait for the box's former values in the tree, which delays its first limit."""
+EVIDENCE_S: Final = 30.0
+"""For this long after it has connected, a box's reports are searched for an excess during its absence."""
+EXCESS_S: Final = 86_400.0
+"""The time for which the warning about that stays open."""
 TOTAL_REQUESTS: Final = 3
 """How often an idle box is asked for its total. The first answers of one with a wrong clock look like old ones."""
 TOTALS: Final = ("energy", "soc")
 """The readings without an age limit."""
+OWN_FALLBACK: Final = "fail_safe cannot cover a power cut, so set a fallback current in the wallbox itself"
 NO_DATE: Final = "the clock has not been set, so a wallbox that knows the date offers only the safe current"
 
 
@@ -67,7 +78,9 @@ class Attendant:
         charger, link = self._charger, self._link
         for part in TOTALS:  # the car may have charged while the box was away
             link.reporter.doubt(charger.path / (part,), Quality.UNKNOWN, AWAITED)
+        before = await self._recall()
         async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._report_excess, before)
             tasks.start_soon(self._report)
             await self._box.booted.wait(BOOT_S)
             link.up()
@@ -88,6 +101,37 @@ class Attendant:
                 await self._box.subscribe()
                 await self._box.booted.wait()
                 await self._take_over()
+
+    async def _recall(self) -> Before | None:
+        """Read what the tree last said of the box. Return None for a new box, and without a node."""
+        with anyio.move_on_after(RECALL_S), suppress(KvError, *AWAY):
+            state = await reading_at(self._link.kv, self._charger.dest / "state")
+            limit = await reading_at(self._link.kv, self._charger.dest / "limit")
+            energy = await reading_at(self._link.kv, self._charger.dest / "energy")
+            if state is not None:
+                return known_before(state, limit, energy, safe_current=self._charger.safe_current, now=SYSTEM.now())
+        return None
+
+    async def _report_excess(self, before: Before | None) -> None:
+        """Warn of a box that has exceeded its limit after a restart, for a day or until it restarts without that."""
+        box = self._box
+        memory = box.memory
+        connected_at = SYSTEM.steady()
+        deed = ""
+        while before is not None and (connected_s := SYSTEM.steady() - connected_at) < EVIDENCE_S:
+            offered = self._limiter.highest_offer
+            seen = excess(before, box.evidence, offered=offered, connected_s=connected_s, phases=self._charger.phases)
+            if seen and seen != deed:
+                deed = seen
+                memory.excess = f"{box.id} {deed} at a limit of {before.limit:g} A after a restart; {OWN_FALLBACK}"
+                memory.excess_until = SYSTEM.steady() + EXCESS_S
+            self._condition("restart", memory.excess, Severity.WARNING)
+            await anyio.sleep(LOOK_S)
+        if memory.excess and (deed or not box.evidence.has_booted):
+            self._condition("restart", memory.excess, Severity.WARNING)
+            await SYSTEM.sleep(memory.excess_until - SYSTEM.steady())
+        memory.excess = ""
+        self._condition("restart", "")
 
     async def _report(self) -> None:
         """Write readings as they come. A box sends none while it does not charge, so zeros are written then."""

@@ -26,6 +26,7 @@ from kvagents.ocpp.messages import (
     readings_of,
     time_text,
 )
+from kvagents.ocpp.restart import Evidence
 from kvagents.ocpp.rpc import Payload, Peer, Socket
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.wakeup import Wakeup
@@ -54,6 +55,9 @@ class Memory:
     """The phases that the present car was found to use, or 0."""
     stopped: str = ""
     """The reason why the present car may not charge."""
+    excess: str = ""
+    """The warning about a limit that it exceeded after its last restart."""
+    excess_until: float = 0.0
 
 
 class Box:
@@ -73,6 +77,7 @@ class Box:
         """The newest load, until it has been judged."""
         self.measured_at = SYSTEM.steady()
         """The time of the last load, or of the last change of state."""
+        self.evidence: Final = Evidence()
         self.changed: Final = Wakeup()
         self.booted: Final = Wakeup()
         self.needs_profile: Final = Wakeup()
@@ -128,6 +133,7 @@ class Box:
         reply: Payload = {}
         match action:
             case "BootNotification":
+                self.evidence.has_booted = True
                 self.booted.set()
                 self.needs_profile.set()
                 reply = {"status": "Accepted", "current_time": self._tell_time(), "interval": HEARTBEAT_S}
@@ -179,6 +185,7 @@ class Box:
         self.changed.set()
         if not is_ours:
             return
+        self.evidence.states.add(status)
         if status != self.state:
             self.state = self.news["state"] = status
             self.measured_at = SYSTEM.steady()
@@ -193,10 +200,18 @@ class Box:
                 self.memory.stopped = ""
                 self.needs_profile.set()
 
+    def _note_evidence(self, readings: dict[str, float]) -> None:
+        evidence = self.evidence
+        evidence.energy = readings.get("energy", evidence.energy)
+        if (load := load_of(readings, self.charger.phases)) is not None:
+            evidence.peak_current = max(evidence.peak_current, load.current)
+
     def _on_meter_values(self, given: Payload) -> None:
         entries, clock = dated(given.get("meter_value"), SYSTEM.now()), self.memory.clock
         if not entries:
             return
+        for _, entry in entries:
+            self._note_evidence(readings_of([entry]))
         newest_s, _ = entries[-1]
         behind_s = clock.behind_s
         if not clock.is_present(newest_s, SYSTEM.steady()):

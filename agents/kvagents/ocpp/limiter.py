@@ -44,6 +44,7 @@ class Limiter:
 
     def __init__(self, box: Box) -> None:
         self.current = box.charger.safe_current
+        self.highest_offer = 0.0
         self.phases: int | None = None
         self.accepted: Payload | None = None
         """The last default profile, unless the box refused it."""
@@ -118,6 +119,7 @@ class Limiter:
 
     async def _offer(self, current: float, phases: int | None) -> None:
         box, memory = self._box, self._box.memory
+        self.highest_offer = max(self.highest_offer, current)
         self.referee.limited(0 if memory.stopped else current, SYSTEM.steady())
         profiles = self._profiles(current, phases)
         self.accepted = None
