@@ -22,7 +22,6 @@ _OCTET: Final = r"(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _IPV4: Final = re.compile(rf"(?<![^./])(?<!:\.){_OCTET}(?:\.{_OCTET}){{3}}(?![^./])")
 _FORMULA_GUARD: Final = re.compile(r"^'(?='*[-=+@])")
 _CELL_ERROR: Final = re.compile(r"#(N/A|NV|[A-Z/0]+[!?])")
-_ACCOUNTING: Final = re.compile(r"\(\d[\d.,]*\)|\d[\d.,]*-")
 _SPACERS: Final = "'\u2019\u00a0\u202f"
 _NUMBERS: Final = {
     mark: re.compile(rf"[-+]?(0|[1-9]\d*|[1-9]\d?\d?([{group}{_SPACERS}]\d{{3}})+)([{mark}]\d+)?([eE][-+]?\d+)?")
@@ -57,17 +56,17 @@ def read_csv(data: bytes, into: Imported) -> None:
     with into.records() as skip:
         rows = _rows(lines, layout, skip)
         separator = into.options.separator or _separator(rows)
-        decimal = "" if into.options.text else into.options.decimal or _decimal_mark(rows, layout.delimiter)
+        decimal = ""
+        if not into.options.text:
+            signed = _with_leading_minus(rows)
+            decimal = into.options.decimal or _decimal_mark(signed, layout.delimiter)
+            rows = [_choose_sign(row, other, decimal, into) for row, other in zip(rows, signed, strict=True)]
         for row in rows:
             with into.entry(f"line {row.line} ({row.path})"):
                 if not row.path or not row.value:
                     raise ValueError(f"the {'value' if row.path else 'path'} is empty")
                 if decimal and _CELL_ERROR.fullmatch(row.value):
                     raise ValueError(f"the cell holds the spreadsheet error {row.value}")
-                if decimal and _ACCOUNTING.fullmatch(row.value):
-                    into.notes.append(
-                        f"line {row.line}: {row.value} stays text; a negative number needs a leading minus"
-                    )
                 into.add(_elements(row.path, separator, into), _value(row.value, decimal) if decimal else row.value)
 
 
@@ -126,6 +125,27 @@ def _number(cell: str, mark: str) -> Any:
     with suppress(ValueError):
         return plain_scalar(re.sub(rf"[^-+\deE{mark}]", "", cell).replace(",", "."))
     return None
+
+
+def _with_leading_minus(rows: list[_Row]) -> list[_Row]:
+    """Rewrite ``(3.5)`` and ``3.5-``, unless most of the other values are not numbers."""
+    signed = [row._replace(value=csv_text.with_leading_minus(row.value)) for row in rows]
+    if signed == rows:
+        return rows
+    others = [row.value for row, rewritten in zip(rows, signed, strict=True) if row == rewritten]
+    numbers = [cell for cell in others if any(_number(cell, mark) is not None for mark in _NUMBERS)]
+    return signed if numbers and 2 * len(numbers) >= len(others) else rows
+
+
+def _choose_sign(row: _Row, signed: _Row, decimal: str, into: Imported) -> _Row:
+    """Return the `signed` form of a row if that is a number, and note what has become of its value."""
+    if csv_text.with_leading_minus(row.value) == row.value:
+        return row
+    if _number(signed.value, decimal) is None:
+        into.notes.append(f"line {row.line}: {row.value} stays text; a negative number needs a leading minus")
+        return row
+    into.notes.append(f"line {row.line}: {row.value} is read as {signed.value}")
+    return signed
 
 
 def _decimal_mark(rows: list[_Row], delimiter: str) -> str:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import csv
+import re
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from typing import Final
 
 DELIMITERS: Final = ",;\t|"
 MAX_TITLE_LINES: Final = 50
+_AMOUNT: Final = r"[.,]?\d(?:[\d.,'\u2019\s]*\d)?"
+_ACCOUNTING: Final = re.compile(rf"\( ?({_AMOUNT}) ?\)|({_AMOUNT}) ?[-\u2212]")
 _END: Final = "\0"
 """A line that is appended to the text. It ends up inside a cell if that cell's quote is never closed."""
 
@@ -46,6 +49,12 @@ def rows(
             line = after + reader.line_num + 1
     except csv.Error as error:
         raise ValueError(f"line {line}: {error}") from None
+
+
+def with_leading_minus(cell: str) -> str:
+    """Rewrite a negative number of accountants and meters, ``(3.5)`` or ``3.5-``. Any other cell stays as it is."""
+    negative = _ACCOUNTING.fullmatch(cell) if cell.endswith((")", "-", "\u2212")) else None
+    return f"-{negative[1] or negative[2]}" if negative else cell
 
 
 def inert(text: str) -> str:

@@ -37,14 +37,15 @@ class Hints:
     """The title of the column with the time, or those of the date and the time of day."""
 
     @contextmanager
-    def record(self, line: int) -> Iterator[None]:
-        """Read one record in the block, which skips it by raising ValueError."""
+    def record(self, line: int, column: str | None = None) -> Iterator[None]:
+        """Read one record in the block, or its cell in `column`. The block skips it by raising ValueError."""
         try:
             yield
         except ValueError as error:
             if self.skip is None:
                 raise ValueError(f"line {line}: {error}") from None
-            self.skip(f"line {line}: {error}")
+            place = f"line {line}" if column is None else f"the cell {column!r} in line {line}"
+            self.skip(f"{place}: {error}")
 
 
 def from_epoch(number: float) -> int:

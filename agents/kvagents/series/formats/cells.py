@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from kvagents.framework import shown
 from kvagents.series.formats import EPOCH, MICROSECOND, from_epoch
+from kvnode.data.text.csv_text import with_leading_minus
 from kvnode.data.text.typed_times import parse_time
 
 _WORDS: Final[dict[str, bool | None]] = {
@@ -27,7 +28,7 @@ UNIT: Final = (
     r"|km/h|m/s|[lL]/(?:min|h)|W/m²|[µμ]g/m³|rpm|min|[€$£]"
 )
 """The units that are recognized next to a number, or at the end of a title."""
-_WITH_UNIT: Final = re.compile(rf"(.*\d)\s*({UNIT}|Mil|Bil)")
+_WITH_UNIT: Final = re.compile(rf"(.*\d[-)]?)\s*({UNIT}|Mil|Bil)")
 _YEAR_LAST: Final = re.compile(r"(\d\d?)[-/](\d\d?)[-/](?:\d{4}|\d\d)(?!\d)")
 _COMPACT: Final = re.compile(r"(20\d\d)([01]\d)([0-3]\d)([0-2]\d)([0-5]\d)([0-5]\d)?")
 
@@ -37,7 +38,7 @@ def decimal_mark(cells: Iterable[str], default: str | None) -> str:
     doubtful = None
     for cell in cells:
         if "." in cell or "," in cell:
-            marks = [mark for mark, form in _NUMBERS.items() if form.fullmatch(cell)]
+            marks = [mark for mark, form in _NUMBERS.items() if form.fullmatch(with_leading_minus(cell))]
             if len(marks) == 1:
                 return marks[0]
             if marks and (default is None or default not in cell):
@@ -61,7 +62,7 @@ def read_value(cell: str, decimal: str = ".") -> Any:
         return cell[1:]
     if cell.lower() in _WORDS:
         return _WORDS[cell.lower()]
-    if _NUMBERS[decimal].fullmatch(number := cell.replace("\u2212", "-")):
+    if _NUMBERS[decimal].fullmatch(number := with_leading_minus(cell).replace("\u2212", "-")):
         number = re.sub(rf"[^-+\deE{decimal}]", "", number).replace(",", ".")
         return int(number) if number.lstrip("+-").isdecimal() else float(number)
     if _LIKE_A_NUMBER.match(cell):

@@ -21,6 +21,8 @@ from kvnode.core.path import Path
 
 _FACTORS: Final = {"K": 1e3, "Mil": 1e6, "Bil": 1e9}
 """Grafana's abbreviations for large numbers."""
+_SERIAL_NUMBER: Final = re.compile(r"0\d{5,}|\d{12,}|(?=(?:\D*\d){6})\d*[ -]?[A-Z][A-Z\d -]*\d{4}")
+"""Digits that no reading has: with a leading zero, very many, or mixed with capitals, as in 1ESY1160123456."""
 
 Lines = Callable[[], Iterable[str]]
 """Reads the file from its beginning."""
@@ -41,6 +43,7 @@ class _Habits:
 def read_csv(lines: Lines, hints: Hints) -> Iterator[Row]:
     """Parse a table. An empty value is a gap in the long form, and is skipped in the wide form."""
     header = find_header(lines(), hints)
+    _skip_serial_numbers(header, lines, hints)
     columns = header.columns
     rows = (cells for _, cells in header.records(lines()) if not any(cells[len(header.cells) :]))
     values = (split_unit(cells[at])[0] for cells in rows for at in columns)
@@ -64,7 +67,8 @@ def read_csv(lines: Lines, hints: Hints) -> Iterator[Row]:
             labels = tuple(filter(None, (cells[at] for at in habits.labels)))
             time = timelines[path, labels].place(read_datetime(when, hints.time_format, habits.is_day_first))
             for at in (at for at in columns if cells[at] or path):
-                with hints.record(number) if hints.skip else nullcontext():  # a bad cell spares the others
+                column = header.cells[at] if len(columns) > 1 else None  # a bad cell spares the others
+                with hints.record(number, column) if hints.skip else nullcontext():
                     title = header.titles[at]
                     value, unit = _quantity(cells[at], decimal, at in habits.bare)
                     if at in unit_columns:
@@ -72,6 +76,24 @@ def read_csv(lines: Lines, hints: Hints) -> Iterator[Row]:
                     unit = usual_spelling(unit) if unit else title.unit
                     is_amount = holds_amounts(title.name, unit, has_end or is_period)
                     yield Row(_name(path, labels, title), time, value, unit, AMOUNT if is_amount else None)
+
+
+def _skip_serial_numbers(header: Header, lines: Lines, hints: Hints) -> None:
+    """Leave out the columns that have one serial number in all rows, under a title that does not say so."""
+    suspects = {at: Counter[str]() for at in header.columns if not header.titles[at].unit}
+    for _, cells in header.records(lines()):
+        for at, seen in list(suspects.items()):
+            if not cells[at]:
+                continue
+            seen[cells[at]] += 1
+            if len(seen) > 1 or not _SERIAL_NUMBER.fullmatch(cells[at][:80]):
+                del suspects[at]
+        if not suspects:
+            return
+    for at, seen in suspects.items():
+        if seen.total() > 1 and len(header.columns) > 1 and hints.skip:
+            header.titles[at] = header.titles[at]._replace(name="")
+            hints.skip(f"the column {shown(header.cells[at])}: a serial number; if not, add a unit to its title")
 
 
 def _unit_columns(header: Header, habits: _Habits) -> dict[int, int]:
@@ -126,7 +148,7 @@ def _habits(records: Iterable[tuple[int, list[str]]], header: Header, hints: Hin
             orders.update(possible)
         elif possible and when.split()[0][:2] != when.split()[0][3:5]:
             doubt = doubt or f"line {number}: cannot read the time {shown(when)}: is the day first, or the month?"
-        habits.bare.update(at for at in columns if cells[at][-1:].isdecimal())
+        habits.bare.update(at for at in columns if cells[at].rstrip("-)")[-1:].isdecimal())
         for at, seen in labels.items():
             if len(seen) < 2:
                 seen.add(cells[at])

@@ -23,8 +23,11 @@ _ROLES: Final = {
     **dict.fromkeys(("value", "state", "wert"), "value"),
     **dict.fromkeys(("unit", "units", "einheit", "eenheid"), "unit"),
 }
+_OWNER: Final = "meter|sensor|device|series|metric|register|channel|z(?:ä|ae)hler|z(?:ä|ae)hlpunkt|obis|ean"
+_IDENTIFIER: Final = "id|name|nummer|number|code|nr|no|#"
 _LABEL: Final = re.compile(
-    r"(meter|sensor|device|series|metric|register|channel|zähler|zählpunkt|obis|ean)(id|name|nummer|number|code)?|name|tags"
+    rf"({_OWNER})({_IDENTIFIER})?|name|tags|({_OWNER}|inverter)?sn|mpan|mprn|numérodesérie"
+    rf"|\w*serial({_IDENTIFIER}|num)?|(\w*serien?|geräte|fabrik|inverter|account)({_IDENTIFIER})"
 )
 _BRACKETS: Final = re.compile(r"(.*?)\s*[(\[](.+)[)\]]", re.DOTALL)
 _LAST_BRACKETS: Final = re.compile(r"(.*?)\s*[(\[]([^()\[\]]+)[)\]]", re.DOTALL)
