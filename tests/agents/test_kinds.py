@@ -68,6 +68,14 @@ def test_its_fresh_values_are_checked_and_its_guide_has_the_bound(kind: str):
     assert "# Freshness\n" in page_of(kind).read_text()
 
 
+@pytest.mark.parametrize("kind", WITH_DEVICE)
+def test_its_bench_has_the_habits_of_real_devices(kind: str):
+    bench = contract_of(kind).bench_type
+    assert hasattr(bench, "normal_states")
+    if "src" in attributes_of(kind) and kind != "satellite":  # its firmware sets a pin before it answers
+        assert hasattr(bench, "obey_late")
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_its_values_say_what_they_mean(kind: str):
     attributes = attributes_of(kind)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import logging
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path as FilePath
 from tempfile import TemporaryDirectory
 from typing import Any, ClassVar, Self
@@ -16,16 +17,21 @@ import pytest
 from kvagents.framework.running.agent import AgentKind
 from kvagents.framework.testing.contract import CONTRACT, PATIENCE_S, Check
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
+from kvagents.framework.testing.habits import HEALTHY_CONTRACT, HUNG_CONTRACT, LATE_CONTRACT
 from kvhouse.testing import HouseNode
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
+from tests.support.lag import Lag
 
+HABITS = {"obey_late": LATE_CONTRACT, "hang": HUNG_CONTRACT, "normal_states": HEALTHY_CONTRACT}
+"""The checks that a bench gets for having a method of this name."""
 SLOW_CHECKS = (
     "ends_in_order_on_sigterm",
     "survives_a_loss_of_its_bus",
     "of_two_agents_on_one_bus_one_drives",
     "survives_a_restart_of_its_node",
     *(check.__name__ for check in (*DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)),
+    *(check.__name__ for checks in HABITS.values() for check in checks),
 )
 
 
@@ -85,8 +91,14 @@ class AgentBench(ABC):
     def opened(self) -> Iterator[Self]:
         """The bench with its device, until the block ends."""
         with ExitStack() as stack:
+            self.stack = stack
             self.open(stack)
             yield self
+
+    def delay(self, device: object, method: str, delay_s: float, late: Callable[..., Any] | None = None) -> None:
+        """Make a method of the device return at once, and act later on another thread; through `late`, if given."""
+        delayed = partial(Lag(self.stack, delay_s).call, late or getattr(device, method))
+        self.stack.enter_context(patch.object(device, method, delayed))
 
     @abstractmethod
     def open(self, stack: ExitStack) -> None:
@@ -119,10 +131,17 @@ class AgentContract:
     """And OUTPUT_CONTRACT, if the agent sets something; and the two of ``testing.freshness``, if it has devices."""
     proofs: ClassVar[tuple[Check, ...]] = ()
     """The checks that wait too long for the gate."""
+    gate_habits: ClassVar[tuple[Check, ...]] = ()
+    """The checks of `HABITS` that the gate has time for. The others are proofs."""
 
     def pytest_generate_tests(self, metafunc: pytest.Metafunc) -> None:
-        if "check" in metafunc.fixturenames:
-            metafunc.parametrize("check", [_marked(check, is_proof=check in self.proofs) for check in self.checks])
+        if "check" not in metafunc.fixturenames:
+            return
+        marked = [_marked(check, is_proof=check in self.proofs) for check in self.checks]
+        for method, checks in HABITS.items():
+            if getattr(getattr(self, "bench_type", None), method, None):
+                marked += [_marked(check, is_proof=check not in self.gate_habits) for check in checks]
+        metafunc.parametrize("check", marked)
 
     @pytest.fixture
     def anyio_backend(self) -> tuple[str, dict[str, Any]]:

@@ -8,6 +8,7 @@ from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 import aiomqtt
 import anyio
 from anyio.from_thread import start_blocking_portal
+from dbus_fast import MessageType
 
 from kvagents.dbus.access import Address
 from kvagents.dbus.simulated import private_daemon, simulated_gx
@@ -32,6 +33,7 @@ class Gx(ExitStack):
     def boot(self):
         self.daemon = self.enter_context(private_daemon(self.bus))
         self._portal = self.enter_context(start_blocking_portal())
+        self.hung = set()
         self.drivers = self._enter(simulated_gx(self.bus))
 
     def _enter(self, manager):
@@ -45,9 +47,19 @@ class Gx(ExitStack):
     def lose_device(self, device):
         self._portal.call(self.drivers[device].lose_device)
 
+    def hang(self, device):
+        """The driver keeps its name on the bus, and answers no call."""
+        driver = self.drivers[device]
+        self.hung.add(device)
+        driver.bus.raw.remove_message_handler(driver._on_message)
+        driver.bus.raw.add_message_handler(lambda message: message.message_type is MessageType.METHOD_CALL)
+
+    def call(self, function, *arguments):
+        self._portal.call(function, *arguments)
+
     def start_broker(self, folder, port, settings=""):
         self.enter_context(mosquitto(folder, port, settings))
-        self._enter(bridge(self.bus, port))
+        self._enter(bridge(self.bus, port, self.hung))
         return f"mqtt:host=127.0.0.1,port={port}"
 
 
@@ -65,8 +77,11 @@ def mosquitto(folder, port, settings=""):
 
 
 @asynccontextmanager
-async def bridge(bus, port):
-    """As dbus-flashmq documents it: silent until a keep-alive, only the serial retained, no answer to writes."""
+async def bridge(bus, port, hung):
+    """As dbus-flashmq documents it: silent until a keep-alive, only the serial retained, no answer to writes.
+
+    A keep-alive is answered from the cache, and a read by the driver, unless that is among the `hung`.
+    """
     send, outbox = anyio.create_memory_object_stream(100_000)
     is_awake = False
 
@@ -89,7 +104,8 @@ async def bridge(bus, port):
                 for name in ["heartbeat"] if is_quiet else [*venus.items, "full_publish_completed"]:
                     notify(name)
             elif verb == "R":
-                notify(item)
+                if item.partition("/")[0] not in hung:
+                    notify(item)
             else:
                 with suppress(Failed):
                     await venus.set(item, json.loads(message.payload)["value"])

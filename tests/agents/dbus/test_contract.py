@@ -1,7 +1,9 @@
 """The contract of agents, on a simulated GX device over D-Bus and over MQTT."""
 
+from functools import partial
 from pathlib import Path as FilePath
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 import pytest
 
@@ -10,6 +12,7 @@ from kvagents.dbus.agent import Dbus
 from kvagents.dbus.simulated import SETPOINT, Driver
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
+from kvagents.framework.testing.habits import LATE_CONTRACT
 from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.agents.dbus.counterparts import Gx
@@ -56,6 +59,30 @@ class DbusBench(AgentBench):
     def obeyed(self):
         return self.gx.drivers["vebus"].values[SETPOINT]
 
+    def obey_late(self, delay_s):
+        inverter = self.gx.drivers["vebus"]
+        self.delay(inverter, "update", delay_s, partial(self.gx.call, inverter.update))
+
+    def hang(self):
+        self.stack.enter_context(patch("kvagents.dbus.bus.TIMEOUT_S", 2))
+        self.gx.hang("battery")
+
+    @property
+    def bindings(self):
+        override = {"bus": self.good["bus"], "item": f"vebus/276{SETPOINT}", "src": "set"}
+        return [
+            {**self.good, "item": "battery/512/TimeToGo"},
+            {**override, "dest": "home.override"},
+            {**override, "state": "home.state"},
+            {"bus": self.good["bus"], "dest": "home.mirror"},
+        ]
+
+    def normal_states(self):
+        for state, value in (("discharging, with an override", 3000), ("charging, and released", None)):
+            self.gx.update("battery", {"/TimeToGo": value})
+            self.gx.update("vebus", {SETPOINT: value})
+            yield state
+
     def lose_bus(self):
         self.gx.close()
 
@@ -67,7 +94,11 @@ class DbusBench(AgentBench):
 class MqttBench(DbusBench):
     def open(self, stack):
         self._broker = FilePath(stack.enter_context(TemporaryDirectory())), free_port()
+        stack.enter_context(patch.multiple("kvagents.dbus.venus_mqtt", PROBE_S=1, FIRST_PROBE_S=3))
         super().open(stack)
+
+    def hang(self):
+        self.gx.hung.add("battery")
 
     def restore_bus(self):
         self.gx.boot()
@@ -76,6 +107,7 @@ class MqttBench(DbusBench):
 
 class TestContract(AgentContract):
     bench_type = DbusBench
+    gate_habits = LATE_CONTRACT
     checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
     backend = ("asyncio", {"use_uvloop": True})
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import ExitStack
 
 from kvagents.esphome.agent import Esphome
@@ -48,6 +49,18 @@ class EsphomeBench(AgentBench):
 
     def change(self) -> float:
         return self._board.set(self._board.level + 1)
+
+    def obey_late(self, delay_s: float) -> None:
+        self.delay(self._board, "set", delay_s)
+
+    @property
+    def bindings(self):
+        return [self.good, {**self.good, **self.output}]
+
+    def normal_states(self):
+        for state, level in (("without a value", math.nan), ("at zero", 0)):
+            self._board.set(level)
+            yield state
 
     def lose_bus(self) -> None:
         self._board.stop()

@@ -11,6 +11,7 @@ from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.agents.gpio.counterparts import SimulatedBoard
 from tests.support.agents import AgentBench, AgentContract
+from tests.support.lag import Lag
 
 
 class GpioBench(AgentBench):
@@ -52,6 +53,27 @@ class GpioBench(AgentBench):
 
     def obeyed(self) -> bool:
         return self._board.chip.level(2)
+
+    def obey_late(self, delay_s: float) -> None:
+        chip = self._board.chip
+        answer = chip.answer
+        lag = Lag(self.stack, delay_s)
+
+        def answer_early(owner, asked):
+            return lag.call(chip.override, 2, asked["active"]) if asked["do"] == "set" else answer(owner, asked)
+
+        chip.answer = answer_early
+
+    @property
+    def bindings(self):
+        inputs = [{**self.good, "mode": mode, "dest": f"home.{mode}"} for mode in ("read", "count", "button")]
+        return [*inputs, {**self.good, **self.output}]
+
+    def normal_states(self):
+        for level in (True, False):
+            self._board.pull(1, level)
+            self.override(level)
+            yield f"input and output are {level}"
 
     def lose_bus(self) -> None:
         self._board.unplug()

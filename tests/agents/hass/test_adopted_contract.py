@@ -15,6 +15,7 @@ from kvnode.core.path import Path
 from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.hass.test_adopted import write_token
 from tests.support.agents import AgentBench, AgentContract
+from tests.support.lag import Lag
 
 ENTITY = "number.level"
 
@@ -82,6 +83,20 @@ class AdoptedBench(AgentBench):
 
     def fall_silent(self):
         self.override("unavailable")
+
+    def obey_late(self, delay_s):
+        lag = Lag(self.stack, delay_s)
+        obey = self._api.set
+
+        async def obey_later(state):
+            lag.call(self._portal.call, obey, state)
+
+        self._api.set = obey_later
+
+    def normal_states(self):
+        for state in ("unknown", "0"):
+            self.override(state)
+            yield state
 
     def lose_bus(self):
         raise NotImplementedError

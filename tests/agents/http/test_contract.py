@@ -2,6 +2,7 @@
 
 from kvagents.framework.testing.contract import CONTRACT, of_two_agents_on_one_bus_one_drives
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT
+from kvagents.framework.testing.habits import HEALTHY_CONTRACT
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.http.agent import Http
 from kvnode.core.path import Path
@@ -53,6 +54,11 @@ class HttpBench(AgentBench):
         self._power += 1
         return self._power
 
+    def normal_states(self):
+        for state, power in (("producing", 900), ("asleep, as an inverter at night", None), ("idle", 0)):
+            self._power = power
+            yield state
+
     def lose_bus(self):
         self._is_up = False
 
@@ -62,4 +68,5 @@ class HttpBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = HttpBench
+    gate_habits = HEALTHY_CONTRACT
     checks = tuple(check for check in (*CONTRACT, *DEVICE_CONTRACT) if check is not of_two_agents_on_one_bus_one_drives)

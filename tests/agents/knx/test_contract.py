@@ -12,6 +12,7 @@ from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 from tests.agents.knx.counterparts import Simulated
 from tests.support.agents import AgentBench, AgentContract
+from tests.support.lag import Lag
 
 
 class KnxBench(AgentBench):
@@ -57,6 +58,29 @@ class KnxBench(AgentBench):
     def obeyed(self) -> int | None:
         payload = self._bus.house.values.get(address_number("4/0/2"))
         return None if payload is None else Datapoint("7.001").decode(payload)
+
+    def obey_late(self, delay_s: float) -> None:
+        gateway = self._bus._gateway
+        obey = gateway._obey
+        lag = Lag(self.stack, delay_s)
+
+        async def obey_later(address, payload):
+            if address in self._bus.house.reports:
+                lag.call(self._bus._portal.call, obey, address, payload)
+            else:
+                await obey(address, payload)
+
+        gateway._obey = obey_later
+
+    @property
+    def bindings(self):
+        return [self.good, {**self.good, **self.output}]
+
+    def normal_states(self):
+        yield "without a read flag"
+        self.change()
+        self.override(self.commands[0])
+        yield "operated at the wall"
 
     def lose_bus(self) -> None:
         self._bus.stop()

@@ -47,6 +47,11 @@ class MeterBench(AgentBench):
         self.power += 1
         return self.power
 
+    def normal_states(self):
+        for state, power in (("importing", 900), ("balanced", 0), ("exporting", -900)):
+            self.power = power
+            yield state
+
     def lose_bus(self):
         self._task.cancel()
 

@@ -36,6 +36,8 @@ class Unit:
     functions_refused: set[int] = field(default_factory=set)
     functions_ignored: set[int] = field(default_factory=set)
     delay_s: float = 0.0
+    is_hung: bool = False
+    """If set, its gateway answers for it with an exception."""
     requests: list[tuple[int, int, int]] = field(default_factory=list)
     """Function, address and count of each."""
 
@@ -55,6 +57,8 @@ class Unit:
         table = getattr(self, TABLES.get(function, "holding"))
         is_bits = function in (1, 2, 5, 15)
         self.requests.append((function, address, count))
+        if self.is_hung:
+            return ExcCodes.GATEWAY_NO_RESPONSE
         if function in self.functions_refused:
             return ExcCodes.ILLEGAL_FUNCTION
         touched = set(range(address, address + (1 if is_bits else count)))
@@ -64,7 +68,7 @@ class Unit:
             raise NoSuchIdException  # which the server does not answer
         await asyncio.sleep(max([self.delay_s, *(self.slow.get(place, 0) for place in touched)]))
         if values is not None:
-            table.update({address + index: int(value) for index, value in enumerate(values)})
+            self.store(table, {address + index: int(value) for index, value in enumerate(values)})
         if is_bits:
             for place in range(len(registers)):
                 registers[place] = sum(table.get((start + place) * 16 + bit, 0) << bit for bit in range(16))
@@ -72,6 +76,9 @@ class Unit:
             for place in range(address, address + count):
                 registers[place - start] = table.get(place, 0)
         return None
+
+    def store(self, table: dict[int, int], values: dict[int, int]) -> None:
+        table.update(values)
 
     def simulated(self) -> SimDevice:
         bits = [SimData(0, count=SIZE, values=False, datatype=DataType.BITS)]

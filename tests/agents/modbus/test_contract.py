@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
+from kvagents.framework.testing.habits import LATE_CONTRACT
 from kvagents.modbus.agent import Modbus
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
@@ -40,6 +41,7 @@ class ModbusBench(AgentBench):
         self.change()
         self._unit.holding[8] = 0
         self._unit.mute.clear()
+        self._unit.is_hung = False
 
     def fall_silent(self) -> None:
         self._unit.mute.update(range(SIZE))
@@ -57,6 +59,22 @@ class ModbusBench(AgentBench):
     def obeyed(self) -> int | None:
         return self._unit.holding.get(8)
 
+    def obey_late(self, delay_s: float) -> None:
+        self.delay(self._unit, "store", delay_s)
+
+    def hang(self) -> None:
+        self._unit.is_hung = True
+
+    @property
+    def bindings(self):
+        state_only = {"host": self.good["host"], "register": 7, "interval": 0.1, "src": "set", "state": "state"}
+        return [{**self.good, "kind": "power"}, {**self.good, "src": True, "missing": 0xFFFF}, state_only]
+
+    def normal_states(self):
+        for state, word in (("running", 900), ("asleep", 0xFFFF), ("idle", 0)):
+            self._unit.holding[7] = word
+            yield state
+
     def lose_bus(self) -> None:
         self._server.stop()
 
@@ -66,5 +84,6 @@ class ModbusBench(AgentBench):
 
 class TestContract(AgentContract):
     bench_type = ModbusBench
+    gate_habits = LATE_CONTRACT
     checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
     backend = ("asyncio", {"use_uvloop": True})

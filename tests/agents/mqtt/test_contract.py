@@ -85,6 +85,12 @@ class DeviceBench(AgentBench):
     def fall_silent(self) -> None:
         """A sensor with an empty battery leaves its retained message, and its gateway stays online."""
 
+    def normal_states(self):
+        self.restore_bus()
+        for state, message in (("measuring", {"n": 1}), ("without a value", {"n": None}), ("partial", {"battery": 9})):
+            self._say("value", json.dumps(message))
+            yield state
+
     def lose_bus(self) -> None:
         self._say("there", "offline")
 
@@ -110,8 +116,14 @@ class DimmerBench(DeviceBench):
             task_status.started()
             async for command in commands:
                 if isinstance(command, EventItem):
-                    self._count = json.loads(command.value)
-                    await kv.set(Path(("mqtt", self.name, "value")), json.dumps({"n": self._count}))
+                    await anyio.to_thread.run_sync(self.override, json.loads(command.value))
+
+    def obey_late(self, delay_s: float) -> None:
+        self.delay(self, "override", delay_s)
+
+    @property
+    def bindings(self):
+        return [{**self.good, **self.output}]
 
 
 class TestOutputs(AgentContract):

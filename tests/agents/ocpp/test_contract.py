@@ -59,6 +59,14 @@ class OcppBench(AgentBench):
     def obeyed(self):
         return self._box.limit(SYSTEM.now())
 
+    def obey_late(self, delay_s):
+        self.delay(self._box, "_keep", delay_s)
+
+    def normal_states(self):
+        for state in ("SuspendedEV", "Finishing", "Available", "Reserved", "Unavailable", "Preparing", "Charging"):
+            self._box.state = state
+            yield state
+
     def lose_bus(self):
         self._task.cancel()
 

@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
+from kvagents.framework.testing.habits import HUNG_CONTRACT
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips_io import Switch2
@@ -40,6 +41,7 @@ class OneWireBench(AgentBench):
         assert self._bus.unplug is not None
         self._bus.plug(self._switch)
         self._bus.unplug(COLD)  # its conversion takes 0.75 s, for which the others would wait
+        self._bus.celsius[WARM] = 81.0  # near the power-on value
         self._thermometer = self._bus.unplug(WARM)
         self._bus.plug(self._thermometer)
 
@@ -52,6 +54,7 @@ class OneWireBench(AgentBench):
 
     def power_on(self) -> None:
         self.change()
+        self._thermometer.has_supply = True
         self._bus.plug(self._thermometer)
         self._bus.plug(self._switch)
 
@@ -68,6 +71,17 @@ class OneWireBench(AgentBench):
     def obeyed(self) -> bool:
         return self._switch.outputs == 0b01
 
+    def obey_late(self, delay_s: float) -> None:
+        self.delay(self._switch, "set_outputs", delay_s)
+
+    def hang(self) -> None:
+        self._thermometer.has_supply = False
+
+    def normal_states(self):
+        for celsius in (85.0, 0.0, -55.0, 125.0):
+            self._bus.celsius[WARM] = celsius
+            yield f"{celsius} degC"
+
     def lose_bus(self) -> None:
         self._bus.kill()
 
@@ -77,6 +91,8 @@ class OneWireBench(AgentBench):
 
 class ReadBackBench(OneWireBench):
     """Its switch has a ``state``, and no ``dest``."""
+
+    hang = normal_states = None  # it has no thermometer
 
     def open(self, stack: ExitStack) -> None:
         super().open(stack)
@@ -92,5 +108,6 @@ class TestReadBack(AgentContract):
 
 class TestContract(AgentContract):
     bench_type = OneWireBench
+    gate_habits = HUNG_CONTRACT
     checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT)
     backend = ("asyncio", {"use_uvloop": True})

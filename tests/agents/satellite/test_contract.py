@@ -57,6 +57,10 @@ class SatelliteBench(AgentBench):
     def obeyed(self) -> bool:
         return bool(self._board[2])
 
+    def normal_states(self):
+        for _ in range(2):
+            yield f"the input is {self.change()}"
+
     def lose_bus(self) -> None:
         self._board.unplug()
 

@@ -57,6 +57,21 @@ class WagoBench(AgentBench):
     def obeyed(self) -> bool:
         return self._controller.daemon.levels[2, 4]
 
+    def obey_late(self, delay_s: float) -> None:
+        self.delay(self._controller.daemon, "set", delay_s)
+
+    @property
+    def bindings(self):
+        output = {**self.good, **self.output}
+        timed = [{**output, "mode": "oneshot", "t_on": 1}, {**output, "mode": "pulse", "t_on": 1, "t_off": 1}]
+        return [self.good, {**self.good, "mode": "count", "dest": "home.count"}, output, *timed]
+
+    def normal_states(self):
+        for level in (True, False):
+            self._controller.set((1, 2), level)
+            self.override(level)
+            yield f"input and output are {level}"
+
     def lose_bus(self) -> None:
         self._controller.stop()
 

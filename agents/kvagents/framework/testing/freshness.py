@@ -106,6 +106,10 @@ async def reading_is_true_after_power_on(bench: DeviceBench) -> None:
 
 async def silent_device_is_not_fresh(bench: DeviceBench) -> None:
     """The value of a device that has fallen silent stops being fresh, and a restart of the agent does not renew it."""
+    await _is_distrusted_after(bench, bench.fall_silent)
+
+
+async def _is_distrusted_after(bench: DeviceBench, fail: Callable[[], object]) -> None:
     bench.start_node()
     former = bench.truth()  # a device may have queued it, and then reports it first
     bench.change()
@@ -113,7 +117,7 @@ async def silent_device_is_not_fresh(bench: DeviceBench) -> None:
         async with _running(bench, **bench.prompt):
             await _agrees(bench, kv, bench.reading, bench.truth, former=former)
             former = bench.truth()
-            bench.fall_silent()
+            fail()
             verdict = await _quality(bench, kv, Quality.LOST, Quality.STALE, Quality.FAULT, Quality.MISSING)
             assert verdict.reason
         async with _running(bench, **bench.prompt):
