@@ -81,7 +81,6 @@ async def run_item(spec: GxItem, link: Link) -> None:
         elif feed and (trouble := venus.trouble(item)):
             link.failed(link.path, "no_value", trouble)
         elif feed:  # such as a released override, or the time to go of a battery that is charging
-            link.works(link.path)
             feed.unavailable()
         elif spec.output is not None and spec.output.state is not None:
             _show_state(link, spec.output, value)

@@ -88,6 +88,16 @@ class Selector:
             value = select(document, self.field)
         return converter.to_tree(_number(value) if self.numeric else value)
 
+    def is_null(self, document: Any) -> bool:
+        """Return True if the reply has the field of a plain value, or a map on the way to it, and gives it as null."""
+        if self.time is not None or not set(self.field).isdisjoint(_WILDCARDS):
+            return False
+        for depth, name in enumerate(self.field):
+            (parent,) = select(document, self.field[:depth])
+            if isinstance(parent, dict) and name in parent and parent[name] is None:
+                return True
+        return False
+
     def _forecast(self, times: list[Any], values: list[Any], now: float) -> Forecast:
         if all(value is None for value in values):
             raise self._missing()

@@ -125,16 +125,22 @@ class Poller:
     def _accept(self, document: Any) -> bool:
         """Write the values of a reply. Returns whether it had any."""
         errors: dict[Path, Failed] = {}
+        unavailable = set()
         for value in self._values:
+            if value.selector.is_null(document):  # such as an inverter's power at night
+                unavailable.add(value.input.path)
+                self._written.pop(value.input.dest, None)
+                self._link.reporter.unavailable(value.input.path)
+                continue
             try:
                 self._update(value, document)
             except Failed as error:
                 errors[value.input.path] = error
-        for path in {self._link.path, *(value.input.path for value in self._values)} - errors.keys():
+        for path in {self._link.path, *(value.input.path for value in self._values)} - errors.keys() - unavailable:
             self._link.works(path)
         for path, failure in errors.items():
             self._report(path, failure)
-        return len(errors) < len(self._values)
+        return len(errors) + len(unavailable) < len(self._values)
 
     def _update(self, value: Value, document: Any) -> None:
         input = value.input

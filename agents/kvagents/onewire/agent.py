@@ -87,7 +87,6 @@ class OneWire(AgentKind[Reads]):
     async def run(self, path: Path, spec: Reads, link: Link) -> None:
         """Read devices, and set those that have outputs."""
         server: Owserver = link.shared
-        link.begin(device.path for device in spec.devices)
         with server.reading(spec, link):
             async with anyio.create_task_group() as tasks:
                 for device in spec.devices:

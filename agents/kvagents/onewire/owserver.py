@@ -67,6 +67,7 @@ class Owserver:
         if reads.found is not None:
             self._finders[reads] = link
             self._add_found()
+        link.begin(reader.plan.path for reader in self._readers.values() if reader.reads is reads)
         self._wake.set()
         try:
             yield

@@ -12,7 +12,6 @@ from kvagents.dbus.agent import Dbus
 from kvagents.dbus.simulated import SETPOINT, Driver
 from kvagents.framework.testing.contract import CONTRACT, OUTPUT_CONTRACT
 from kvagents.framework.testing.freshness import DEVICE_CONTRACT, DEVICE_OUTPUT_CONTRACT
-from kvagents.framework.testing.habits import LATE_CONTRACT
 from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
 from tests.agents.dbus.counterparts import Gx
@@ -107,7 +106,6 @@ class MqttBench(DbusBench):
 
 class TestContract(AgentContract):
     bench_type = DbusBench
-    gate_habits = LATE_CONTRACT
     checks = (*CONTRACT, *OUTPUT_CONTRACT, *DEVICE_CONTRACT, *DEVICE_OUTPUT_CONTRACT, leaves_nothing_for_tcp_to_deliver)
     backend = ("asyncio", {"use_uvloop": True})
 

@@ -91,6 +91,33 @@ async def test_the_state_of_an_output_follows_another_master(node, gx):
         await agent.until("@.status.agent.dbus.state", lambda status: status["down"])
 
 
+async def test_an_invalid_item_is_an_error_only_while_its_device_is_gone(node, gx):
+    entries = {"": {"bus": gx.bus}, "left": {"item": "battery/512/TimeToGo", "dest": "four.left"}}
+    async with live_agent(Dbus(), node, entries, name="invalid") as agent:
+        await agent.until("@.status.agent.dbus.invalid", lambda status: "not available" in str(status))
+        await agent.until("@.errors.dbus.invalid.left", None)
+        gx.lose_device("battery")
+        await agent.until("@.errors.dbus.invalid.left", lambda error: error and "disconnected" in error["message"])
+        gx.update("battery", {"/Connected": 1})
+        await agent.until("@.errors.dbus.invalid.left", lambda error: error["resolved"])
+
+
+async def test_a_hung_driver_has_no_values_though_another_client_has_the_cache_repeated(gx, tmp_path, monkeypatch):
+    monkeypatch.setattr("kvagents.dbus.venus_mqtt.PROBE_S", 0.1)
+    address = Address.parse(gx.start_broker(tmp_path, free_port()))
+    async with open_venus(address) as venus, aiomqtt.Client(address.host, address.port) as display:
+        await display.subscribe(f"N/{PORTAL}/full_publish_completed")
+        gx.hung.add("battery")
+        with anyio.fail_after(30):
+            while venus.items["battery/512/Soc"] is not None:
+                await display.publish(f"R/{PORTAL}/keepalive")
+                await anext(display.messages)
+        assert venus.trouble("battery/512/Soc").endswith("the driver of battery/512 does not answer")
+        await eventually(lambda: venus.items["vebus/276/Mode"] == 3)
+        gx.hung.clear()
+        await eventually(lambda: venus.items["battery/512/Soc"] == 62)
+
+
 async def test_writes_use_the_type_of_the_item_and_refusals_are_errors(gx, bus, monkeypatch):
     async with open_venus(Address.parse(bus)) as venus:
         for _ in range(2):  # the second write changes nothing, so no signal confirms it

@@ -379,3 +379,40 @@ async def test_a_clock_that_is_ahead_does_not_hold_the_car_at_the_safe_current(h
         await anyio.sleep(15)
         assert box.current == 10
         assert "has a wrong clock" in (await garage.errors())["safe_current"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("sign", "words"),
+    [("queue", "gave 16 A"), ("total", "charged 1.8 kWh"), ("status", "charged"), ("none", None)],
+)
+@in_a_house
+async def test_an_excess_after_a_power_cut_is_reported(house, sign, words):
+    box = Box(every_s=5)
+
+    async def restart(sign):
+        garage.cut()
+        await anyio.sleep(10)
+        profiles = box.profiles
+        box.power_on()
+        if sign == "queue":
+            box._queued.append(power(16 * 690, 300))
+        if sign == "total":
+            box.energy_wh += 1800
+        if sign == "status":
+            box.has_meter = False
+        else:
+            box._keep(profiles)
+        await garage.dial()
+        await anyio.sleep(40)
+
+    async with garage_with(house, box, fail_safe=0) as garage:
+        assert await garage.limit(0)
+        await anyio.sleep(10)
+        assert await garage.errors() == {}
+        await restart(sign)
+        assert box.current == 0
+        if words:
+            assert (await garage.errors())["restart"].startswith(f"garage {words} at a limit of 0 A after a restart")
+            await restart("none")
+        assert await garage.errors() == {}

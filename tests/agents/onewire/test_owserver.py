@@ -149,6 +149,16 @@ async def test_thermometers_that_take_their_power_from_the_bus(node: NodeProcess
 
 
 @pytest.mark.proof
+async def test_a_tank_at_85_is_read_until_its_sensor_loses_its_supply(node: NodeProcess, stack: ExitStack):
+    tank = sensor(CELLAR, lambda: 85.0)
+    async with agent(node, owserver(stack, adapter(stack, [tank])), "tank") as house:
+        await house.shows(str(CELLAR), 85.0)
+        tank.has_supply = False
+        record = await until(house.kv, Path(("@", "errors", "onewire", "tank", str(CELLAR))), bool)
+        assert record["code"] == "power_on_value"
+
+
+@pytest.mark.proof
 async def test_a_thermocouple(node: NodeProcess, stack: ExitStack):
     heat = {"celsius": 812.25}
     oven = sensor(OVEN, lambda: heat["celsius"], Thermocouple)

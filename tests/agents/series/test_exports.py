@@ -141,3 +141,34 @@ def test_different_columns_of_one_title_are_named(read: Read):
 def test_utf_16_needs_no_byte_order_mark(tmp_path: Path):
     (tmp_path / "f").write_text("Zeit;Wärme\n1705572000;7\n", "utf-16-le")
     assert [(row.name, row.value) for row in read_file(tmp_path / "f", Hints())] == [("Wärme", 7)]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "time,a\n2024-01-18,(3.5)\n2024-01-19,3.5-",
+        "Datum;a\n18.01.2024;(3,5)\n19.01.2024;3,5- kW",
+        "_time,_measurement,a\n2024-01-18,m,(3.5)\n2024-01-19,m,3.5-",
+    ],
+)
+def test_brackets_and_a_trailing_minus_make_a_number_negative(read: Read, text: str):
+    assert [row.value for row in read(text)] == [-3.5, -3.5]
+
+
+@pytest.mark.parametrize(
+    ("title", "serial"),
+    [
+        *((title, "12345678") for title in ("Serial", "Meter Serial Number", "Seriennummer", "Zähler-Nr.", "S/N")),
+        *(("Compteur", serial) for serial in ("1ESY1160123456", "E0012345678", "00123456", "123456789012")),
+    ],
+)
+def test_a_serial_number_is_not_a_series_but_a_steady_total_is(read: Read, title: str, serial: str):
+    rows = read(f"time,{title},total\n2024-01-18,{serial},87654321\n2024-01-19,{serial},87654321")
+    assert [row.name for row in rows] == ["total", "total"]
+
+
+def test_a_bad_cell_is_not_called_a_skipped_line(tmp_path: Path):
+    (tmp_path / "f").write_text("time,a,b\n2024-01-18,1,2\n2024-01-19,3,4x\n")
+    skipped: list[str] = []
+    assert [row.value for row in read_file(tmp_path / "f", Hints(skip=skipped.append))] == [1, 2, 3]
+    assert [reason.split(":")[0] for reason in skipped] == ["the cell 'b' in line 3"]

@@ -201,3 +201,14 @@ def test_only_lasting_messages_become_retained():
 def test_ignored_columns_are_named():
     (note,) = read(read_csv, "path,value,Unit\na.b,70,°F\n").notes
     assert note.endswith("ignored: Unit")
+
+
+@pytest.mark.parametrize(
+    ("other", "cell", "value"),
+    [("1.5", "(3.5)", -3.5), ("1", "1.003,5-", -1003.5), ("text", "(3.5)", "(3.5)"), ("1", "(030)", "(030)")],
+)
+def test_an_accountants_negative_is_a_number_among_numbers_and_always_noted(other, cell, value):
+    imported = read(read_csv, f"path;value\na;{other}\nb;{cell}\n")
+    assert imported.values[Path(("b",))] == value
+    (note,) = imported.notes
+    assert note.startswith(f"line 3: {cell} ")
