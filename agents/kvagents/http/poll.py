@@ -77,6 +77,7 @@ class Poller:
         self._forecasts: dict[Path, Forecast] = {}
         self._ran_out: dict[Path, Forecast] = {}
         self._written: dict[Path, Written] = {}
+        self._unavailable: set[Path] = set()
         self._updated = anyio.Event()
         key = hashlib.sha256(repr((request.url, request.body, request.headers)).encode()).hexdigest()[:32]
         self._cache = anyio.Path(link.machine.data, "cache", f"{key}.json")
@@ -129,18 +130,26 @@ class Poller:
         for value in self._values:
             if value.selector.is_null(document):  # such as an inverter's power at night
                 unavailable.add(value.input.path)
-                self._written.pop(value.input.dest, None)
-                self._link.reporter.unavailable(value.input.path)
+                self._withdraw(value)
                 continue
             try:
                 self._update(value, document)
             except Failed as error:
                 errors[value.input.path] = error
+        self._unavailable = unavailable
         for path in {self._link.path, *(value.input.path for value in self._values)} - errors.keys() - unavailable:
             self._link.works(path)
         for path, failure in errors.items():
             self._report(path, failure)
-        return len(errors) + len(unavailable) < len(self._values)
+        return len(errors) < len(self._values)
+
+    def _withdraw(self, value: Value) -> None:
+        """Delete a value that the device does not have at present. After a restart, the old one would look fresh."""
+        input = value.input
+        self._link.reporter.unavailable(input.path)
+        if input.path not in self._unavailable:
+            self._written.pop(input.dest, None)
+            self._link.tell(input.dest, ABSENT, config=input.path)
 
     def _update(self, value: Value, document: Any) -> None:
         input = value.input

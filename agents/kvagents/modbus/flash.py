@@ -36,14 +36,17 @@ class Rewrites:
     def __init__(self) -> None:
         self._times: Final[deque[float]] = deque(maxlen=WRITES_A_DAY)
         self._last: Any = None
-        self.are_frequent = False
+        self._are_frequent = False
 
-    def note_write(self, raw: Any, now: float) -> None:
-        """Note a write. Once rewrites `are_frequent`, that stays so."""
-        if raw == self._last:
-            self._times.append(now)
-            self.are_frequent |= _is_used_up(self._times, now)
+    def note_write(self, raw: Any, now: float) -> bool:
+        """Note a write. Return True once, when rewrites have become frequent."""
+        is_rewrite = raw == self._last
         self._last = raw
+        if self._are_frequent or not is_rewrite:
+            return False
+        self._times.append(now)
+        self._are_frequent = _is_used_up(self._times, now)
+        return self._are_frequent
 
 
 def _is_used_up(times: deque[float], now: float) -> bool:

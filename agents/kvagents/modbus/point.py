@@ -69,11 +69,9 @@ class _Commands:
 
     async def apply(self, raw: Any) -> Any:
         self._answer = await self._poller.set(self._writer, raw)
-        if self._rewrites is not None and not self._rewrites.are_frequent:
-            self._rewrites.note_write(raw, anyio.current_time())
-            if self._rewrites.are_frequent:
-                message = f"{self._point.register} {ADVICE}"
-                self._link.failed(self._point.path / FLASH, "flash_wear", message, Severity.WARNING)
+        if self._rewrites is not None and self._rewrites.note_write(raw, anyio.current_time()):
+            message = f"{self._point.register} {ADVICE}"
+            self._link.failed(self._point.path / FLASH, "flash_wear", message, Severity.WARNING)
         return self._answer
 
     async def read_back(self, raw: Any) -> Any:

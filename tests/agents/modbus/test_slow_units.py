@@ -135,6 +135,15 @@ async def test_a_bit_that_falls_back_fails_and_is_not_set_again_with_its_neighbo
         assert (outcome(world, "a"), outcome(world, "b"), unit.writes) == ("failed", "done", [1, 2])
 
 
+async def test_a_coil_is_not_written_again_if_its_binding_restarts_during_the_wait(unit):
+    unit.takes = lambda word: 0
+    async with running(a=point("a", register_type="coil")) as world:
+        await command(world, 0.5, a=True)
+        world.kv.put("agent.modbus.home.a", point("a", host="127.0.0.1", register_type="coil", interval=5))
+        await anyio.sleep(15)
+        assert unit.writes == [True]
+
+
 async def test_an_action_does_not_hold_up_its_neighbour(unit):
     unit.delay_s = 0
     unit.takes = lambda word: 0

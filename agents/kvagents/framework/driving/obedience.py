@@ -78,7 +78,8 @@ class Obedience:
         pending = self._pending.values(now)
         is_known = any(self._is_same(known, value) for known in (self._pending.reading, *pending))
         self._pending.note_reading(value, now)
-        if pending and is_known and self._overtakes and not self._part.traits.habits.has_motor:
+        is_catching_up = self._overtakes and bool(pending)
+        if is_catching_up and is_known and not self._part.traits.habits.has_motor:
             self._part.reports.expected_since = self._written_at
 
     async def wait(self, answer: Any, read: Read, write_again: Read) -> Any:
