@@ -174,7 +174,10 @@ def test_a_setpoint_keeps_its_own_scale_and_unit(kv_here, tmp_path, keys, comman
         ("covers", "input_type: coil, status_register: 2, state_open: 0, state_closed: 1", "coil", 0, 1),
     ],
 )
-def test_commands_are_written_as_home_assistant_writes_them(kv_here, tmp_path, platform, keys, table, on, off):
+def test_commands_are_written_as_home_assistant_writes_them(
+    kv_here, tmp_path, monkeypatch, platform, keys, table, on, off
+):
+    monkeypatch.setattr("kvagents.framework.driving.obedience.OBEY_S", 0)  # this unit never shows a state
     made = described(tmp_path, kv_here, platform, f"address: 1, {keys}")
     unit = Unit(holding={1: 0, 2: 0}, coil={1: 0}, input={1: 0}, discrete={2: 0})
     with Server(unit) as server:
