@@ -8,7 +8,7 @@ import fakes
 
 assert not os.listdir(), "the tests write and delete files here"
 fakes.install()
-for module in map(__import__, ("test_channels", "test_drivers", "test_boot", "test_network")):
+for module in map(__import__, ("test_channels", "test_drivers", "test_boot", "test_network", "test_faults")):
     for name in sorted(dir(module)):
         if name.startswith("test_"):
             fakes.world.reset()

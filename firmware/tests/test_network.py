@@ -1,4 +1,5 @@
 import json
+import select
 
 import fakes
 from fakes import world
@@ -70,3 +71,34 @@ def test_a_reset_by_the_radio_is_not_a_crash_and_gives_the_rules_five_minutes():
 def test_a_version_that_hangs_the_radio_fails_its_trial():
     start().boot.save(trial=("ba", "label"))
     assert reset_while_joining(start(), fakes.WDT_RESET).boot.saved["rejected"] == ["label", "watchdog"]
+
+
+def test_a_radio_that_claims_to_be_connected_is_restarted_after_five_minutes_without_an_agent():
+    line = start()
+    world.calls.append("connected")
+    after(line, 0)
+    for restarts in range(3):
+        after(line, 290000)
+        assert world.calls[1:] == ["radio off", ("net", "secret")] * restarts
+        after(line, 10000)
+    assert reset_while_joining(line, fakes.WDT_RESET).boot.reason == "wifi"
+
+
+def test_the_radio_stays_on_if_an_agent_was_heard_lately():
+    class Agent:
+        def modify(self, *arguments):
+            pass
+
+        def poll(self, wait_ms):
+            return [(self, select.POLLIN)]
+
+        def recv(self, size):
+            return b"ping"
+
+    line = start()
+    after(line, 0)
+    line.socket = line.poll = Agent()
+    assert after(line, 600000) == b"ping"
+    line.socket = None
+    after(line, 290000)
+    assert "radio off" not in world.calls

@@ -24,12 +24,11 @@ from kvagents.framework import (
     path_text,
 )
 from kvagents.satellite.binding import Binding
+from kvagents.satellite.cable import Cable
 from kvagents.satellite.config import TCP, Board, plan_boards
 from kvagents.satellite.listener import PORT, host_and_port, listening
 from kvnode.core.path import Path
 from kvnode.service.needs import DeviceFile, Need
-from kvnode.transport.address import LineSettings
-from kvnode.transport.serial_port import PortError, SerialPort
 
 
 class Satellite(AgentKind[Board]):
@@ -66,7 +65,7 @@ class Satellite(AgentKind[Board]):
         return Connection(spec.path, (spec.port, spec.baud))
 
     def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Any]:
-        """Open a serial port, or start listening."""
+        """Provide a serial port, or start listening."""
         if isinstance(connection.spec, tuple):
             return _serial(*connection.spec)
         if "listen" not in machine.options:
@@ -83,10 +82,6 @@ class Satellite(AgentKind[Board]):
 
 
 @asynccontextmanager
-async def _serial(device: str, baud: int) -> AsyncGenerator[SerialPort]:
-    try:
-        port = SerialPort(device, LineSettings(baud))
-    except PortError as error:
-        raise Failed("offline", f"{device}: {error}") from None
-    with closing(port):
-        yield port
+async def _serial(device: str, baud: int) -> AsyncGenerator[Cable]:
+    with closing(Cable(device, baud)) as cable:
+        yield cable

@@ -11,7 +11,8 @@ from typing import Any, Final
 
 import anyio
 
-from kvagents.framework import Failed, Link, Lost, Question, first_error
+from kvagents.framework import Failed, Link, Question, first_error
+from kvagents.satellite.cable import PlannedRestart
 from kvagents.satellite.config import TCP, Board
 from kvagents.satellite.online import UPDATE, Online
 from kvagents.satellite.places import CONSOLES, status_of
@@ -24,11 +25,15 @@ log: Final = logging.getLogger(__name__)
 
 CONSOLE_LINES_PER_S: Final = 20
 CONSOLE_BACKLOG: Final = 100
-_NOT_DIALED: Final[tuple[str, str]] = "the board has not connected; check its power and Wi-Fi", "offline"
+REOPEN_S: Final = 0.1
+_NOT_DIALED: Final[tuple[str, str]] = (
+    "the board has not connected; check its power and Wi-Fi, which kv satellite install tests",
+    "offline",
+)
 
 
 class Binding:
-    """Keeps `board` connected. ``link.shared`` is its serial port, or the handlers of the TCP listener."""
+    """Keeps `board` connected. ``link.shared`` is its cable, or the handlers of the TCP listener."""
 
     def __init__(self, link: Link, board: Board) -> None:
         self._link: Final = link
@@ -38,11 +43,13 @@ class Binding:
         self._online: Online | None = None
         self._current = anyio.CancelScope()
         self._dial_problem = _NOT_DIALED
+        self._restart: Final[PlannedRestart] = PlannedRestart() if board.port == TCP else link.shared.restart
+        self._port_failures = 0
         self._text_in, self._text_out = anyio.create_memory_object_stream[str](CONSOLE_BACKLOG)
         self._dialed_in, self._dialed_out = anyio.create_memory_object_stream[tuple[BoardSession, anyio.Event]]()
 
     async def run(self) -> None:
-        """Run until cancelled, or until the port disappears."""
+        """Run until cancelled."""
         link, board = self._link, self._board
         link.begin([board.path / UPDATE, *(channel.path for channel in board.channels)])
         with self._text_in, self._text_out, self._dialed_in, self._dialed_out, ExitStack() as stack:
@@ -68,17 +75,27 @@ class Binding:
             if self._board.port == TCP:
                 await self._serve_next_caller()
             else:
-                await self._serve(await self._open(self._link.shared, self._board.baud))
+                await self._serve(await self._open(self._link.shared.port(), self._board.baud))
         except Exception as group:
             error = first_error(group)
-            if isinstance(error, PortError):
-                raise Lost("offline", f"{self._board.port}: {error}") from None
-            if not isinstance(error, (Ended, Failed)):
+            if not isinstance(error, (Ended, Failed, PortError)):
                 raise
-            if self._status.get("state") != "restarting":
-                self._link.failed(self._board.path, error.code, str(error))
-            self._report(state="offline")
-            await anyio.sleep(HELLO_TIMEOUT_S if isinstance(error, Failed) else 0.05)
+            await anyio.sleep(self._on_failure(error))
+
+    def _on_failure(self, error: Ended | Failed | PortError) -> float:
+        """Report why a session has ended or not begun, unless a restart explains it. Return how long to pause."""
+        link = self._link
+        if isinstance(error, PortError):
+            link.shared.close()
+        if not isinstance(error, Failed) and self._restart.excuses_absence(anyio.current_time()):
+            return REOPEN_S
+        self._report(state="offline")
+        if isinstance(error, PortError):
+            link.failed(self._board.path, "offline", f"{self._board.port}: {error}")
+            self._port_failures += 1
+            return link.policy.after("offline").delay_s(self._port_failures, link.random)
+        link.failed(self._board.path, error.code, str(error))
+        return HELLO_TIMEOUT_S if isinstance(error, Failed) else REOPEN_S
 
     async def _open(self, line: ByteStream, baud: int) -> BoardSession:
         name = self._board.name
@@ -115,6 +132,7 @@ class Binding:
             done.set()
 
     async def _serve(self, session: BoardSession) -> None:
+        self._port_failures = 0
         # The line is shielded so that outputs can still be made safe while the agent stops.
         line_scope = anyio.CancelScope(shield=True)
 
@@ -142,6 +160,8 @@ class Binding:
 
     def _report(self, **fields: Any) -> None:
         status = {**self._status, **fields}
+        if status["state"] != "offline":
+            self._restart.note_state(status["state"])
         if status["state"] != self._status.get("state"):
             status["since"] = self._link.wall()
         if status != self._status:

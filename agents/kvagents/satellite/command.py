@@ -139,11 +139,21 @@ async def _show(console: Console, name: str) -> None:
 @click.option("--i2c", type=PIN, nargs=2, metavar="SDA SCL", multiple=True, help="Scan this I2C bus.")
 async def _scan(console: Console, name: str, onewire: tuple[int, ...], i2c: tuple[tuple[int, int], ...]) -> None:
     """List the devices on a satellite's 1-Wire and I2C buses; by default, on those that its channels use."""
+    columns = ("BUS", "PINS", "ADDRESS")
+    rows = []
+
+    def add_row(device: dict[str, Any]) -> None:
+        rows.append(((device["bus"], " ".join(map(str, device["pins"])), device["address"]), device))
+
     async with _board(console, name) as (kv, _, board):
-        found = await _ask(kv, board, "scan", buses=[*([pin] for pin in onewire), *map(list, i2c)])
-    rows = [((row["bus"], " ".join(map(str, row["pins"])), row["address"]), row) for row in found]
+        try:
+            await _ask(kv, board, "scan", add_row, buses=[*([pin] for pin in onewire), *map(list, i2c)])
+        except click.ClickException:
+            if rows:  # from the buses that work
+                console.show(columns, rows, empty="")
+            raise
     advice = "check wiring and pull-up resistors" if onewire or i2c else "name a bus with --onewire or --i2c"
-    console.show(("BUS", "PINS", "ADDRESS"), rows, empty=f"nothing found; {advice}")
+    console.show(columns, rows, empty=f"nothing found; {advice}")
 
 
 def _read_drivers(files: tuple[FilePath, ...]) -> dict[str, str]:

@@ -2,6 +2,8 @@
 
 Constants are inlined, and each module's private names become ``_0``, ``_1`` and so on, so a private name must not be
 used outside its module. Line numbers are preserved for tracebacks.
+
+Names that MicroPython has in ROM take no RAM at all. Some of them can stand for the names that no traceback shows.
 """
 
 from __future__ import annotations
@@ -12,10 +14,13 @@ import io
 import re
 import tokenize
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from itertools import count
 
 
-def compact(sources: Mapping[str, str], internal: tuple[str, ...] = ()) -> dict[str, str]:
+def compact(
+    sources: Mapping[str, str], internal: tuple[str, ...] = (), rom_names: Sequence[str] = ()
+) -> dict[str, str]:
     """Rewrite modules that import from one another. Those with an `internal` prefix lose parameter names too."""
     trees = {name: ast.parse(text) for name, text in sources.items()}
     definitions = defaultdict(set)
@@ -35,10 +40,12 @@ def compact(sources: Mapping[str, str], internal: tuple[str, ...] = ()) -> dict[
                 shared.add(name)
             case ast.ImportFrom(module=str(name)):
                 shared.update(name.split("."))
+    words = set(re.findall(r"\w+", "\n".join(sources.values())))
+    unused = [name for name in rom_names if name not in words]
     result = {}
     for name, tree in trees.items():
         parameters = {node.arg for node in ast.walk(tree) if isinstance(node, ast.arg) and name.startswith(internal)}
-        result[name] = _rename(_undefine(sources[name], tree, constants), constants, parameters - shared)
+        result[name] = _rename(_undefine(sources[name], tree, constants), constants, parameters - shared, unused)
     return result
 
 
@@ -62,14 +69,19 @@ def _undefine(text: str, tree: ast.Module, constants: Mapping[str, str]) -> str:
     return "\n".join(lines)
 
 
-def _rename(text: str, constants: Mapping[str, str], parameters: set[str]) -> str:
+def _rename(text: str, constants: Mapping[str, str], parameters: set[str], rom_names: Sequence[str]) -> str:
     lines = text.split("\n")
     private: dict[str, str] = {}
+    functions = set(re.findall(r"(?:def|class) (\w+)", text))
+    spare = list(rom_names)
+    numbers = count()
     for _, name, (row, start), (_, end), line in reversed(list(tokenize.generate_tokens(io.StringIO(text).readline))):
         if name in constants and not line[:start].endswith("."):
             replacement = f"({constants[name]})"
         elif name in parameters or re.fullmatch(r"_[a-zA-Z]\w*", name):
-            replacement = private.setdefault(name, f"_{len(private)}")
+            if name not in private:
+                private[name] = spare.pop() if spare and name not in functions else f"_{next(numbers)}"
+            replacement = private[name]
         else:
             continue
         lines[row - 1] = lines[row - 1][:start] + replacement + lines[row - 1][end:]

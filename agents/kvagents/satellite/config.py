@@ -200,7 +200,7 @@ def _check_sensor(driver: str, options: dict[str, Any]) -> None:
 def _claim_pins(channel: Channel, users: dict[int, Channel]) -> Channel:
     bus, pins = BUSES.get(channel.wiring.driver), channel.wiring.pins
     if len(set(pins)) < len(pins):
-        raise AttributeProblem("scl", "must differ from pin, which is SDA")
+        raise AttributeProblem("scl", f"must differ from pin {pins[0]}, which is SDA")
     for pin in pins:
         other = users.setdefault(pin, channel)
         if other is not channel and not (bus and (bus, pins) == (BUSES.get(other.wiring.driver), other.wiring.pins)):

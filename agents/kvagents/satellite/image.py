@@ -22,6 +22,12 @@ SOURCE: Final = Path(kvsat.__file__).parent
 LOADER: Final = "kvsat/board/boot"
 INTERNAL: Final = ("kvsat/wire/", "kvsat/board/")
 """Modules that custom drivers do not call."""
+ROM_NAMES: Final = (
+    *("acos", "acosh", "asin", "asinh", "atan", "atan2", "atanh", "ceil", "copysign", "cos", "cosh", "erf", "erfc"),
+    *("exp", "expm1", "fabs", "fmod", "frexp", "isfinite", "isinf", "isnan", "ldexp", "lgamma", "log10", "log2"),
+    *("modf", "radians", "sin", "sinh", "sqrt", "tan", "tanh", "trunc"),
+)
+"""Names from MicroPython's `math` module."""
 MAX_DRIVER_BYTES: Final = 32 * 1024
 MAIN: Final = b"import kvboot, machine\nkvboot.main(machine)\n"
 
@@ -52,7 +58,7 @@ def _sources(compacted: bool) -> dict[str, bytes]:
         for file in SOURCE.rglob("*.py")
         if file.stem != "half_duplex"
     }
-    return {name: text.encode() for name, text in (compact(texts, INTERNAL) if compacted else texts).items()}
+    return {name: text.encode() for name, text in (compact(texts, INTERNAL, ROM_NAMES) if compacted else texts).items()}
 
 
 def firmware(drivers: Mapping[str, str], *, compiled: bool) -> dict[str, bytes]:

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import hashlib
 import io
-from collections.abc import Callable, Mapping
-from contextlib import closing, redirect_stdout
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, redirect_stdout, suppress
 from pathlib import Path, PurePosixPath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from mpremote.transport import TransportError, TransportExecError
 from mpremote.transport_serial import SerialTransport
 
 from kvagents.framework import Failed
 from kvagents.satellite.image import installation
+from kvagents.satellite.wifi_check import WifiResult, check_wifi
 from kvnode.data.system.private_files import rewrite
 from kvnode.data.text.yaml_text import with_entry
 from kvnode.transport.address import LineSettings
@@ -42,11 +43,20 @@ def digest(path):
 Progress = Callable[[str, int], None]
 
 
-def install(port: str, identity: Mapping[str, Any], progress: Progress, *, force: bool = False) -> str:
-    """Install on the board at `port`, restart it, and return its platform. Blocks; `progress` gets a percentage."""
+class Installed(NamedTuple):
+    """The board's platform, and how it has fared on its network."""
+
+    platform: str
+    wifi: WifiResult
+
+
+def install(port: str, identity: Mapping[str, Any], progress: Progress, *, force: bool = False) -> Installed:
+    """Install on the board at `port`, try its Wi-Fi, and restart it. Blocks; `progress` gets a percentage."""
     try:
         SerialPort(port, LineSettings()).close()  # for its explanations of why a port does not open
-        with redirect_stdout(io.StringIO()), closing(SerialTransport(port, timeout=10)) as board:
+        # Compile now, into the cache. Once earlier firmware is interrupted, its watchdog leaves only eight seconds.
+        installation(identity, compiled=True)
+        with redirect_stdout(io.StringIO()), _opened(port) as board:
             try:
                 board.enter_raw_repl(timeout_overall=3)
             except TransportError:  # opening the port resets many boards, and they miss the first Ctrl-C
@@ -55,8 +65,13 @@ def install(port: str, identity: Mapping[str, Any], progress: Progress, *, force
             platform = _check(board, identity, force)
             compiled = board.eval("getattr(sys.implementation, '_mpy', 0) & 255") == MPY_VERSION
             _copy(board, installation({**identity, "port": platform}, compiled=compiled), progress)
-            board.exec_raw_no_follow("import time; time.sleep_ms(100); machine.reset()")
-            return platform
+            wifi = WifiResult()
+            if identity.get("wifi"):
+                progress("trying Wi-Fi", 100)
+                wifi = check_wifi(board, identity)
+            with suppress(TransportError, OSError):  # then it has reset already, or the watchdog will do so
+                board.exec_raw_no_follow("import time; time.sleep_ms(100); machine.reset()")
+            return Installed(platform, wifi)
     except PortError as error:
         raise Failed("offline", f"{port}: {error}") from None
     except TransportExecError as error:
@@ -67,8 +82,22 @@ def install(port: str, identity: Mapping[str, Any], progress: Progress, *, force
         raise Failed("install", f"{port}: the installation failed ({error}); run it again") from None
 
 
+@contextmanager
+def _opened(port: str) -> Iterator[Any]:
+    board = SerialTransport(port, timeout=10)
+    try:
+        yield board
+    finally:
+        try:
+            board.close()
+        except OSError:  # a Pico's port goes away at the reset
+            board.serial.close()
+
+
 def _check(board: Any, identity: Mapping[str, Any], force: bool) -> str:
     platform, present = board.eval("sys.platform"), set(board.eval("os.listdir()"))
+    if "identity.json" in present:
+        board.exec("machine.WDT(timeout=8000).feed()")
     if platform not in PORTS:
         raise Failed("install", f"{platform} boards are not supported; use an ESP32 or an RP2040")
     if (taken := present & set(_OURS)) and not (force or "identity.json" in present):

@@ -11,6 +11,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
+from kvsat.drivers import pwm
+from kvsat.ports.pwm_slices import claim
+
 
 class Wiring(NamedTuple):
     """All that a board knows about a channel. Sorting gives the order in the file."""
@@ -48,6 +51,20 @@ def decode(data: bytes) -> list[Wiring]:
         return [Wiring.of(str(driver), dict(options), int(pin)) for driver, options, pins in lines for pin in pins]
     except (ValueError, TypeError, OverflowError, RecursionError):
         return []
+
+
+def pwm_conflict(channels: Iterable[Wiring], platform: str) -> str | None:
+    """Name two PWM pins that would disturb each other on this platform, if there are any."""
+    if platform != "rp2":
+        return None
+    frequencies: dict[int, int] = {}
+    try:
+        for channel in channels:
+            if channel.driver == "pwm":
+                claim(frequencies, channel.pin, json.loads(channel.options).get("frequency", pwm.Driver.frequency))
+    except ValueError as error:
+        return str(error)
+    return None
 
 
 def _text(value: Any) -> str:

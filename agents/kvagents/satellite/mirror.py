@@ -91,7 +91,8 @@ class ChannelMirror:
         if channel is None:
             return
         if isinstance(value, str):
-            self._link.failed(channel.path, "sensor", f"{channel.wiring.driver} on pin {channel.wiring.pin}: {value}")
+            code = "crashed" if value.startswith("crashed: ") else "sensor"
+            self._link.failed(channel.path, code, f"{channel.wiring.driver} on pin {channel.wiring.pin}: {value}")
         elif index in self._feeds:
             self._feeds[index].tell(value)
         else:

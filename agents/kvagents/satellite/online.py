@@ -12,7 +12,7 @@ import anyio.to_thread
 from kvagents.framework import Failed, Link, Question
 from kvagents.satellite.config import BUSES, Board
 from kvagents.satellite.image import firmware, version
-from kvagents.satellite.layout import Wiring, decode
+from kvagents.satellite.layout import Wiring, decode, pwm_conflict
 from kvagents.satellite.mirror import ChannelMirror
 from kvagents.satellite.session import BoardSession
 from kvagents.satellite.transfer import CHUNK_BYTES, read_config, stage
@@ -24,6 +24,8 @@ UPDATE: Final = "@update"
 HEAP_EVERY_S: Final = 600.0
 SETTLE_S: Final = 0.2
 """The delay before a configuration is sent, so that entries written together cause one restart."""
+_NOT_CRASHES: Final = ("power", "wifi", "no host", "interrupt")
+"""Reasons for a start that say nothing about why a board is in safe mode."""
 
 
 class Online:
@@ -57,7 +59,8 @@ class Online:
                 mirror = ChannelMirror(link, board, self._session, self._running)
                 tasks.start_soon(mirror.run)
             elif self._state != "restarting":
-                link.failed(board.path, "crashed", f"in {hello.state} mode after repeated crashes: {hello.reason}")
+                cause = "" if hello.reason in _NOT_CRASHES else f": {hello.reason}"
+                link.failed(board.path, "crashed", f"in {hello.state} mode after repeated crashes{cause}")
             if self._state == "trial":
                 tasks.start_soon(self._commit)
             facts = {key: getattr(hello, key) for key in ("platform", "app", "config", "reason")}
@@ -74,12 +77,21 @@ class Online:
     async def scan(self, question: Question) -> AsyncIterator[Any]:
         """List the devices on the given buses, or on those that channels use. A bus is one pin, or SDA and SCL."""
         known = {wiring.pins for wiring in self._running if BUSES.get(wiring.driver) in ("1-Wire", "I2C")}
+        faults = []
         for pins in sorted({tuple(pins) for pins in question.get("buses", ())} or known):
             if pins not in known and (used := {pin for wiring in self._running for pin in wiring.pins} & set(pins)):
                 raise Failed("in_use", f"pin {min(used)} is used by a channel, and a scan would toggle it")
-            for found in await self._session.call(MSG_CONTROL, "scan", *pins):
-                address = found.hex() if isinstance(found, bytes) else f"{found:#04x}"
-                yield {"bus": "1-Wire" if len(pins) == 1 else "I2C", "pins": list(pins), "address": address}
+            bus = "1-Wire" if len(pins) == 1 else "I2C"
+            try:
+                addresses = await self._session.call(MSG_CONTROL, "scan", *pins)
+            except Failed as error:  # the other buses are still scanned
+                faults.append(f"{bus} on pin {pins[0]}: {error}")
+                continue
+            for address in addresses:
+                text = address.hex() if isinstance(address, bytes) else f"{address:#04x}"
+                yield {"bus": bus, "pins": list(pins), "address": text}
+        if faults:
+            raise Failed("sensor", "; ".join(faults))
 
     async def push(self, question: Question) -> AsyncIterator[Any]:
         """Send this host's firmware and the given custom drivers, and start their trial. Yields progress."""
@@ -101,7 +113,10 @@ class Online:
         hello, file, place = self._hello, self._board.file, self._board.path / UPDATE
         label = f"{hello.app}/{version(file or b'')}"
         rejected, why = hello.rejected or (hello.app, "")
-        if rejected == label:
+        conflict = pwm_conflict(decode(file or b""), hello.platform)
+        if conflict:
+            self._link.failed(place, "config", conflict)
+        elif rejected == label:
             self._link.failed(place, "rolled_back", f"the board went back to its previous configuration: {why}")
         elif not rejected.startswith(hello.app):
             message = f"the board went back to its previous firmware: {why}"
@@ -112,7 +127,8 @@ class Online:
             self._running = decode(file)
             return
         self._running = decode(await read_config(self._session))
-        if file and rejected != label and not hello.restarting:
+        is_acceptable = rejected != label and not conflict
+        if file and is_acceptable and not hello.restarting:
             async with self._updating:
                 await anyio.sleep(SETTLE_S)
                 try:

@@ -17,7 +17,7 @@ import anyio.from_thread
 import anyio.to_thread
 import asyncclick as click
 
-from kvagents.framework import SECRETS, Machine, default_data
+from kvagents.framework import SECRETS, Failed, Machine, default_data
 from kvagents.framework.cli.console import Console
 from kvagents.satellite.install import install, store_key
 from kvagents.satellite.listener import host_and_port
@@ -38,14 +38,14 @@ async def pair(console: Console, port: str, name: Path, given: dict[str, Any]) -
         def show(text: str, percent: int) -> None:
             anyio.from_thread.run_sync(progress.show, text, percent)
 
-        platform = await anyio.to_thread.run_sync(partial(install, port, identity, show, force=given["force"]))
+        platform, wifi = await anyio.to_thread.run_sync(partial(install, port, identity, show, force=given["force"]))
     try:
         store_key(file, str(name), identity.get("key"))
     except OSError as error:
         raise click.ClickException(f"cannot write {file}: {error.strerror}; fix that and install again") from None
     entry = {"port": "tcp" if given["agent"] else port, "dest": str(Path(("home", *name[1:])))}
     run = ["kv", "agent", "run", "satellite", str(name[0])]
-    lines = [f"installed {name} on {port} ({platform})"]
+    lines = [f"installed {name} on {port} ({platform})", *wifi.steps]
     if given["agent"]:
         _, agent_port = identity["agents"][0]
         run += ["--listen", f"0.0.0.0:{agent_port}"]
@@ -54,7 +54,12 @@ async def pair(console: Console, port: str, name: Path, given: dict[str, Any]) -
         if given["secrets"]:
             run += ["--secrets", str(file)]
     lines += ["next:", f"  {shlex.join(['kv', 'set', str(ENTRIES / name), json.dumps(entry)])}", f"  {shlex.join(run)}"]
-    console.answer({"name": str(name), "platform": platform, "entry": entry}, "\n".join(lines))
+    answer: dict[str, Any] = {"name": str(name), "platform": platform, "entry": entry}
+    if given["wifi"]:
+        answer["wifi"] = {"steps": list(wifi.steps), "failure": wifi.failure}
+    console.answer(answer, "\n".join(lines))
+    if wifi.failure:
+        raise Failed("offline", wifi.failure)
 
 
 def _identity(name: Path, agents: tuple[str, ...], wifi: str | None, encrypt: bool) -> dict[str, Any]:

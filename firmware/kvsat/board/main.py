@@ -4,6 +4,7 @@ import gc
 import json
 
 from .channels import Channels
+from .recovery import recover
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -17,11 +18,14 @@ def run(boot: "Boot") -> str:
     with open("identity.json") as file:
         identity = json.load(file)
     port = __import__("kvsat.ports." + identity["port"], None, None, ("Port",)).Port()
+    suspended = recover(boot, port.last_mark())
+    port.mark(0)
     channels = Channels(port)
+    channels.on_trial = boot.state == "trial"
     try:
         if boot.state != "bare":
             with open("config." + boot.version[1]) as file:
-                channels.load(file, boot.state == "safe")
+                channels.load(file, boot.state == "safe", suspended)
         from .server import Server  # only now, so that the outputs are set first
 
         line = port

@@ -9,6 +9,7 @@ from kvsat.wire.link import UP, Link
 from kvsat.wire.pack import pack, unpack
 
 from . import update
+from .channels import RETRY_AFTER_MS
 from .protocol import MSG_CONTROL, MSG_HELLO, MSG_LOG, MSG_PING, MSG_REPLY, MSG_SET, MSG_VALUE, MSG_WRITE, PROTOCOL
 
 TYPE_CHECKING = False
@@ -50,6 +51,8 @@ class Server:
         silence = now - self.heard_at
         if 0 < channels.host_required <= silence:
             self.restarting = "no host"
+        if now >= RETRY_AFTER_MS:
+            self.retry()
         settled = channels.step(now, silence, bool(self.restarting))
         # Values wait in their channels rather than in the link's queue, so a slow line costs no memory.
         while (
@@ -64,6 +67,13 @@ class Server:
             return False
         return not link.session or link.session.sender.flushed() or silence > FLUSH_MS
 
+    def retry(self) -> None:
+        """Leave safe mode. Forget the suspended pins too, which `Channels` is about to open."""
+        if self.boot.saved.get("suspended"):
+            self.boot.save(suspended=[])
+        if self.boot.state in ("safe", "bare") and not self.restarting:
+            self.restarting = "retry"
+
     def receive(self, data: bytes, now: int) -> None:
         """Answer one request. A bad request gets an error and never stops the board."""
         number = 0
@@ -73,7 +83,8 @@ class Server:
             answer = [MSG_REPLY, number, None, self.call(message[0], message[2:])]
             self.heard_at = now
         except Exception as error:
-            answer = [MSG_REPLY, number, repr(error)[:100], None]
+            text = str(error) if isinstance(error, OSError) else repr(error)
+            answer = [MSG_REPLY, number, text[:100], None]
         self.link.send(0, pack(answer))
 
     def call(self, kind: int, args: "list[Any]") -> object:
@@ -90,6 +101,7 @@ class Server:
             raise ValueError(kind)
         elif args[0] == "commit":
             boot.commit()
+            self.channels.on_trial = False
         elif args[0] == "restart":
             boot.save(crashes=0, rejected=None)
             self.restarting = "restart"

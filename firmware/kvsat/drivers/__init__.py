@@ -8,7 +8,8 @@ if TYPE_CHECKING:
 class Base:
     """Serves all pins that have the same options. Options become attributes, and times are in milliseconds.
 
-    An OSError from `start` or `read` is an error of that channel. Any other exception restarts the board.
+    An OSError means that the sensor has failed. Any other exception is a bug, and rolls back a version on trial.
+    Otherwise, both are errors of that channel alone.
     """
 
     interval = 10000
@@ -19,6 +20,7 @@ class Base:
     active_low = False
     bias = "none"
     debounce = 0
+    is_bus = False  # if so, its lines are high while it is idle
 
     def __init__(self, port: "Hardware", options: dict[str, object]) -> None:
         self.port = port

@@ -8,6 +8,7 @@ from . import Base
 class Driver(Base):
     """Reports degrees Celsius, percent humidity or hectopascals. The pin is SDA."""
 
+    is_bus = True
     scl = 0
     address = 0x76
     quantity = "temperature"

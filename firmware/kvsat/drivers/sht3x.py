@@ -15,6 +15,7 @@ def _crc(data: bytes) -> int:
 class Driver(Base):
     """Reports degrees Celsius or percent humidity. The pin is SDA."""
 
+    is_bus = True
     scl = 0
     address = 0x44
     quantity = "temperature"

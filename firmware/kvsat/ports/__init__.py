@@ -36,6 +36,22 @@ class Console:
         """Send a line to `kv satellite console`. Only the last four are kept while the host is away."""
         self.lines = self.lines[-3:] + [text[:120]]
 
+    def scan(self: "Any", pin: int, scl: int | None = None) -> list[object]:
+        """Return the addresses on a 1-Wire bus or, with `scl`, on an I2C bus."""
+        from .scan import scan
+
+        return scan(self, (pin,) if scl is None else (pin, scl))
+
+    def bus_fault(self: "Any", pins: tuple[int, ...]) -> str:
+        """Name a line of an idle bus that is not high, or return an empty string."""
+        for pin in reversed(pins):  # a transfer that is stuck at the clock leaves the data line low too
+            try:
+                if self.is_low(pin):
+                    return "pin " + str(pin) + " stays low; look for a short or a missing pull-up"
+            except ValueError:
+                return "this board has no pin " + str(pin)
+        return ""
+
     def receive(self, wait_ms: int) -> bytes:
         """Wait for input, and return what has arrived."""
         data = bytearray()

@@ -59,19 +59,30 @@ class Hardware(Console):
 
         return DHT22(Pin(pin))
 
-    def scan(self, pin: int, scl: int | None = None) -> list[object]:
-        """Return the addresses on a 1-Wire bus or, with `scl`, on an I2C bus."""
-        return list((self.onewire(pin).ow if scl is None else self.i2c(pin, scl)).scan())
+    def is_low(self, pin: int) -> bool:
+        """Return whether a line of a bus is low."""
+        return not self.read(pin)
 
-    def join(self, ssid: str, password: str) -> bool:
-        """Start joining a Wi-Fi network if necessary. Return whether the board is connected."""
+    def mark(self, number: int) -> None:
+        """Keep a number from 0 to 256 in memory that survives a reset."""
+        raise NotImplementedError
+
+    def last_mark(self) -> int:
+        """Return that number."""
+        raise NotImplementedError
+
+    def join(self, ssid: str, password: str, restart: bool = False) -> bool:
+        """Start joining Wi-Fi if necessary, or after a `restart` of the radio. Return whether it is joined."""
         import network
 
         wlan = network.WLAN(network.STA_IF)
+        if restart:
+            wlan.active(False)  # this leaves the network; deinit() can hang a Pico W
         wlan.active(True)
-        if wlan.isconnected():
+        if wlan.isconnected() and not restart:
             return True
-        if wlan.status() not in (network.STAT_CONNECTING, 2):  # a Pico W reports 2 while it waits for DHCP
+        is_joining = wlan.status() in (network.STAT_CONNECTING, 2)  # a Pico W reports 2 while it waits for DHCP
+        if restart or not is_joining:
             wlan.config(pm=wlan.PM_NONE)  # power saving delays commands
             wlan.connect(ssid, password)
         return False

@@ -15,6 +15,7 @@ DIAL_TIMEOUT_MS = 5000
 IDLE_TIMEOUT_MS = 20000
 REDIAL_MS = 1000
 RADIO_REST_MS = 300000  # how long a board works without Wi-Fi after starting it has caused a reset
+RADIO_RESTART_MS = 300000  # a Pico W can claim to be connected long after it has lost its network
 IPPROTO_TCP = 6
 
 
@@ -30,8 +31,9 @@ class Dialer:
         self.socket: Any = None
         self.data = b""  # not sent yet
         self.boot = boot
-        self.joined = False  # true once joining has been tried
-        self.due = RADIO_REST_MS if boot.reason == "wifi" else 0  # when to dial, or to give up on a silent connection
+        self._joined = False  # true once joining has been tried
+        self._restart_at = 0  # when to restart the radio, unless an agent is heard
+        self._due = RADIO_REST_MS if boot.reason == "wifi" else 0  # when to dial, or to give up on a silent connection
 
     def receive(self, wait_ms: int) -> bytes | None:
         """Wait for input, and return it. None means that the connection has ended."""
@@ -39,7 +41,7 @@ class Dialer:
         now = self.port.now()
         try:
             if not self.socket:
-                if now >= self.due:
+                if now >= self._due:
                     self.open(now)
                 return b""
             self.poll.modify(self.socket, select.POLLIN | (select.POLLOUT if self.data else 0))
@@ -48,12 +50,13 @@ class Dialer:
                 self.data = self.data[self.socket.send(self.data) :]
             if ready and ready[0][1] & ~select.POLLOUT:
                 if data := self.socket.recv(256):
-                    self.due = now + IDLE_TIMEOUT_MS
+                    self._due = now + IDLE_TIMEOUT_MS
+                    self._restart_at = now + RADIO_RESTART_MS
                     return bytes(data)
-            elif now < self.due:
+            elif now < self._due:
                 return b""
         except OSError as error:
-            if error.errno in (errno.EAGAIN, errno.EINPROGRESS) and now < self.due:
+            if error.errno in (errno.EAGAIN, errno.EINPROGRESS) and now < self._due:
                 return b""
         except Exception as error:  # an ESP32 raises RuntimeError for Wi-Fi errors that have no name
             self.port.log("network: " + repr(error))
@@ -62,7 +65,8 @@ class Dialer:
                 self.socket.close()
         except OSError:
             pass
-        self.socket, self.due = None, now + REDIAL_MS
+        self.socket = None
+        self._due = now + REDIAL_MS
         return None
 
     def open(self, now: int) -> None:
@@ -70,8 +74,8 @@ class Dialer:
         import socket  # a build without networking has none
 
         identity = self.identity
-        self.due = now + DIAL_TIMEOUT_MS
-        if identity.get("wifi") and not self.join():
+        self._due = now + DIAL_TIMEOUT_MS
+        if identity.get("wifi") and not self.join(now):
             return
         host, port = identity["agents"].pop(0)
         identity["agents"].append((host, port))
@@ -84,19 +88,24 @@ class Dialer:
             self.socket.setsockopt(IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.connect(socket.getaddrinfo(host, port)[0][-1])
 
-    def join(self) -> bool:
-        """Return whether Wi-Fi is up, and start it if necessary.
+    def join(self, now: int) -> bool:
+        """Return whether Wi-Fi is up, and start or restart the radio if necessary.
 
         Starting the radio can hang, or overload a weak power supply. A note for the boot loader keeps that reset from
-        counting as a crash, unless a new version is on trial. To spare the flash, only the first attempt has the note.
+        counting as a crash, unless a new version is on trial. To spare the flash, other attempts to join have no note.
         """
         boot = self.boot
-        noted = not self.joined and boot.state != "trial"
-        self.joined = True
+        is_starting = now >= self._restart_at
+        restart = is_starting and self._joined
+        if is_starting:
+            self._restart_at = now + RADIO_RESTART_MS
+        noted = is_starting and boot.state != "trial"
+        self._joined = True
         if noted:
             boot.save(exit=("wifi", False))
         try:
-            return self.port.join(*self.identity["wifi"])
+            ssid, password = self.identity["wifi"]
+            return self.port.join(ssid, password, restart)
         finally:
             if noted:
                 del boot.saved["exit"]

@@ -121,3 +121,15 @@ def test_show_follows_a_dest_in_the_entry_of_the_agent(kv, fake):
     fake.put(reading(f"{TOP}.temp", TEMP), reading("home.attic.temp", 21.5))
     (channel,) = kv("satellite", "show", "house.attic", "--format", "json").json["channels"]
     assert (channel["dest"], channel["value"]) == ("home.attic.temp", 21.5)
+
+
+@pytest.mark.parametrize(
+    ("pin", "frequency", "refusal"),
+    [(16, 1000, "one PWM channel"), (1, 50, "frequency"), (1, 1000, None), (2, 50, None), (32, 50, None)],
+)
+def test_pwm_pins_conflict_only_if_they_share_hardware(pin, frequency, refusal):
+    board, _ = plan(lamp={"driver": "pwm", "pin": 0}, fan={"driver": "pwm", "pin": pin, "frequency": frequency})
+    channels = layout.decode(board.file)
+    assert layout.pwm_conflict(channels, "esp32") is None
+    conflict = layout.pwm_conflict(channels, "rp2")
+    assert conflict is None if refusal is None else refusal in conflict

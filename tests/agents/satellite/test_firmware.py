@@ -32,7 +32,7 @@ def test_the_firmware_as_it_is_shipped(python, tmp_path):
     )
     assert done.returncode == 0, done.stdout + done.stderr
     written = re.findall(r"def (test_\w+)", "".join(file.read_text() for file in TESTS.glob("*.py")))
-    assert sorted(done.stdout.split()) == sorted(written)
+    assert sorted(re.findall(r"^test_\w+$", done.stdout, re.MULTILINE)) == sorted(written)
 
 
 def test_compacting_keeps_lines_strings_and_ambiguous_constants():
@@ -43,6 +43,11 @@ def test_compacting_keeps_lines_strings_and_ambiguous_constants():
 def test_compacting_keeps_parameters_that_are_passed_by_keyword():
     sources = {"inner": "def f(size, key): return size\n", "outer": "def g(size): f(size, key=1)\n"}
     assert compact(sources, ("inner",)) == {**sources, "inner": "def f(_0, key): return _0\n"}
+
+
+def test_compacting_borrows_unused_names_from_the_rom_but_not_for_functions():
+    sources = {"inner": "def _f(size): return size, _f, cos\n"}
+    assert compact(sources, ("inner",), ("sin", "cos")) == {"inner": "def _0(sin): return sin, _0, cos\n"}
 
 
 @pytest.mark.parametrize("name", ["relay", "rule", "../boot", "My Tank"])

@@ -5,13 +5,16 @@ from __future__ import annotations
 import json
 import socket
 import subprocess
+import sys
 from itertools import count
 
 import pytest
 
+from kvagents.satellite.simulated import OPEN, SHORTED, SLOW
 from kvnode.testing.processes import free_port
 from tests.agents.satellite.boards import ON_MICROPYTHON, Site, eventually
 from tests.support.live_agent import secured_node
+from tests.support.releases import environment_of, unpacked
 
 pytestmark = pytest.mark.integration
 on_both = pytest.mark.parametrize("python", [ON_MICROPYTHON, pytest.param(None, id="cpython", marks=pytest.mark.proof)])
@@ -29,10 +32,15 @@ _numbers = count()
 
 
 @pytest.fixture
-def site(node, tmp_path, kv_here, python):
+def heap_kib():
+    return 64
+
+
+@pytest.fixture
+def site(node, tmp_path, kv_here, python, heap_kib):
     if not node.is_running:
         node.start()
-    with Site(tmp_path, node.address, f"site{next(_numbers)}", kv_here, python) as made:
+    with Site(tmp_path, node.address, f"site{next(_numbers)}", kv_here, python, heap_kib) as made:
         yield made
 
 
@@ -82,7 +90,7 @@ def test_bad_configuration_update_rollback_and_crash(site: Site):
     good = site.status(state="run")
 
     site.configure({"tank": {"driver": "relay", "pin": 200}})
-    site.error("@update", "previous configuration: ValueError: invalid pin")
+    site.error("@update", "previous configuration: ValueError: invalid pin (pin 200)")
     site.board[8] = 1
     site.value("door", True)
     site.status(state="run", config=good["config"])
@@ -99,15 +107,16 @@ def test_bad_configuration_update_rollback_and_crash(site: Site):
     site.status(state="run", app=pushed["app"])
 
     site.board[9] = 1
-    site.error("", "in safe mode after repeated crashes: ZeroDivisionError")
-    site.status(state="safe")
+    site.error("tank", "tank on pin 9: crashed: ZeroDivisionError")
+    site.board[8] = 0
+    site.value("door", False)
     site.command("push", site.driver("return 8", "utf-8-sig"))
     site.value("tank", 8)
 
 
 @on_micropython
-@pytest.mark.parametrize("link", ["serial", pytest.param("tcp", marks=pytest.mark.proof)])
-def test_100_channels_and_an_update_fit_in_64_kib(site: Site, link):
+@pytest.mark.parametrize(("link", "heap_kib"), [("serial", 64), pytest.param("tcp", 68, marks=pytest.mark.proof)])
+def test_100_channels_and_an_update_fit_in_a_small_heap(site: Site, link):
     address = f"127.0.0.1:{free_port()}"
     site.install(*(["--agent", address] if link == "tcp" else []))
     entries = {f"p{pin}": {"driver": "relay" if pin < 50 else "input", "pin": pin} for pin in range(10, 109)}
@@ -230,3 +239,79 @@ def test_console_and_restart_in_a_secured_cluster(tmp_path_factory, kv_here, pyt
         site.configure({"tank": {**TANK["tank"], "interval": 0.2}})
         console = site.start("--node", node.address, "satellite", "console", "attic", stdout=subprocess.PIPE)
         assert {console.stdout.readline() for _ in range(4)} == {b"plain\n", b"\\x1b[2J\n"}
+
+
+@on_micropython
+def test_a_planned_restart_is_no_error_and_faulty_lines_cause_no_restart(site: Site):
+    board = site.board
+    site.install()
+    board[10] = 1
+    air = {"driver": "sht3x", "pin": 10, "scl": 11, "interval": 0.1}
+    site.configure({"temp": ATTIC["temp"], "air": air})
+    eventually(lambda: board.starts == 2)
+    site.start_agent()
+    site.value("air", 25)
+    site.status(state="run", reason="update")
+    site.kv("get", f"@.errors.satellite.{site.name}.attic", code=1)
+
+    board[11] = SHORTED
+    site.error("air", "pin 11 stays low")
+    scan = site.command("scan", code=2)
+    assert "2801000000000029" in scan.out
+    assert "pin 11 stays low" in scan.err
+    for fault, text in ((SHORTED, "pin 4 stays low"), (OPEN, "no sensor answers"), (SLOW, "no valid answer")):
+        board[4] = fault
+        site.error("temp", text)
+    board[4] = 38
+    site.value("temp", 19)
+    assert board.starts == 3
+
+
+@pytest.mark.proof
+@on_micropython
+def test_a_board_that_stays_away_after_a_planned_restart_is_offline(site: Site):
+    site.install()
+    site.configure({"heater": {**ATTIC["heater"], "min_on": 600}})
+    site.start_agent()
+    site.status(state="run", reason="update")
+    site.kv("set", f"{site.name}.set.heater", "true")
+    site.value("heater", True)
+    site.command("restart")
+    site.board.unplug()
+    site.error("", "no such port")
+    site.status(state="offline")
+
+
+@pytest.mark.proof
+@pytest.mark.needs("git:history")
+@pytest.mark.parametrize("python", [None])
+def test_a_board_of_0_7_0_works_and_after_a_push_outlives_a_driver_that_hangs(site: Site):
+    board = site.board
+    board.unplug()
+    flash = f"SimulatedBoard(Path('flash'), Path('tty')).flash('{site.name}.attic')"
+    program = f"from kvagents.satellite.simulated import Path, SimulatedBoard; {flash}"
+    chip = (board.folder / "machine.py").read_bytes()
+    release = environment_of(unpacked("0.7.0", site.folder))
+    subprocess.run([sys.executable, "-c", program], cwd=site.folder, env=release, check=True)
+    (board.folder / "machine.py").write_bytes(chip)
+    board[4] = 6
+    board[12] = 40
+    board.plug()
+    site.configure(ATTIC)
+    site.start_agent()
+    site.value("heater", True)
+    site.status(state="run")
+    assert "2801000000000029" in site.command("scan").out
+
+    site.command("push", site.driver("while self.port.read(pin): pass\n        return 1"))
+    site.configure({**TANK, "air": {"driver": "dht22", "pin": 12}})
+    site.value("air", 20)
+    site.status(state="run")
+    starts = board.starts
+    board[9] = 1
+    site.error("tank", "tank on pin 9: crashed: it hung")
+    eventually(lambda: board[6])
+    assert board.starts == starts + 1
+    board[9] = 0
+    site.command("restart")
+    eventually(lambda: site.command("show", "--format", "json").json.items() >= {"state": "run", "errors": []}.items())

@@ -17,6 +17,13 @@ from kvagents.satellite.image import MAIN, installation, module
 
 PINS: Final = 128
 THERMOMETER_PIN: Final = 4
+OPEN: Final = 0
+SLOW: Final = 254
+SHORTED: Final = 255
+"""Set the pin of a bus to one of these three for a fault."""
+ENUMERATION_S: Final = 0.3
+"""How long a port on the chip's own USB stays away after a reset."""
+_STAND_INS: Final = ("machine", "retained", "repl", "ticks", "stuck_bus", "climate")
 BOOT_NOISE: Final = b"\x00\xff\xfc\x8e\r\nrst:0x1 (POWERON_RESET),boot:0x13 (SPI_FAST_FLASH_BOOT)\r\nload:\xf8\x9c"
 """The output of a board's ROM, before the firmware runs. Some of it is garbled, and looks like the start of a frame."""
 
@@ -39,15 +46,16 @@ class SimulatedBoard:
         """If set, one bit is flipped in every such piece of data on the line."""
         self._pieces = 0
         self.watchdog_s = 8.0
+        self.native_usb = False
+        """If set, the port goes away at each reset, as a Pico's does."""
+        self.starts = 0
         self.baud = 0
         """If set, bytes are delayed as on a line of this speed."""
         self._compiled: Final = micropython is not None
         self._command: Final = [micropython, "-X", f"heapsize={heap_kib}K"] if micropython else [sys.executable, "-EuB"]
         self._off: Final = threading.Event()
         here = Path(__file__).parent
-        files = dict(
-            module(name, (here / f"{name}.py").read_bytes(), self._compiled) for name in ("machine", "repl", "ticks")
-        )
+        files = dict(module(name, (here / f"{name}.py").read_bytes(), self._compiled) for name in _STAND_INS)
         self._write({**files, "pins": bytes(PINS + 1)})
         self[THERMOMETER_PIN] = 43
 
@@ -71,10 +79,8 @@ class SimulatedBoard:
 
     def plug(self) -> None:
         """Power the board, and make its port appear."""
-        self._master, self._slave = os.openpty()
-        tty.setraw(self._slave)
-        os.set_blocking(self._master, False)
-        self.port.symlink_to(os.ttyname(self._slave))
+        self._write({"retained": bytes(2)})
+        self._add_port()
         self._off.clear()
         self._thread = threading.Thread(target=self._run, daemon=True)
         self._thread.start()
@@ -84,9 +90,18 @@ class SimulatedBoard:
         if not self._off.is_set():
             self._off.set()
             self._thread.join()
-            self.port.unlink()
-            os.close(self._master)
-            os.close(self._slave)
+            self._remove_port()
+
+    def _add_port(self) -> None:
+        self._master, self._slave = os.openpty()
+        tty.setraw(self._slave)
+        os.set_blocking(self._master, False)
+        self.port.symlink_to(os.ttyname(self._slave))
+
+    def _remove_port(self) -> None:
+        self.port.unlink()
+        os.close(self._master)
+        os.close(self._slave)
 
     def _write(self, files: dict[str, bytes]) -> None:
         for name, data in files.items():
@@ -96,6 +111,7 @@ class SimulatedBoard:
     def _run(self) -> None:
         cause, pipe = "power", subprocess.PIPE
         while not self._off.is_set():
+            self.starts += 1
             self._boot()
             installed = (self.folder / "kvboot.py").exists() or (self.folder / "kvboot.mpy").exists()
             program = "" if self._compiled else "import ticks; ticks.install()\n"
@@ -107,6 +123,10 @@ class SimulatedBoard:
                 self._carry(process.stdin.fileno(), process.stdout.fileno(), watchdog=installed)
                 process.kill()
             cause = "reset"
+            if self.native_usb and not self._off.is_set():
+                self._remove_port()
+                self._off.wait(ENUMERATION_S)
+                self._add_port()
 
     def _boot(self) -> None:
         """Release the pins that the firmware has driven. It marks them behind the watchdog's byte."""

@@ -19,6 +19,7 @@ def main() -> None:
     parser.add_argument("port", type=Path, help="where its serial port appears, such as ./ttySIM")
     parser.add_argument("--name", help="start with the firmware installed under this name, such as house.attic")
     parser.add_argument("--micropython", action="store_true", help="run on micropython instead of this Python")
+    parser.add_argument("--native-usb", action="store_true", help="let the port go away at each reset, as on a Pico")
     given = parser.parse_args()
     program = shutil.which("micropython") if given.micropython else None
     if given.micropython and program is None:
@@ -30,6 +31,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with suppress(KeyboardInterrupt), tempfile.TemporaryDirectory() as folder:
         board = SimulatedBoard(Path(folder), given.port, program)
+        board.native_usb = given.native_usb
         if given.name:
             board.flash(given.name)
         with board:

@@ -22,3 +22,8 @@ class WDT:
         """Postpone the reset."""
         self.file.seek(128)
         self.file.write(b"\x01")
+
+
+def __getattr__(name: str) -> object:
+    """Load `RTC` and `mem32` on demand. On a chip, they take none of the heap."""
+    return getattr(__import__("retained"), name)
