@@ -22,6 +22,8 @@ from kvnode.transport.serial_port import PortError, SerialPort
 
 PORTS: Final = {"esp32": "esp32", "rp2": "rp2", "linux": "unix", "darwin": "unix"}
 MPY_VERSION: Final = 6
+REMOVAL_S: Final = 60
+"""How long a board may take to delete both copies of earlier firmware."""
 _OURS: Final = ("main.py", "a", "b", "kvboot.py", "kvboot.mpy")
 # Earlier firmware may have left the watchdog running, and nothing can stop it.
 _HELPERS: Final = """
@@ -109,7 +111,9 @@ def _check(board: Any, identity: Mapping[str, Any], force: bool) -> str:
 
 def _copy(board: Any, files: Mapping[str, bytes], progress: Progress) -> None:
     board.exec(_HELPERS)
-    board.exec(f"for name in {_OURS!r}:\n    if name in os.listdir(): remove(name)")
+    _, error = board.exec_raw(f"for name in {_OURS!r}:\n    if name in os.listdir(): remove(name)", REMOVAL_S)
+    if error:
+        raise TransportExecError(b"", error.decode())
     for folder in sorted({folder for name in files for folder in PurePosixPath(name).parents[:-1]}):
         board.fs_mkdir(str(folder))
     for done, (name, data) in enumerate(files.items()):
