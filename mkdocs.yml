@@ -100,6 +100,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - When a host dies: explanation/failover.md
       - Reference:
           - Points and commands: reference/points.md
+          - What each client can do: reference/clients.md
           - Kinds of values: reference/kinds.md
           - HTTP API: reference/http.md
           - Attributes and commands: []

@@ -82,6 +82,14 @@ class Family:
         (self._files / name).write_text(text)
         self.kv("apply", self._files, "--yes")
 
+    def refusal_of(self, text: str) -> str | None:
+        """Return the message with which ``kv plan`` refuses a further file, if it does."""
+        draft = self._files / "draft.yaml"
+        draft.write_text(text)
+        done = kv(self.admin, "plan", self._files)
+        draft.unlink()
+        return done.stderr if done.returncode else None
+
     def rename(self, old: str, new: str) -> None:
         self.kv("rename", old, new, "--dir", self._files, "--yes")
 

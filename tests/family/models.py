@@ -95,3 +95,7 @@ _WEATHER = {
     RAIN: {"rainStatus": 0, "precipitation": 1200},
 }
 SHELLY_WEATHER_STATION = Model("Shelly", "Ecowitt WS90", {**_CLIMATE, **_WEATHER}, True)
+
+_HEATS_AND_COOLS = {**_THERMOSTAT, "occupiedHeatingSetpoint": 2000, "occupiedCoolingSetpoint": 2500}
+_ZEN_EXTRAS = {"genIdentify": {}, "genTime": {}, "hvacUserInterfaceCfg": {}, "hvacFanCtrl": {"fanMode": 5}}
+ZEN_THERMOSTAT = Model("Zen Within", "Zen-01", {"hvacThermostat": _HEATS_AND_COOLS, **_ZEN_EXTRAS, **_BATTERY})

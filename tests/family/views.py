@@ -23,6 +23,7 @@ from tests.support.browser import PHONE, Tab, launch, new_tab
 UNSURE = "not to be trusted"
 ABSENT = "not there"
 BRIDGE_AID = 1
+_TOUCH_PHONE = {"viewport": PHONE, "has_touch": True, "timezone_id": "Europe/Berlin", "ignore_https_errors": True}
 
 
 def kv(host: Host, *words: object) -> subprocess.CompletedProcess[str]:
@@ -105,12 +106,22 @@ class Page:
         """Log in on a phone with a touch screen, and return what `visit` does there. `login` is USER:TOKEN."""
 
         def run() -> Any:
-            phone = {"viewport": PHONE, "has_touch": True, "timezone_id": "Europe/Berlin", "ignore_https_errors": True}
-            with new_tab(self._tab.page.context.browser, self._tab.url, **phone | options) as tab:
+            with new_tab(self._tab.page.context.browser, self._tab.url, **_TOUCH_PHONE | options) as tab:
                 tab.open(f"#login={login}")
                 return visit(tab)
 
         return self._thread.submit(run).result()
+
+    def another_phone(self, login: str) -> Callable[[Callable[[Tab], Any]], Any]:
+        """Log in on a phone that stays open, and return a function that runs a visit there."""
+
+        def log_in() -> Tab:
+            tab = self._stack.enter_context(new_tab(self._tab.page.context.browser, self._tab.url, **_TOUCH_PHONE))
+            tab.open(f"#login={login}")
+            return tab
+
+        tab = self._thread.submit(log_in).result()
+        return lambda visit: self._thread.submit(visit, tab).result()
 
     def screenshot(self, file: str) -> None:
         self._thread.submit(lambda: self._tab.page.screenshot(path=file)).result()
@@ -188,9 +199,22 @@ class AppleHome:
         """Return the names of all accessories behind the bridge."""
         return {name for name, numbers in self._phone.look().items() if numbers["NAME"][0] != BRIDGE_AID}
 
+    def read(self, name: str, characteristic: str) -> Any:
+        try:
+            if self._accessory(name, characteristic) is None:
+                self._phone.look()
+            accessory = self._accessory(name, characteristic)
+            return ABSENT if accessory is None else self._phone.read(accessory, characteristic)
+        except HomeKitException:  # the bridge is starting again
+            return ABSENT
+
+    def write(self, name: str, **values: Any) -> set[int]:
+        """Write characteristics, and return the statuses of those that fail."""
+        return self._phone.write(self._accessory(name, next(iter(values))), **values)
+
     def say(self, name: str, **values: Any) -> None:
         """Give a command, as Siri does."""
-        failures = self._phone.write(self._accessory(name, next(iter(values))), **values)
+        failures = self.write(name, **values)
         assert not failures, f"Apple Home could not set {name}: {failures}"
 
     def look(self, truths: list[Truth]) -> list[Any]:
