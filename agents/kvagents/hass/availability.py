@@ -27,7 +27,7 @@ _ANY_MEMBER: Final = "{{ 'online' if value and value_json.reachable else 'offlin
 def availability(value: Value) -> dict[str, Any]:
     """Return the component keys that point to its availability topics."""
     if value.is_group:
-        return {"avty_t": f"${value_topic(value.path)}", "avty_tpl": _ANY_MEMBER}
+        return {"avty": [{"t": f"${value_topic(value.path)}", "val_tpl": _ANY_MEMBER}], "avty_mode": "all"}
     source = value.origin
     if source is None:
         return {}

@@ -109,6 +109,15 @@ async def test_the_mode_directs_a_temperature():
     assert home.publish("eva", "hall", "21") == Reason.PAYLOAD_FORMAT_INVALID
 
 
+async def test_the_main_part_shows_the_refusal_of_another_part():
+    home = House()
+    home.has({"home.hall.setpoint_low.set": 21})
+    last = {"dot": str(home.view.dots["kv/home/hall/setpoint_low/set"]), "outcome": "overruled"}
+    home.has({"@.commands.a.b.home.hall.setpoint_low.set": {"last": last}})
+    assert b"overruled" in home.view.typed.statuses.get("$kv/home/hall/mode").payload
+    assert b"overruled" not in home.view.typed.statuses.get("$kv/home/hall/setpoint_high").payload
+
+
 async def test_a_group_shows_its_members_to_those_who_may_read_them():
     home = House()
     home.has({"home.sofa": False, "home.desk": True})

@@ -8,11 +8,13 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+from operator import itemgetter
 from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kvagents.framework.planning.habits import MAIN, place_of
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.groups import GroupTopics
 from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
@@ -33,6 +35,8 @@ from kvnode.model.sources import STATUS, Quality
 _SHOWN: Final = frozenset({Quality.FRESH, Quality.UNKNOWN})
 """A new subscriber gets only values of these qualities."""
 _LONGEST_MODE: Final = 32
+_ONE_ACTION: Final = timedelta(milliseconds=250)
+"""Home Assistant sets the parts of a device with one message each, within this time."""
 
 
 class TypedValues:
@@ -46,6 +50,8 @@ class TypedValues:
         self._written: Final[dict[Path, Change]] = {}
         self._commanded: Final[dict[Path, Path]] = {}
         """The point for each command path."""
+        self._parts: Final[dict[Path, set[Path]]] = {}
+        """The points of each device that take commands, and act on the same thing."""
         self._qualities: Final[dict[Path, Quality]] = {}
         self._due: Final[set[Path]] = set()
         self._judged_at = self._valid_until = datetime.min.replace(tzinfo=UTC)
@@ -69,6 +75,8 @@ class TypedValues:
             source = points.sources.get(point)
             if source is not None and source.set is not None:
                 self._commanded[source.set] = point
+                device, _ = self._place(point)
+                self._parts.setdefault(device, set()).add(point)
         elif path[:2] == COMMANDS:
             self._touch(Path(path[4:]))
         elif path.is_below(STATUS) or path[:2] == ERRORS:
@@ -90,7 +98,13 @@ class TypedValues:
 
     def _touch(self, command_path: Path) -> None:
         if command_path in self._commanded:
-            self._due.add(self._commanded[command_path])
+            point = self._commanded[command_path]
+            device, _ = self._place(point)
+            self._due.update([point], self._parts.get(device, ()))
+
+    def _place(self, point: Path) -> tuple[Path, str]:
+        source = self._points.sources.get(point)
+        return (point, MAIN) if source is None else place_of(point, source.kind, source.device)
 
     def _type(self, path: Path) -> str | None:
         if path not in self._points.sources and path not in self._points.abouts:
@@ -260,10 +274,24 @@ class TypedValues:
         verdict = self._points.judge(path, self._written.get(path), now)
         self._qualities[path] = verdict.quality
         self._valid_until = min(self._valid_until, self._points.next_change(path, self._written.get(path), now))
-        command = None if source.set is None else self._written.get(source.set)
-        result = None if command is None else self._points.result(path, command, now)
-        row = verdict.row() | ({} if result is None else result.row())
-        return json.dumps(row, ensure_ascii=False).encode()
+        return json.dumps(verdict.row() | self._outcome(path, now), ensure_ascii=False).encode()
+
+    def _outcome(self, path: Path, now: datetime) -> dict[str, Any]:
+        """Return the outcome of a point's last command. The main part of a device also answers for its other parts."""
+        device, name = self._place(path)
+        parts = self._parts.get(device, ()) if name == MAIN else (path,)
+        results = []
+        for part in parts:
+            source = self._points.sources.get(part)
+            command = None if source is None or source.set is None else self._written.get(source.set)
+            if command is not None and (result := self._points.result(part, command, now)) is not None:
+                results.append((command.time, result))
+        if not results:
+            return {}
+        results.sort(key=itemgetter(0), reverse=True)
+        newest_time, newest = results[0]
+        together = [result for time, result in results if newest_time - time <= _ONE_ACTION]
+        return next((result for result in together if not result.is_carried_out), newest).row()
 
 
 def _if_small(value: Any) -> Any:
