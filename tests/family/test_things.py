@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -32,8 +33,10 @@ def test_the_manual_lists_the_refused_pairs() -> None:
 
 
 @pytest.mark.parametrize("story", [pytest.param(name, marks=MARKS) for name in ("every_client", "home_assistant")])
-def test_the_contract(story: str) -> None:
+def test_the_contract(story: str, capfd: pytest.CaptureFixture[str]) -> None:
     if story == "home_assistant":
         install(RELEASE)
     done = live(1, story)
+    with capfd.disabled():
+        sys.stdout.write(f"\n{done.stdout}")
     assert done.returncode == 0, done.stderr

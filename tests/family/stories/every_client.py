@@ -31,6 +31,7 @@ def story(home: Family) -> None:
         contract = Contract(world)
         contract.rows_are_of_their_sorts()
         contract.every_day([*adult, rule])
+        contract.dimming_a_group([*adult, rule])
         contract.between_two_setpoints([*adult, rule])
         contract.as_a_child(child)
         contract.under_a_hand_hold(child, adult)

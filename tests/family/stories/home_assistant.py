@@ -20,6 +20,7 @@ def story(home: Family) -> None:
         clients = [Hass(world, hass)]
         contract = Contract(world)
         contract.every_day(clients)
+        contract.dimming_a_group(clients)
         contract.under_a_hand_hold([], clients)
         contract.under_a_safety_hold(clients)
         contract.in_a_trial(clients, "hass")

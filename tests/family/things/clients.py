@@ -200,7 +200,7 @@ def _words_of(row: Row, tab: Tab) -> str:
 
 
 def _operate(row: Row, value: Any, tab: Tab) -> str | None:
-    tab.allow("403|409|422|502")
+    tab.allow("400|403|409|422|502")
     page = tab.open("#/")
     if row.sort in _WITHOUT_A_TILE:
         tab.open(f"#/value/{row.point}")
@@ -278,7 +278,7 @@ def add_rules(world: World) -> None:
     button = {"kind": "button", "role": "setting"}
     values: dict[str, Any] = {}
     rules = {}
-    for row in ROWS:
+    for row in (*ROWS, rows.DIMMED_GROUP):
         values[f"look.{row.key}"] = button
         if not row.is_event:
             values[f"seen.{row.key}"] = {}

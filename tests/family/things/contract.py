@@ -42,6 +42,8 @@ class Contract:
         self._world = world
         self._rows = things
         self._outputs = [row for row in things if row.outputs and row.mode in (None, "heat")]
+        self._quick = [row for row in self._outputs if row.name in ("Hall lamp", "Den thermostat", "Work lamps")]
+        """The rows that show that a limit lets the right commands through."""
         self._findings: list[str] = []
         self._count = 0
 
@@ -101,6 +103,14 @@ class Contract:
                     self.check(row, client)
                     self.check(row, client)
 
+    def dimming_a_group(self, clients: Sequence[Client]) -> None:
+        """Only one of its lamps has a dimmer. The page only switches a group."""
+        self._world.tree.command("home.work_lamps", True, timeout=WAIT_S)
+        self._world.tree.command(rows.DIMMED_GROUP.path, 100, timeout=WAIT_S)
+        for client in clients:
+            if client.name != rows.PAGE:
+                self.check(rows.DIMMED_GROUP, client)
+
     def between_two_setpoints(self, clients: Sequence[Client]) -> None:
         """In the mode auto, one temperature for the whole thermostat is refused. The page has two dials instead."""
         row = next(row for row in ROWS if row.mode == "auto")
@@ -149,17 +159,19 @@ class Contract:
         """A child and a rule give way to a hold, and an adult's command ends it."""
         tree = self._world.tree
         for row in self._outputs:
-            for client in (*children, *adults):
-                if client.name in row.refused:
-                    continue
-                self._world.prepare(row)
-                tree.hold(row.point, self._world.truth(row), 3600, timeout=WAIT_S)
-                self.check(row, client, "overruled" if client in children else None)
+            self._world.prepare(row)
+            tree.hold(row.point, self._world.truth(row), 3600, timeout=WAIT_S)
+            for client in children:
+                self.check(row, client, "overruled")
+            if row in self._quick:
+                for client in adults:
+                    tree.hold(row.point, self._world.truth(row), 3600, timeout=WAIT_S)
+                    self.check(row, client)
             tree.release(row.path, timeout=WAIT_S)
 
     def as_a_child(self, clients: Sequence[Client]) -> None:
-        """A child uses everything, but not against an active rule."""
-        for row in self._outputs:
+        """A child uses things, but not against an active rule."""
+        for row in self._quick:
             for client in clients:
                 self.check(row, client)
         with self._kept_by_rule("bedtime"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from typing import Any
 
 from tests.agents.hass.proof.install import RELEASES
@@ -32,7 +33,7 @@ def connect(world: World, hass: HomeAssistant) -> None:
 
 
 def _entity_path(row: Row) -> str:
-    return f"{row.path}.climate.mode" if row.sort == "climate" else row.point
+    return f"{row.path}.climate.mode" if row.sort == "climate" else row.point.removesuffix(".brightness")
 
 
 class Hass:
@@ -50,6 +51,8 @@ class Hass:
             return ABSENT
         if row.sort == "climate":
             return entity["attributes"].get(_TARGETS[row.point.rpartition(".")[2]])
+        if row == rows.DIMMED_GROUP:
+            return round((entity["attributes"].get("brightness") or 0) / 2.55)
         if "current_position" in entity["attributes"]:
             return entity["attributes"]["current_position"]
         return _STATES.get(entity["state"], value_in(entity["state"]))
@@ -60,6 +63,8 @@ class Hass:
         domain = self._hass.entity(path).partition(".")[0]
         if domain in ("sensor", "binary_sensor", "event"):
             return NO_CONTROL
+        if row.sort == "door":  # its buttons go to the part that moves it
+            row = replace(row, outputs=(f"{row.point}.move",))
         outcomes = Outcomes(self._world, row)
         service, data = self._service(domain, row, value)
         self._hass.call(f"{domain}.{service}", path, **data)
@@ -70,11 +75,12 @@ class Hass:
             shown = self._hass.state(_entity_path(row))["attributes"]
             targets = {name: shown[name] for name in _TARGETS.values() if shown.get(name) is not None}
             return "set_temperature", targets | {_TARGETS[row.point.rpartition(".")[2]]: value}
+        if row == rows.DIMMED_GROUP:
+            return "turn_on", {"brightness_pct": value}
         services = {
             "cover": ("open_cover" if value else "close_cover", {}),
             "lock": ("lock" if value else "unlock", {}),
             "button": ("press", {}),
             "select": ("select_option", {"option": value}),
-            "text": ("set_value", {"value": value}),
         }
         return services.get(domain, ("turn_on" if value else "turn_off", {}))

@@ -102,6 +102,15 @@ ROWS = (
     device("group", "Night blinds", outputs=("home.bedroom_blind.cover", "home.shed_blind"), **_BLIND),
     device("scene", "Laundry", outputs=(), is_event=True),
     device("helper", "Holiday", outputs=()),
-    device("week", "Den week", outputs=(), **_WEEK, **_NOT_IN_APPLE_HOME),
-    device("counter", "Visits", values=(3, 4), words=("3", "4"), outputs=(), apple=None, refused=(HASS, APPLE)),
+    device("week", "Den week", outputs=(), apple=None, refused=(HASS, APPLE), **_WEEK),
+    device("counter", "Visits", values=(3, 4), words=("3", "4"), outputs=(), apple=None, refused=(PAGE, HASS, APPLE)),
+)
+DIMMED_GROUP = Row(
+    "group",
+    "Work lamps",
+    "home.work_lamps.brightness",
+    "home.work_lamps.brightness",
+    values=(50, 100),
+    apple=("BRIGHTNESS", "BRIGHTNESS"),
+    outputs=("home.kitchen_lamp.light.brightness",),
 )

@@ -104,6 +104,8 @@ class World:
         truths["home.shed_gate.position"] = 100 if self._shed.state["contact"] else 0
         for part, attribute in _SETPOINTS.items():
             truths[f"{THERMOSTAT}.climate.{part}"] = self._thermostat.attribute("hvacThermostat", attribute) / 100
+        level = self.home.zigbee["Kitchen lamp"].attribute("genLevelCtrl", "currentLevel")
+        truths["home.kitchen_lamp.light.brightness"] = round(level / 2.54)
         for helper in ("home.holiday", "home.den_week"):
             truths[helper] = self.tree.get(helper).value
         truths["home.visits"] = self.tree.counter("home.visits")
