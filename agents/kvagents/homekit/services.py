@@ -271,7 +271,8 @@ def _activity(parts: Parts, mode: Point | None, now: Readings) -> int:
     setpoints = _setpoints(parts, mode, now)
     if temperature is None or None in setpoints:
         return _OFF if chosen == _AUTO else chosen
-    may_heat = chosen == _HEAT or (chosen == _AUTO and ("heat" in options or "cool" not in options))
+    can_heat = "heat" in options or "cool" not in options
+    may_heat = chosen == _HEAT or (chosen == _AUTO and can_heat)
     may_cool = chosen == _COOL or (chosen == _AUTO and "cool" in options)
     if may_heat and temperature < setpoints[0]:
         return _HEAT
