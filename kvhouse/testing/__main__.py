@@ -26,6 +26,7 @@ from kvnode.testing.console import add_seed_options, command_parser, each_seed, 
 from . import (
     generate_ailments,
     generate_derived,
+    generate_edits,
     generate_gateways,
     generate_mechanisms,
     generate_meetings,
@@ -51,15 +52,17 @@ _FAMILIES: Final = {
     "ailments": generate_ailments.generate,
     "rivals": generate_rivals.generate,
 }
-_ALL_FAMILIES: Final = _FAMILIES | {"derived": generate_derived.generate, "trials": generate_trials.generate}
+_ALL_FAMILIES: Final = _FAMILIES | {"derived": generate_derived.generate, "trials": generate_trials.generate, "edits": generate_edits.generate}
 
 
 def generate_any(seed: int) -> str:
-    """Return a house. Every eighth has derived values, every sixteenth a trial, and the other families take turns."""
+    """Return a house. Of sixteen, two have derived values, one a trial and one edits. Other families take turns."""
     if seed % 8 == 0:
         return generate_derived.generate(seed)
     if seed % 16 == 4:
         return generate_trials.generate(seed)
+    if seed % 16 == 12:
+        return generate_edits.generate(seed)
     return generate_in_turn(seed)
 
 

@@ -22,7 +22,7 @@ LOOK_S: Final = 15.0
 
 def writes_have_causes(journal: Journal) -> Iterator[str]:
     """Each write to a device has a cause, and each cause is used once."""
-    for channel in _channels(journal, *OUTPUTS):
+    for channel in _outputs(journal):
         output = Demands(journal, channel)
         unused = sorted(causes_of(output), key=lambda cause: (cause.value is WANTED, cause.until, cause.time))
         ignored = [write for write in channel.ignored if output.moves_door(write.value)]
@@ -42,7 +42,7 @@ def writes_have_causes(journal: Journal) -> Iterator[str]:
 
 def causes_have_writes(journal: Journal) -> Iterator[str]:
     """A device does what a person or a rule asks, or an error names it. No command stays without an outcome."""
-    for channel in _channels(journal, *OUTPUTS):
+    for channel in _outputs(journal):
         output = Demands(journal, channel)
         if "turn" not in channel.attributes:
             yield from _ignored_requests(output)
@@ -54,6 +54,10 @@ def causes_have_writes(journal: Journal) -> Iterator[str]:
 
 
 LAWS: Final = (writes_have_causes, causes_have_writes)
+
+
+def _outputs(journal: Journal) -> list[Channel]:
+    return [channel for channel in _channels(journal, *OUTPUTS) if not journal.is_edited(channel.path)]
 
 
 def _fits(output: Demands, cause: Cause, write: Move) -> bool:

@@ -47,6 +47,8 @@ class SimulatedDevice(Program):
         self.refuses = False
         self.garbles = False
         self.sleeps = False
+        self.redial_s = 5.0
+        """The pause of an MQTT device between two attempts to reach its broker."""
         self.habit = ""
         """An MQTT device `loses` every other command, `lags` behind them, `stutters` its old state first, or
         `jams` its doors.

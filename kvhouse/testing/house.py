@@ -20,6 +20,9 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running import registry
+from kvagents.framework.running.rights import joined
+from kvhouse.planning.applying import RELEASE_S, release_holds
+from kvnode.cli.session import CommandSession
 from kvnode.client import ABSENT, CasFailed, Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path
@@ -118,8 +121,9 @@ class House:
         self._authority: Final = Authority()
         self._kinds: Final[dict[str, Callable[[], AgentKind[Any]]]] = {}
         self._agents: Final[set[Path]] = set()
-        self._entries: Final[dict[Path, Any]] = {}
+        self.entries: Final[dict[Path, Any]] = {}
         self._applied: set[Path] = set()
+        self._rights: dict[str, Any] = {}
 
     @property
     def now(self) -> datetime:
@@ -138,7 +142,7 @@ class House:
 
         The options of its programs are ignored. If it names no host, its agents run on `host`, or the first one.
         """
-        others = {path: value for path, value in self._entries.items() if path not in self._applied}
+        others = {path: value for path, value in self.entries.items() if path not in self._applied}
         with installed(self._kinds):
             files = checked_house({"house.yaml": text}, others)
         hosts = files.hosts
@@ -196,6 +200,7 @@ class House:
         self._kinds[kind_name] = make
         self._agents.add(Path(("agent", kind_name, name)))
         self._derive_rights()
+        self._authority.grant(self._rights)
         self._authority.admit_agent(f"{kind_name}-{name}", agent.data)
         await self.add(agent)
         return agent
@@ -259,21 +264,28 @@ class House:
                 yield kv
 
     async def load(self, entries: Mapping[str, Any], host: str | None = None) -> None:
-        """Write entries, by their paths. Agents get the rights that a house file with these entries gives them."""
-        await self._write({Path.parse(path): value for path, value in entries.items()}, set(), host)
+        """Write entries by their paths; ABSENT deletes. Agents get the rights that such a house file gives them."""
+        written = {Path.parse(path): value for path, value in entries.items() if value is not ABSENT}
+        await self._write(written, set(map(Path.parse, entries)) - written.keys(), host)
 
     async def _write(self, entries: Mapping[Path, Any], gone: set[Path], host: str | None) -> None:
         async with self.client(host) as kv:
-            self._entries.update(entries)
+            self.entries.update(entries)
             for path in gone:
-                del self._entries[path]
+                del self.entries[path]
+            held = self._rights
             if any(path[:3] in self._agents or path.is_below(ABOUT) for path in (*entries, *gone)):
                 self._derive_rights()
+            during = joined(held, self._rights)
+            self._authority.grant(during)
             await kv.batch([*(Put(path, value) for path, value in entries.items()), *map(Del, sorted(gone, key=str))])
+            if during != self._rights:
+                await release_holds(CommandSession(kv, "", RELEASE_S), held, self._rights)
+                self._authority.grant(self._rights)
 
     def _derive_rights(self) -> None:
         with installed(self._kinds):
-            self._authority.grant(derived_rights(self._agents, self._entries))
+            self._rights = derived_rights(self._agents, self.entries)
 
     def start_soon(self, errand: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Do something beside the story. It must end by itself."""
@@ -334,6 +346,12 @@ class House:
     def wake(self, host: str) -> None:
         """Wake a host, if it is suspended."""
         self._loop.wake(self.place(host).name)
+
+    async def shut_down(self, host: str) -> None:
+        """Stop all programs of a host, the last one first, as for an upgrade."""
+        for program in reversed(self.programs.values()):
+            if program.place is self._node(host).place:
+                await program.stop()
 
     def power_off(self, name: str) -> None:
         """Cut the power of a place. A host takes its GPIO chips with it. The other places are not notified."""

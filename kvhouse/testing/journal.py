@@ -33,6 +33,22 @@ class Rule(NamedTuple):
     rank: int = 0
 
 
+class Version(NamedTuple):
+    """The text that an edited rule has from a time on.
+
+    It sets its output to `value` above a `limit` of its input, and to `end` when it ends or after some `seconds`.
+    """
+
+    time: float
+    name: str
+    output: str
+    input: str
+    limit: int
+    value: Any
+    end: Any
+    seconds: float
+
+
 class Command(NamedTuple):
     """A person's command. `seconds` is the length of a hold or lease."""
 
@@ -135,6 +151,12 @@ class Journal:
     """The hosts whose programs all run on another host too."""
     trials: dict[str, list[HeldBack]] = field(default_factory=dict)
     """The times in which each output was held back."""
+    versions: dict[str, list[Version]] = field(default_factory=dict)
+    """The texts of each edited rule, by its input."""
+
+    def is_edited(self, output: str) -> bool:
+        """Return True for an output of an edited rule, which has laws of its own."""
+        return any(version.output == output for versions in self.versions.values() for version in versions)
 
     def note_owner(self, path: str, now: float, *, is_held_back: bool) -> None:
         """Begin or end the time in which a trial has an output."""

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from kvagents.mqtt.io.client import MqttClient
 
 KEEP_ALIVE_S: Final = 10
-REDIAL_S: Final = 5
 SLOW_S: Final = 6
 _MQTT_3_1_1: Final = 4
 
@@ -142,7 +141,7 @@ class Mqtt(SimulatedDevice):
                         channel = self.channels[int(message.topic.split("/")[1])]
                         tasks.start_soon(self._obey, channel, json.loads(message.payload))
                     tasks.cancel_scope.cancel()
-            await anyio.sleep(REDIAL_S)
+            await anyio.sleep(self.redial_s)
 
     async def _obey(self, channel: Channel, value: Any) -> None:
         kind = channel.attributes.get("kind")

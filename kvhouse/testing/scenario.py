@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar, cast
 import anyio
 
 from kvagents.framework.kind import AgentKind
-from kvnode.client import Client, EventItem, KvError, Put
+from kvnode.client import ABSENT, Client, EventItem, KvError, Put
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.text.times import parse_duration
@@ -28,6 +28,8 @@ from . import (
     cause_laws,
     derived_laws,
     device_laws,
+    edit_laws,
+    editing,
     failover_laws,
     fitness_laws,
     mechanism_laws,
@@ -40,7 +42,7 @@ from . import (
 from .controller import Controller
 from .devices import SimulatedDevice
 from .house import NOON, House, run_house
-from .journal import RESTORE, Command, Form, Journal, Rule
+from .journal import RESTORE, Command, Form, Journal, Rule, Version
 from .laws import COMMAND_AGE_S, Broken, broken_laws
 from .network import ROUTER
 from .observe import active_rules, faults_of, hosts_of, look_at, open_errors, recorded
@@ -66,6 +68,7 @@ MORE_LAWS: Final = (
     *mechanism_laws.LAWS,
     *derived_laws.LAWS,
     *trial_laws.LAWS,
+    *edit_laws.LAWS,
 )
 
 _PARTS: Final = {
@@ -408,6 +411,30 @@ class _Player:
             self._note_command(kv, "release", path)
             await kv.release(path)
 
+    @_step("delete NAME")
+    async def _delete(self, path: str) -> None:
+        await self._house.load({path: ABSENT})
+
+    @_step("rename NAME to NAME[ TEXT]")
+    async def _rename(self, old: str, new: str, entry: str | None) -> None:
+        await editing.rename_rule(self._house, old, new, _value(entry or ""))
+
+    @_step("rename all rules")
+    async def _rename_all(self) -> None:
+        await editing.rename_rules(self._house)
+
+    @_step("raise all ranks")
+    async def _raise_ranks(self) -> None:
+        await editing.raise_ranks(self._house)
+
+    @_step("version NAME sets NAME to NAME while NAME > COUNT, then NAME[ after TIME]")
+    async def _version(
+        self, name: str, output: str, value: str, source: str, limit: str, end: str, length: str | None
+    ) -> None:
+        seconds = parse_duration(length) if length else 0.0
+        version = Version(self._house.age_s, name, output, source, int(limit), _value(value), _value(end), seconds)
+        await editing.write_version(self._house, self.journal, version)
+
     @_step("trial (starts|ends)")
     async def _trial(self, verb: str) -> None:
         await ownership.switch_trial(self._house, self.journal, is_on=verb == "starts")
@@ -502,6 +529,14 @@ class _Player:
         self._note_faults()
         if verb in ("start", "restart"):
             await self._house.start(name)
+
+    @_step("NAME redials after TIME")
+    async def _redial(self, name: str, pause: str) -> None:
+        self._house.device(name).redial_s = parse_duration(pause)
+
+    @_step("shut down NAME")
+    async def _shut_down(self, host: str) -> None:
+        await self._house.shut_down(host)
 
     @_step("power (off|on) TEXT")
     async def _power(self, state: str, names: str) -> None:
@@ -625,6 +660,7 @@ class _Player:
             if command.seconds
         ]
         ends += [anyio.current_time() + rule.seconds for rule in journal.rules]
+        ends += [anyio.current_time() + versions[-1].seconds for versions in journal.versions.values()]
         await self._run_until(max([anyio.current_time(), *ends]) + QUIET_S)
         for path, channel in journal.channels.items():
             if channel.role in ("relay", "action", "setpoint") and "turn" not in channel.attributes:

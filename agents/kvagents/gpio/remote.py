@@ -115,7 +115,7 @@ class RemoteChip:
             yield made
         finally:
             self._lines.pop(line, None)
-            with anyio.CancelScope(shield=True):
+            with anyio.move_on_after(RELEASE_S, shield=True):
                 if not self._gone.is_set():
                     await self.ask("release", line=line)
 

@@ -29,6 +29,8 @@ class Fault(NamedTuple):
     """True if a host that has missed that input runs the house alone."""
     bus: str | None = None
     """The only kind of device that can have it."""
+    is_edit: bool = False
+    """True if it only edits the rules. Each device must then get the very writes of its twin."""
 
     def has_step(self, words: str) -> bool:
         """Return True if one of its steps has these words."""
@@ -37,6 +39,11 @@ class Fault(NamedTuple):
 
 def _restart(verb: str, program: str) -> Fault:
     return Fault(((15, f"{verb} {program}"), (20, f"start {program}")))
+
+
+def _edit(step: str) -> Fault:
+    """Edit just before an input, during the reaction to it, and during a delay."""
+    return Fault(tuple((time, step) for time in (-0.2, 0.1, 2, 15, 45)), is_edit=True)
 
 
 def _absence(device: str, length_s: int) -> Fault:
@@ -58,6 +65,13 @@ def _power_cut(length_s: int, clock: str = "right") -> Fault:
 FAULTS: Final = {
     "rules-killed": _restart("kill", "rules/house"),
     "rules-stopped": _restart("stop", "rules/house"),
+    "renamed": _edit("rename all rules"),
+    "reranked": _edit("raise all ranks"),
+    "renamed-in-a-stop": Fault(((15, "stop rules/house"), (17, "rename all rules"), (20, "start rules/house"))),
+    "renamed-as-the-lead-dies": Fault(
+        ((15, "rename all rules"), (15, "power off {lead}"), (40, "power on {lead}")), has_standby=True
+    ),
+    "upgrade": Fault(((15, "{device} redials after 20 s"), (45, "shut down {lead}"), (52, "mend"), (66, "look"))),
     "driver-killed": _restart("kill", "{driver}"),
     "node-killed": _restart("kill", "node@{lead}"),
     "cut-short": _power_cut(25),

@@ -16,6 +16,8 @@ SLACK_S: Final = 50.0
 """One house may be ahead of the other by this much, since a fault can keep an input from the rules for a while."""
 NOTICE_S: Final = 20.0
 """The time in which an agent notices that a device is gone. A press that is sent meanwhile vanishes."""
+EDIT_SLACK_S: Final = 5.0
+"""An edit may shift a write by this much, since the two houses poll their devices at different moments."""
 _OF_RULES: Final = ("missed: ", "not_moved: ")
 _LEVELS: Final = ("relay", "setpoint", "blind", "tilt", "group")
 _ONE_WAY: Final = ("action", "door", "pulse")
@@ -32,13 +34,15 @@ class Period(NamedTuple):
     lacks_sensors: bool = False
     """True if the rules have lost their inputs, and so may have run their ``else``."""
     lacks_time_server: bool = False
+    is_edit: bool = False
+    """True if the rules were only edited, which excuses nothing."""
 
 
 class Exceptions(NamedTuple):
     """The outputs for which a scenario accepts a difference."""
 
     may_rest: frozenset[str] = frozenset()
-    """These may be off while the twin's are on, since a rule that is stopped undoes what its run has begun."""
+    """These may be off during a fault, since a rule that is stopped undoes what its run has begun."""
     may_close_late: frozenset[str] = frozenset()
     """These doors may be closed when a fault has healed, since their rules have a ``late``."""
     computed: frozenset[str] = frozenset()
@@ -52,7 +56,9 @@ def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], excep
     end = periods[-1].end
     for path, sound in twin.channels.items():
         hurt = faulty.channels[path]
-        if sound.role in _ONE_WAY:
+        if all(period.is_edit for period in periods):
+            yield from _any_other_write(sound, hurt, end)
+        elif sound.role in _ONE_WAY:
             yield from _other_writes(sound, hurt, periods, faulty.looks, exceptions)
         elif sound.role == "inbox":
             yield from _other_messages(sound, hurt, periods)
@@ -66,6 +72,17 @@ def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], excep
             yield from judge(sound_levels, _without_blind_moves(hurt_levels, periods, faulty.looks))
 
 
+def _any_other_write(sound: Channel, hurt: Channel, end: float) -> Iterator[str]:
+    expected = [write for write in sound.writes if write.time < end]
+    actual = [write for write in hurt.writes if write.time < end]
+    if len(actual) != len(expected) or not all(map(_is_same_write, actual, expected)):
+        yield f"{hurt.path} got {_described(actual) or 'nothing'}, and its twin {_described(expected) or 'nothing'}"
+
+
+def _is_same_write(write: Move, due: Move) -> bool:
+    return write.value == due.value and abs(write.time - due.time) <= EDIT_SLACK_S
+
+
 def _targets(output: Channel, end: float) -> Channel:
     """Return an output with only its changes. A motor counts as being where it was sent."""
     moves = (move for move in output.moves if move.cause != "motor" and move.time < end)
@@ -75,9 +92,11 @@ def _targets(output: Channel, end: float) -> Channel:
 
 def _accepted(hurt: Channel, period: Period, looks: Sequence[Look], exceptions: Exceptions) -> list[object]:
     """Return the values that an output may have after a fault, beside its twin's."""
-    values: list[object] = [False] if hurt.path in exceptions.may_rest else []
-    if _is_reported(hurt, period, looks, by_expiry=hurt.path not in exceptions.timed):
-        values.append(hurt.at(period.begin))
+    if not _is_reported(hurt, period, looks, by_expiry=hurt.path not in exceptions.timed):
+        return []
+    values = [hurt.at(period.begin)]
+    if hurt.path in exceptions.may_rest:
+        values.append(False)
     return values
 
 

@@ -123,6 +123,7 @@ class Story(NamedTuple):
                     is_blind=fault.is_blind,
                     lacks_sensors=fault.has_step("cut {"),
                     lacks_time_server=fault.has_step("time server"),
+                    is_edit=fault.is_edit,
                 )
             )
         return Trial(

@@ -1,0 +1,138 @@
+"""The laws of a rule that is edited while it runs. Pure; it shares no code with nodes or agents.
+
+A small model follows the versions of each rule, its input and the wall switches, and lists the changes that the outputs
+should make. They must make just these. The only faults that it knows are restarts of the rules, between two events.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import Any, Final
+
+from .editing import BAND
+from .journal import RESTORE, Journal, Version
+from .laws import REACTION_S
+from .wiring import Channel, Move
+
+
+class _Model:
+    """One rule through all its versions. `expected` has the changes of each output."""
+
+    def __init__(self, journal: Journal, versions: list[Version]) -> None:
+        self._channels: Final = journal.channels
+        self.expected: Final[dict[str, list[Move]]] = {version.output: [] for version in versions}
+        self._values: Final = {path: journal.channels[path].moves[0].value for path in self.expected}
+        self._rule = versions[0]
+        self._is_active = False
+        self._began: float | None = None
+        """When the rule took its output, for as long as it has it."""
+        self._borrowed: Any = None
+        self._is_overruled = False
+
+    def advance(self, time: float) -> None:
+        """End a run whose time is up."""
+        if self._began is not None and self._rule.seconds and self._began + self._rule.seconds <= time:
+            self._end(max(self._began + self._rule.seconds, self._rule.time))
+
+    def on_version(self, new: Version) -> None:
+        """Hand the rule's value over to its new output, unless the edit ends the rule."""
+        old = self._rule
+        has_new_output = self._began is not None and new.output != old.output
+        if has_new_output:
+            if not self._is_overruled:
+                self._set(self._end_value(), new.time, by_edit=True)
+            self._is_overruled = False
+            self._borrowed = self._values[new.output]
+        self._rule = new
+        self.advance(new.time)
+        self.evaluate(new.time, by_edit=True)
+        if self._began is not None and not self._is_overruled:
+            self._set(new.value, new.time, by_edit=True)
+
+    def on_wall_switch(self, path: str, value: Any) -> None:
+        """Note a manual change, which an edit must leave alone."""
+        if path == self._rule.output and value != self._values[path]:
+            self._is_overruled = True
+        self._values[path] = value
+
+    def evaluate(self, time: float, *, by_edit: bool = False) -> None:
+        """Begin or end the rule."""
+        rule = self._rule
+        reading = self._channels[rule.input].at(time)
+        if not self._is_active and reading > rule.limit:
+            self._is_active = True
+            self._is_overruled = False
+            self._began = time
+            self._borrowed = self._values[rule.output]
+            self._set(rule.value, time, by_edit=by_edit)
+        elif self._is_active and reading < rule.limit - BAND:
+            self._is_active = False
+            self._end(time, by_edit=by_edit)
+
+    def _end(self, time: float, *, by_edit: bool = False) -> None:
+        if self._began is not None:
+            self._set(self._end_value(), time, by_edit=by_edit)
+        self._began = None
+
+    def _end_value(self) -> Any:
+        return self._borrowed if self._rule.end == RESTORE else self._rule.end
+
+    def _set(self, value: Any, time: float, *, by_edit: bool) -> None:
+        path = self._rule.output
+        if by_edit and self._channels[path].role == "door":
+            return
+        if value != self._values[path]:
+            self._values[path] = value
+            self.expected[path].append(Move(time, value, "agent"))
+
+
+def edits_take_effect(journal: Journal) -> Iterator[str]:
+    """The outputs of an edited rule follow its present text, and one that it has dropped is not left on."""
+    for output, expected in _expectations(journal):
+        for move in expected:
+            if not any(_answers(journal, change, move) for change in _changes(output)):
+                yield f"{output.path} was not set to {move.value} at {move.time:.1f} s"
+
+
+def edits_change_nothing_else(journal: Journal) -> Iterator[str]:
+    """An edit moves no door, undoes no manual change, and lets no output flicker."""
+    for output, expected in _expectations(journal):
+        for change in _changes(output):
+            if not any(_answers(journal, change, move) for move in expected):
+                yield f"{output.path} was set to {change.value} at {change.time:.1f} s, which no version asks for"
+
+
+LAWS: Final = (edits_take_effect, edits_change_nothing_else)
+
+
+def _expectations(journal: Journal) -> Iterator[tuple[Channel, list[Move]]]:
+    for source, versions in journal.versions.items():
+        model = _Model(journal, versions)
+        events: list[tuple[str, Version | Move]] = [(source, version) for version in versions]
+        for path in (source, *model.expected):
+            events += [(path, move) for move in journal.channels[path].moves if move.cause == "hand"]
+        for path, event in sorted(events, key=lambda event: event[1].time):
+            model.advance(event.time)
+            if isinstance(event, Version):
+                model.on_version(event)
+            elif path != source:
+                model.on_wall_switch(path, event.value)
+            elif event.time >= versions[0].time:
+                model.evaluate(event.time)
+        model.advance(math.inf)
+        for path, expected in model.expected.items():
+            yield journal.channels[path], expected
+
+
+def _changes(output: Channel) -> list[Move]:
+    """Return the writes that have changed an output. A motor counts as being where it was sent."""
+    moves = [move for move in output.moves if move.cause != "motor"]
+    return [move for before, move in pairwise(moves) if move.cause == "agent" and move.value != before.value]
+
+
+def _answers(journal: Journal, change: Move, due: Move) -> bool:
+    restarts = [fault.end for fault in journal.faults if fault.begin - REACTION_S <= due.time <= fault.end]
+    latest = max([due.time, *restarts]) + REACTION_S
+    return change.value == due.value and due.time <= change.time <= latest

@@ -1,0 +1,62 @@
+"""The steps by which rules are edited while they run."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from kvnode.client import ABSENT
+from kvnode.core.path import Path
+
+from .house import House
+from .journal import RESTORE, Journal, Version
+
+RULES: Final = Path(("agent", "rules", "house"))
+BAND: Final = 10
+"""An edited rule ends this far below its limit."""
+
+
+async def rename_rule(house: House, old: str, new: str, entry: Any = None) -> None:
+    """Give a rule another name, and perhaps another `entry`, in one batch. Raises LookupError."""
+    present = house.entries[RULES / old]
+    await house.load({f"{RULES}.{old}": ABSENT, f"{RULES}.{new}": present if entry is None else entry})
+
+
+async def rename_rules(house: House) -> None:
+    """Give all rules new names. They keep their alphabetical order, which decides between equals."""
+    rules = _rules(house)
+    renamed = {f"{path}0": entry for path, entry in rules.items()}
+    await house.load(dict.fromkeys(rules, ABSENT) | renamed)
+
+
+async def raise_ranks(house: House) -> None:
+    """Add one to the rank of each rule. This edits them all, and changes nothing in the house."""
+    ranked = {path: entry for path, entry in _rules(house).items() if "compute" not in entry}
+    await house.load({path: entry | {"rank": entry.get("rank", 0) + 1} for path, entry in ranked.items()})
+
+
+def _rules(house: House) -> dict[str, Any]:
+    return {str(path): entry for path, entry in house.entries.items() if path.parent == RULES}
+
+
+async def write_version(house: House, journal: Journal, version: Version) -> None:
+    """Add the rule for an input, or replace it. Raises LookupError."""
+    house.channel(version.output)
+    house.channel(version.input)
+    earlier = journal.versions.setdefault(version.input, [])
+    entries: dict[str, Any] = {f"{RULES}.{last.name}": ABSENT for last in earlier[-1:]}
+    entries[f"{RULES}.{version.name}"] = _entry(version)
+    await house.load(entries)
+    earlier.append(version)
+
+
+def _entry(version: Version) -> dict[str, Any]:
+    output = version.output
+    entry: dict[str, Any] = {
+        "use": {"input": version.input},
+        "while": f"input > {version.limit}",
+        "until": f"input < {version.limit - BAND}",
+    }
+    end = {RESTORE: output} if version.end == RESTORE else {output: version.end}
+    if version.seconds:
+        return entry | {"do": [{output: version.value}, f"{version.seconds:g} s", end]}
+    return entry | {"do": {output: version.value}, "else": end}
