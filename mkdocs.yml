@@ -106,6 +106,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Attributes and commands: []
       - Internals:
           - Outputs: internals/outputs.md
+          - Interrupted rules: internals/interruptions.md
           - The election: internals/election.md
   - The house:
       - Tutorial: tutorial.md

@@ -8,6 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
+from kvnode.service.unit import FIRST_TO_STOP
+
 NODE: Final = "node"
 BROKER: Final = "broker"
 ADDRESS: Final = "address"
@@ -46,7 +48,9 @@ class Description(msgspec.Struct, frozen=True):
     @property
     def stage(self) -> int:
         """Programs start in this order, and stop in the opposite one."""
-        return 0 if self.kind == NODE else 2 if self.name else 1
+        if self.name:
+            return 3 if self.kind == FIRST_TO_STOP else 2
+        return 0 if self.kind == NODE else 1
 
 
 class Nightly(msgspec.Struct, frozen=True):

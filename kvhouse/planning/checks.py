@@ -129,7 +129,7 @@ def check(
     if errors:
         raise Invalid(list(dict.fromkeys(errors)))
     doubts += [*_rival_controllers(found), *_rival_rules(found), *_far_rules(house, found), *_empty_tiles(house, found)]
-    doubts += device_warnings(entries, found)
+    doubts += [*device_warnings(entries, found), *_thermostats(found)]
     for problem in (*doubts, *_formulas_as_text(house, found)):
         where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
         warnings.append(str(problem) if where is None else where.says(problem.message))
@@ -246,6 +246,14 @@ def _rival_rules(found: Survey) -> Iterator[Problem]:
             for target in dict.fromkeys(write.path for write in rule.writes if rule.is_state and not rule.is_safety):
                 if not (other := first.setdefault(target, path)).is_below(root):
                     yield Problem(path, f"{other} sets {target} too, and the last write wins: put both into one agent")
+
+
+def _thermostats(found: Survey) -> Iterator[Problem]:
+    for root, result in found.plans.items():
+        if root.is_below(RULES):
+            from kvagents.rules.checking.thermostats import stuck_thermostats  # needs the extra of the rules
+
+            yield from stuck_thermostats(result.plan.bindings.values())
 
 
 def _far_rules(house: House, found: Survey) -> Iterator[Problem]:

@@ -20,10 +20,11 @@ from kvnode.cli.key_files import admin_folder
 from kvnode.data.system.versions import installed_at, version_on_disk
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.unit import AgentUnit, Unit, steward_text
+from kvnode.service.unit import FIRST_TO_STOP, AgentUnit, Unit, steward_text
 from kvnode.service.whereabouts import code
 
 STEWARD: Final = "kvhouse-"
+_RULES: Final = f"kvagent-{FIRST_TO_STOP}-"
 _WORDS: Final = ("up", "--install")
 
 
@@ -132,7 +133,9 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) ->
     outdated = [file.name for file in programs[1:] if file in changed and file.exists()]
     if start and programs[0] in changed and outdated:
         # Their last writes need the running node. The units are still unchanged, so an interrupted round is repeated.
-        service.run([places.systemctl("stop", *outdated)])
+        rules = [name for name in outdated if name.startswith(_RULES)]
+        others = [name for name in outdated if name not in rules]
+        service.run([places.systemctl("stop", *names) for names in (rules, others) if names])
     service.write(InstallPlan([(file, files[file]) for file in changed], []), places, _WORDS)
     sys.stdout.write("".join(f"wrote {file}\n" for file in changed))
     sys.stdout.flush()
@@ -147,8 +150,8 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) ->
 
 
 def stop(places: Places, *, uninstall: bool) -> int:
-    """Stop all services of the house: the steward first, and the node last. Raises CliError."""
-    files = sorted(places.house_units(), key=lambda file: not file.name.startswith(STEWARD))
+    """Stop all services of the house: the steward first, then the rules, and the node last. Raises CliError."""
+    files = sorted(places.house_units(), key=lambda file: [not file.name.startswith(one) for one in (STEWARD, _RULES)])
     if not files:
         raise CliError(f"no house is installed in {places.units}; for system services, use sudo", Exit.NOT_FOUND)
     service.check_writable(InstallPlan([(file, "") for file in files], []), places, ("up",))

@@ -52,7 +52,11 @@ _FAMILIES: Final = {
     "ailments": generate_ailments.generate,
     "rivals": generate_rivals.generate,
 }
-_ALL_FAMILIES: Final = _FAMILIES | {"derived": generate_derived.generate, "trials": generate_trials.generate, "edits": generate_edits.generate}
+_ALL_FAMILIES: Final = _FAMILIES | {
+    "derived": generate_derived.generate,
+    "trials": generate_trials.generate,
+    "edits": generate_edits.generate,
+}
 
 
 def generate_any(seed: int) -> str:

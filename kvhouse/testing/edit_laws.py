@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from .editing import BAND
 from .journal import RESTORE, Journal, Version
-from .laws import REACTION_S
+from .laws import REACTION_S, ROUNDING_S
 from .wiring import Channel, Move
 
 
@@ -135,4 +135,4 @@ def _changes(output: Channel) -> list[Move]:
 def _answers(journal: Journal, change: Move, due: Move) -> bool:
     restarts = [fault.end for fault in journal.faults if fault.begin - REACTION_S <= due.time <= fault.end]
     latest = max([due.time, *restarts]) + REACTION_S
-    return change.value == due.value and due.time <= change.time <= latest
+    return change.value == due.value and due.time - ROUNDING_S <= change.time <= latest

@@ -51,7 +51,7 @@ class _Editor:
         yield CHECK
 
     def _build(self) -> Iterator[str]:
-        bus = "mqtt" if "garage" in self._rooms else self._rng.choice(("mqtt", "modbus", "knx"))
+        bus = "mqtt" if "garage" in self._rooms else self._rng.choice(("mqtt", "modbus"))
         yield f"hosts {' '.join(self._hosts)}"
         yield f"device bus {bus} on attic"
         for room in self._rooms:

@@ -46,6 +46,8 @@ def sound_is_quiet(journal: Journal) -> Iterator[str]:
     for _, door, sensor in _rules(journal, "closes", "pulses", "sets"):
         if door.role in ("door", "pulse"):
             mistakes += _held_back_at(journal, door, sensor)
+    for versions in journal.versions.values():
+        mistakes += [edit.time for edit in versions[1:] if journal.channels[edit.output].role == "door"]
     for _, output, source in _rules(journal, "copies"):
         mistakes += [move.time for move in source.moves[1:] if not _is_allowed(output, move.value)]
     for look in journal.looks:

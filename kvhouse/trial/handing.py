@@ -12,14 +12,16 @@ from typing import Any, Final, Self
 import anyio
 
 from kvagents.framework import Config, Failed, as_path
+from kvagents.framework.running.consequences import affected_by
+from kvagents.framework.running.edits import Edit
 from kvagents.framework.running.survey import Survey, by_agent, survey
 from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.parsing.catalogue import surroundings
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.trial.report import NO_TRIAL, RuleResult, read_report
-from kvhouse.commands.shared import ask_first
+from kvhouse.commands.shared import ask_first, warn
 from kvhouse.planning.checks import RULES
-from kvhouse.planning.tree import read_tree, require_configuration, rows_below
+from kvhouse.planning.tree import READ_S, read_tree, require_configuration, rows_below
 from kvhouse.trial import automations
 from kvhouse.trial.planning import by_reason, not_started
 from kvhouse.trial.subjects import Subjects, name_of
@@ -148,6 +150,8 @@ class RunningTrial:
             login = automations.login_of(self.entries, self.folder) if turned_off and self.folder else None
         complain(f"back on trial: {', '.join(name_of(hand_over.of) for hand_over in ending.values())}")
         complain("runs in progress are undone, and outputs get their fail_safe value; all others stay as they are")
+        with self.link.limit(READ_S):
+            warn(list(map(str, await affected_by(self.link.client, Edit({}, set(ending))))))
         for automation in turned_off:
             complain(f"{automation} {'stays off' if login is None else 'will be turned on'} in Home Assistant")
         ask_first("take back?", yes=yes)

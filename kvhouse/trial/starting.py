@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path as FilePath
 
+from kvagents.framework.running.consequences import affected_by
+from kvagents.framework.running.edits import Edit
 from kvhouse.files.folder import files_in
 from kvhouse.files.model import House
 from kvhouse.planning.tree import read_tree
@@ -30,6 +32,7 @@ async def start_if_asked(link: CommandSession, house: House, folder: FilePath) -
         return
     hashes = hashes_in(record.value) | {TRIAL: digest(TRIAL, True)}
     notes = [NOTICE, *left_without_owner((await read_tree(link)).values)]
+    notes += map(str, await affected_by(link.client, Edit({TRIAL: True})))
     clearing = await clearing_writes(link, {TRIAL}, house.entries)
     await link.client.batch([Put(TRIAL, True), Put(RECORD, record.value | record_with(hashes)), *clearing])
     for line in notes:

@@ -47,11 +47,11 @@ def expected(dots: tuple[Dot, ...], absent: bool) -> Expect:
 
 
 async def warn_of_dependents(link: CommandSession, path: Path, value: Any) -> None:
-    """Warn of the rules that a device's new name, room or request would affect."""
+    """Warn of the rules that a device's new name, room or request would affect, and of what a rule leaves on."""
     is_request = (
         path[:1] == ("agent",) and isinstance(value, dict) and not value.keys().isdisjoint(("adopt_device", "enabled"))
     )
-    if is_request or path[:2] == ("@", "about"):
+    if is_request or path[:2] in (("@", "about"), ("agent", "rules")):
         from kvnode.cli.dependents import warn_of_edit
 
         await warn_of_edit(link, {path: value})

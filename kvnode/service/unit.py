@@ -2,6 +2,7 @@
 
 Agents write their last values when they stop, so they must stop before their node. Neither unit knows the name of the
 other. Instead, all agents run in one slice, and each node is ordered before that slice, which needs no unit file.
+In the same way, the rules have a slice inside that one, and stop before the other agents.
 """
 
 from __future__ import annotations
@@ -22,6 +23,8 @@ PROGRAM_WATCHDOG_S: Final = 8
 SHARED_WATCHDOG_S: Final = 6
 """The same for a node that shares its process. That takes longer to start again."""
 PROGRAM_START_S: Final = 300
+FIRST_TO_STOP: Final = "rules"
+"""This kind of agent switches devices off when it stops, so their drivers must still be running."""
 
 _SANDBOX: Final = (
     "CapabilityBoundingSet=",
@@ -182,14 +185,16 @@ class AgentUnit:
             *_device_lines(self.devices, self.groups),
             *(f"BindReadOnlyPaths={folder}:{place}" for folder, place in self.mounts),
         )
+        is_first, inner = self.kind == FIRST_TO_STOP, _agent_slice(FIRST_TO_STOP, user=self.user)
+        order = () if is_first else (f"Before={inner}",)
         lines = (
             *_watchdog_lines(PROGRAM_WATCHDOG_S),
             f"TimeoutStartSec={PROGRAM_START_S}",
             "TimeoutStopSec=30",
-            f"Slice={_agent_slice(user=self.user)}",
+            f"Slice={inner if is_first else _agent_slice(user=self.user)}",
             *([f"Environment={quoted(f'KVNODE_LOG_FORMAT={self.log_format}')}"] if self.log_format else []),
         )
-        return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, (), lines, own)
+        return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, order, lines, own)
 
 
 def _watchdog_lines(seconds: int) -> tuple[str, ...]:
@@ -240,9 +245,9 @@ def _while_installed(command: Sequence[str]) -> tuple[str, ...]:
     return ("ConditionPathExists=/opt/kvnode/bin/python",)
 
 
-def _agent_slice(*, user: bool) -> str:
+def _agent_slice(*inner: str, user: bool) -> str:
     """Return the agents' slice. It is inside the default one, whose resource limits therefore still apply."""
-    return f"{'app' if user else 'system'}-kvagents.slice"
+    return "-".join(["app" if user else "system", "kvagents", *inner]) + ".slice"
 
 
 def _device_lines(devices: Sequence[str], existing_groups: Collection[str]) -> list[str]:

@@ -2,7 +2,7 @@
 
 Those of docs/how-to/automate.md have the name of their rule. Those of other pages are in ``recipes/elsewhere``, where
 pages share one: LINGER stands for the rule's ``linger``. ``RECIPE with NAME...`` starts further rules of the cookbook,
-and HELPERS stands for its helpers.
+HELPERS stands for its helpers, and ADVISED for the settings that it advises for valves.
 """
 
 from __future__ import annotations
@@ -62,8 +62,13 @@ def helpers() -> str:
     return "\n".join([*lines, *(f"set {path} {json.dumps(value)}" for path, value in first.items())])
 
 
+def advised() -> str:
+    sentence = re.search(r"Give each valve ([^,]*)", COOKBOOK.read_text())
+    return "{" + ", ".join(re.findall("`(.*?)`", sentence[1])) + "}"
+
+
 def scenario(file: str, rule: str) -> str:
-    text = (RECIPES / file).read_text()
+    text = (RECIPES / file).read_text().replace("ADVISED", advised())
     others = "\n".join(f"entry agent.rules.house.{name} {json.dumps(RULES[name])}" for name in companions(text))
     start = f"""
         entry agent.rules.house {{zone: Europe/Berlin, place: [52.5, 13.4]}}

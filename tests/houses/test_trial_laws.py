@@ -14,7 +14,9 @@ BUGS = {
         2, "trials_switch_nothing", {"kvnode.model.trial.HouseTrial.holds_back": returns(False)}
     ),
     "a run is left on": Bug(2, "nothing_is_abandoned", {f"{DRIVING}.held_back._ends_a_run": returns(False)}),
-    "a hand-over ends a run": Bug(3, "deadlines_survive", {"kvagents.rules.trial.shadow.are_levels": returns(False)}),
+    "a hand-over ends a run": Bug(
+        3, "deadlines_survive", {"kvagents.rules.engine.carrying.are_levels": returns(False)}
+    ),
     "a refused lease waits": Bug(17, "writes_have_causes", {f"{DRIVING}.admission._is_answered": returns(False)}),
 }
 

@@ -22,6 +22,8 @@ BUGS = [
     ("people", "two-leads-across-an-input", "kvagents.rules.engine.meetings.question_of", None),
     ("timetable", "device-lost", "kvagents.rules.arbitration.debts._is_owed", False),
     ("timetable", "device-lost-long", "kvagents.rules.arbitration.debts.Debts.trouble", None),
+    ("airing", "renamed", "kvagents.rules.engine.left_on.successors", {}),
+    ("zones", "upgrade", "kvagents.rules.engine.steps.Steps.note_undoing", None),
 ]
 
 
@@ -45,6 +47,8 @@ def house_with(recipe: str, bus: str) -> twin.Story:
         ("airing", "mqtt", "standby-first"),
         ("timetable", "modbus", "device-lost"),
         ("gates", "mqtt", "cut-sleeping-contacts"),
+        ("airing", "mqtt", "renamed"),
+        ("gates", "mqtt", "upgrade"),
     ],
 )
 def test_a_fault_changes_nothing(recipe: str, bus: str, fault: str) -> None:

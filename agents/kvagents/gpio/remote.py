@@ -19,6 +19,7 @@ from kvnode.data.text.host_port import split_host
 
 MAX_LINE: Final = 1 << 20
 CONNECT_S: Final = 5.0
+RELEASE_S: Final = 1.0
 BROKEN: Final = (anyio.BrokenResourceError, anyio.ClosedResourceError, anyio.EndOfStream, anyio.IncompleteRead)
 
 

@@ -33,6 +33,7 @@ from kvagents.framework import (
     checker_for,
     plan_bindings,
 )
+from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.framework.toolbox.inbox import ANSWER, INBOX, Question, answer_path, asks, is_answer
@@ -40,7 +41,7 @@ from kvagents.framework.toolbox.inbox_writes import open_question
 from kvagents.notify.access import Access
 from kvagents.notify.answers import Answers
 from kvagents.notify.config import Channel, Ntfy, PushService, read_channel
-from kvagents.notify.delivery import deliver
+from kvagents.notify.delivery import check_reachable, deliver
 from kvagents.notify.inbox_only import fill_inbox
 from kvagents.notify.language import read_language
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
@@ -135,6 +136,8 @@ class _Sender:
         self._access: Final = access
         self._outbox: Final = Outbox(channel, state.value)
         self._troubles: Final = Troubles(link.path, link.wall(), link.node)
+        self._is_cut_off = False
+        """True from a failure of the network until the next contact with the server."""
         self._patterns: Final = [Pattern(text) for text in channel.events]
         self._questions: Final = Questions(link.path, self._patterns)
         self._answers: Answers | None = None
@@ -252,6 +255,7 @@ class _Sender:
         """Give up a delivery on a host without a cable. It would arrive with the cable, after the new lead's own."""
         if self._link.is_offline:
             self._delivery.cancel()
+            self._is_cut_off = True
         self._wake.set()
 
     def _follow_clock(self) -> None:
@@ -299,7 +303,7 @@ class _Sender:
                 parcel = self._outbox.next(worded, now, is_clock_sure=is_clock_sure)
             if parcel is not None and may_send:
                 with anyio.CancelScope() as self._delivery:
-                    await self._send(parcel)
+                    await self._send(parcel, troubles)
                 self._save()
                 return
             if self._outbox.ledger.deferred and may_send:
@@ -347,10 +351,15 @@ class _Sender:
         self._link.works(place)
         return self._channel.alive is not None
 
-    async def _send(self, parcel: Parcel) -> None:
+    async def _send(self, parcel: Parcel, troubles: Mapping[str, Trouble]) -> None:
         link = self._link
         message = self._questions.as_of(parcel.message, link.wall())
+        reported = [troubles[item.key] for item in parcel.items if item.key and item.key in troubles]
         try:
+            if self._is_cut_off and any(trouble.is_absence for trouble in reported):
+                await check_reachable(self._channel.target, self._access.machine)
+                self._note_contact()  # its devices may be just as slow to notice that the network is back
+                return
             message_id = await self._deliver(message)
         except Rejected as error:
             self._outbox.done(parcel, link.wall(), delivered=False)
@@ -362,6 +371,7 @@ class _Sender:
             self._put_off(error)
         except Failed as error:
             self._failures += 1
+            self._is_cut_off = error.code in OUT_OF_REACH
             pause_s = error.pause_s if isinstance(error, Paused) else 0
             self._retry_at = anyio.current_time() + max(link.policy.delay_s(self._failures, link.random), pause_s)
             link.failed(link.path, error.code, error.message)
@@ -393,7 +403,14 @@ class _Sender:
         self._resend_at = anyio.current_time() + self._link.policy.delay_s(self._deferrals, self._link.random)
         self._link.failed(self._link.path, error.code, error.message)
 
+    def _note_contact(self) -> None:
+        if self._is_cut_off:
+            self._is_cut_off = False
+            self._troubles.network_is_back(self._link.wall())
+            self._link.works(self._link.path)
+
     def _works(self) -> None:
+        self._note_contact()
         self._failures = 0
         self._retry_at = -math.inf
         if not self._outbox.ledger.deferred:

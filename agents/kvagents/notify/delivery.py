@@ -14,6 +14,7 @@ from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Notification, Rejected
 from kvnode.data.text.times import rfc3339
 
+CONNECT_S: Final = 10.0
 _BAD_MESSAGE: Final = (400, 413, 422)
 
 
@@ -28,6 +29,18 @@ def check_allowed(target: Target, machine: Machine) -> None:
     if not is_allowed(server, machine.options.get(ALLOW.key, ())):
         how = f"start the agent with --allow {server}, or let an admin allow it on the page, under Set up"
         raise Failed("not_allowed", f"{server} is not allowed: {how}")
+
+
+async def check_reachable(target: Target, machine: Machine) -> None:
+    """Raise :class:`Failed` unless the target's server takes a connection."""
+    check_allowed(target, machine)
+    server = server_of(target)
+    try:
+        with anyio.fail_after(CONNECT_S):
+            stream = await anyio.connect_tcp(server.host, server.port)
+    except OSError:
+        raise Failed("unreachable", f"cannot reach {server}") from None
+    await stream.aclose()
 
 
 async def deliver(target: Target, message: Notification, machine: Machine, http: HttpClient) -> int | None:

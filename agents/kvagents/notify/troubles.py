@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
+from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvagents.notify.language import Language
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
@@ -19,6 +20,8 @@ from kvnode.model.wording import Headline, Wording, detail_of, entry_name, hosts
 WATCHED: Final = (ERRORS, ACKNOWLEDGED, STATUS)
 CATCH_UP: Final = timedelta(seconds=90)
 """After connecting, other agents get this long to renew their status."""
+REDIAL: Final = timedelta(seconds=60)
+"""After an outage of this host or its network, devices get this long to come back."""
 _ENGLISH: Final = Language()
 _SYMPTOMS: Final = ("input", "not_held")
 """The errors of a controller whose devices are on a host that is down."""
@@ -51,6 +54,12 @@ class Trouble:
     record: ErrorRecord | None = None
     has_time: bool = False
     """True if its text says since when it has been open."""
+
+    @property
+    def is_absence(self) -> bool:
+        """True for a device that is out of reach, unless that is critical."""
+        is_silent = self.record is not None and self.record.code in (*OUT_OF_REACH, "silent")
+        return self.is_open and is_silent and self.severity is not Severity.CRITICAL
 
     def worded(self, wording: Wording, now: datetime, zone: tzinfo | None, language: Language = _ENGLISH) -> Trouble:
         """Put its text into the household's names, language and time."""
@@ -99,6 +108,8 @@ class Troubles:
         """The node at which each entry was written."""
         self._link = self._link_trouble(True, now)
         self._blind_since = now
+        self._back_since = now
+        """The end of the last outage of this host or its network."""
         self._onsets: dict[str, tuple[datetime, datetime]] = {}
         """For each trouble, the `since` that its writer gave, and that moment by this host's clock."""
 
@@ -115,10 +126,16 @@ class Troubles:
         """Record that the connection to the node has come up or gone down."""
         self._link = self._link_trouble(is_up, now)
         self._blind_since = now
+        self._back_since = now
+
+    def network_is_back(self, now: datetime) -> None:
+        """Give the devices that were lost with the network time to return, before they are reported."""
+        self._back_since = now
 
     def shift(self, step: timedelta, now: datetime) -> None:
         """Follow a step of the clock. Until they have reported again, all agents would seem to be silent."""
         self._onsets = {key: (given, own + step) for key, (given, own) in self._onsets.items()}
+        self._back_since += step
         self._blind_since = now
 
     def current(self, now: datetime) -> dict[str, Trouble]:
@@ -137,6 +154,8 @@ class Troubles:
                 is_muted |= is_host and self._host in hosts_named_in(value)  # the other side's view of a split
                 key = text if is_host else str(path)  # a node has one record for whichever hosts are down
                 found[key] = Trouble(text, value.is_open, since, value.severity, is_muted, is_host, value)
+                if found[key].is_absence and since < self._back_since and now < self._back_since + REDIAL:
+                    found[key] = replace(found[key], is_muted=True)
             elif path.is_below(STATUS) and isinstance(value, dict):
                 is_lost = state_of(value, now) == "lost"
                 is_symptom = bool(outages) and self._nodes[path] not in outages

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import msgspec
 from aiohttp import web
 
-from kvagents.framework.running.edits import Consequences, Edit, read_surroundings
+from kvagents.framework.running.edits import Consequences, Edit, read_surroundings, still_affected
 from kvagents.framework.toolbox.undoing import Step, restoring, write_undoably
 from kvagents.web.arguments import ack_of, object_in, path_errors, value_from
 from kvagents.web.entries import MAX_BATCH, writes_from
@@ -29,9 +29,9 @@ async def edit(request: web.Request, visitor: Visitor) -> web.Response:
     visitor.count_write()
     writes = await _undoing(visitor, given["undo"]) if "undo" in given else await writes_from(given.get("writes"))
     change = Edit.of(writes)
-    entries = await read_surroundings(visitor.kv, change) if change.may_affect_others else {}
+    entries = await read_surroundings(visitor.kv, change)
     result = await request.app[SURVEYS].consequences(entries, change) if entries else Consequences([], {})
-    affected = [user.row() for user in result.affected]
+    affected = [user.row() for user in await still_affected(visitor.kv, result.affected)]
     if given.get("dry_run") or any(row["entry"] not in accepted for row in affected):
         return answer({"done": False, "affected": affected})
     for path, rule in result.following.items():

@@ -141,9 +141,23 @@ async def _with_rule(client: Client, cause: Cause, rule: str, places: set[Path])
         state = await visible(client, RULES / Path.parse(rule))
     except PathError:  # a client can choose any author
         return cause
+    if state is None and (state := await _renamed_state(client, rule)) is not None:
+        rule = str(Path(state.path[len(RULES) :]))
     runs = state.value.get("runs") if state is not None and isinstance(state.value, dict) else None
     for run in runs if isinstance(runs, list) else ():
         wrote = run.get("wrote") if isinstance(run, dict) else None
         if isinstance(wrote, dict) and any(str(place) in wrote for place in places):
             return replace(cause, rule=rule, run=run)
     return replace(cause, rule=rule)
+
+
+async def _renamed_state(client: Client, former_name: str) -> Reading | None:
+    """Return the state of the rule that had this name when it last acted."""
+    from kvnode.client import Refused
+
+    with suppress(Refused):
+        async with client.tree(RULES) as rows:
+            async for row in rows:
+                if isinstance(row.value, dict) and f"rules/{former_name}" in row.value.get("was", ()):
+                    return row
+    return None

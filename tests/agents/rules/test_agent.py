@@ -13,7 +13,7 @@ from kvagents.framework.cli.named_entries import open_errors
 from kvagents.framework.link import Link
 from kvagents.rules.agent import Rules
 from kvagents.rules.home_assistant import Entities, translate
-from kvagents.rules.runtime import cleanup
+from kvagents.rules.runtime import succession
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.model.sources import Source
@@ -34,17 +34,18 @@ async def change(tree: VirtualNode, path: str, value: Any, then_s: float = 1) ->
 @pytest.mark.slow
 @pytest.mark.parametrize("crash", [False, True])
 @pytest.mark.parametrize("first", [[{"valve": True}], []])
-async def test_an_interrupted_valve_closes_and_stays_closed(crash: bool, first: list[Any]):
+async def test_a_valve_closes_at_each_stop_and_opens_again_until_its_time_is_up(crash: bool, first: list[Any]):
     tree = VirtualNode({RULE: {"in": "home", "when": "go", "do": [*first, "2 min", {"valve": False}]}, "home.go": 0})
     async with running(Rules(), tree, crash=crash):
         await change(tree, "home.go", 1)
     for _ in range(2):
         async with running(Rules(), tree):
             await anyio.sleep(20)
-    assert tree.written("home.valve") == [True, False] * len(first)
+    paused = [True, False] * len(first) * (2 if crash else 3)
+    assert tree.written("home.valve") == paused
     async with running(Rules(), tree):
         await anyio.sleep(120)
-    assert tree.written("home.valve") == [True] * len(first) + [False]
+    assert tree.written("home.valve") == paused + [True] * len(first) + [False]
 
 
 async def test_after_a_partition_one_instance_corrects_what_the_other_wrote():
@@ -264,9 +265,9 @@ async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatc
     tree = VirtualNode({RULE: FOLLOW, **{f"{group}.r{n}": FOLLOW | {"in": f"room{n}"} for n in range(10)}})
     async with running(Rules(), tree):
         await anyio.sleep(10)
-        monkeypatch.setattr(cleanup, "values_below", reads := AsyncMock(wraps=cleanup.values_below))
+        monkeypatch.setattr(succession, "values_below", reads := AsyncMock(wraps=succession.values_below))
         await change(tree, group, {"hands": 5}, 10)
-        assert reads.await_count == 2  # the entries and the states
+        assert reads.await_count == 3  # the states before the edit; the holds and the states afterwards
 
 
 @pytest.mark.slow

@@ -167,6 +167,33 @@ def test_a_rule_is_made_from_a_recipe_after_a_replay(tab, web):
     assert (saved["linger"], saved["rank"]) == ("2.5 min", 1)
 
 
+def test_saving_an_old_thermostat_mends_it_and_its_second_rule_follows_it(tab, web):
+    use = {"temp": "home.barn.temp", "heater": "home.lamp.light.switch"}
+    old = {
+        "use": use,
+        "while": "temp < 20.7",
+        "until": "temp > 21.3",
+        "do": {"heater": True},
+        "else": {"heater": False},
+    }
+    web.write({"@.about.home.barn.temp": {"kind": "temperature"}, "agent.rules.barn.warm": old})
+    page = tab.open("#/rules/barn")
+    edit = page.get_by_role("button", name="Edit barn.warm", exact=True)
+    for goal in (18, 23):
+        edit.click()
+        page.get_by_label("Target temperature").fill(str(goal))
+        button(page, "Save").click()
+        limit = {"while": f"heater and temp > {goal}.3", "for": "10 min", "repeat": "10 min", "do": {"heater": False}}
+        web.wait_for("agent.rules.barn.warm_limit", limit | {"use": use})
+        expect(page.get_by_role("article", name="barn.warm_limit")).to_contain_text(f"{goal}.3")
+    assert web.read("agent.rules.barn.warm")["repeat"] == "10 min"
+    edit.click()
+    button(page, "Delete").click()
+    button(page.get_by_role("dialog"), "Delete").click()
+    web.wait_for("agent.rules.barn.warm_limit", None)
+    web.ask("POST", "batch", {"writes": [{"path": "@.about.home.barn.temp", "delete": True}]})
+
+
 def test_a_rule_is_changed_in_the_form_of_its_recipe(tab, web):
     lamp = "home.lamp.light.switch"
     rule = {"use": {"device": lamp}, "during": "18:00..23:00", "do": {"device": True}, "else": {"device": False}}

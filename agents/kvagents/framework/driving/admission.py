@@ -112,6 +112,8 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
     age_s = (device.wall - command.written).total_seconds()
     if part.is_leased and command.lease_s is None:
         part.is_abandoned = True
+    part.renew_by = part.renewal_due
+    part.unrenewed_by = part.renew_by
     part.taken = command
     if not was_executed and age_s > rules.command_age_s and manual.is_waiting_hold(device, part, command, age_s):
         manual.hold_unreached(device, part, command, command.mark.hold_s - age_s)

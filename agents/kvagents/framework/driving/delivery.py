@@ -467,8 +467,8 @@ class Sender:
 
     def report_stopped_door(self, part: PartState, result: Result) -> None:
         """Open the error for a door that has not arrived."""
-        advice = "check that nothing is in its way, and send the command again"
-        self.open_error(part, STOPPED, f"{result.message}: {advice}")
+        doubt = "it has power and a connection" if result.message == UNANSWERED.message else "nothing is in its way"
+        self.open_error(part, STOPPED, f"{result.message}: check that {doubt}, and send the command again")
 
     def open_error(self, part: PartState, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
         """Open the error for the commands of a part."""

@@ -45,7 +45,9 @@ class Traits:
 
     def is_ageless(self, value: Any) -> bool:
         """Return True if a command with this value is carried out however old it is."""
-        return self.rules.restore and not self.habits.needs_cause(value)
+        rules = self.rules
+        is_due_anyway = rules.renew_within_s is not None and value == rules.fail_safe
+        return (rules.restore or is_due_anyway) and not self.habits.needs_cause(value)
 
     @property
     def is_restored(self) -> bool:
@@ -204,6 +206,8 @@ class PartState:
     is_abandoned: bool = False
     """True if the device may have a value that no writer backs. Without a request, it gets the fail-safe value."""
     renew_by: float = math.inf
+    unrenewed_by: float = math.inf
+    """The deadline from before the last command, which applies if that fails."""
 
     # The delivery that is pursued, the one that is being written, and the last one that went out
     delivery: Delivery | None = None
@@ -221,6 +225,15 @@ class PartState:
     def is_leased(self) -> bool:
         """True if the last command is a lease that has not ended."""
         return self.taken is not None and self.taken.lease_s is not None and not self.taken.is_over
+
+    @property
+    def renewal_due(self) -> float:
+        """The time at which ``renew_within`` strikes. A command that has not reached the device renews nothing."""
+        if self.renew_by == math.inf or self.delivery is not None:
+            return self.renew_by
+        result = self.result(self.taken)
+        has_failed = result is not None and result.outcome in (Outcome.FAILED, Outcome.EXPIRED)
+        return min(self.renew_by, self.unrenewed_by) if has_failed else self.renew_by
 
     @property
     def is_left_on(self) -> bool:

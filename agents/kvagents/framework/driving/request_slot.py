@@ -47,6 +47,7 @@ def end_standing(device: DeviceState, part: PartState) -> None:
                 sibling.forget_unsent_value()
         part.slots.request = None
         part.renew_by = renewal_deadline(device, part)
+        part.unrenewed_by = math.inf
         device.sender.give_up(part)
 
 

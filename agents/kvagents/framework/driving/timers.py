@@ -31,7 +31,7 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
     elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
         part.slots.fail_safe = None
         part.lost_to = Loss.FAIL_SAFE
-    if now >= part.renew_by and not device.choices.is_held:
+    if now >= part.renewal_due and not device.choices.is_held:
         part.renew_by = math.inf
         fail_safe.abandon(part)
     reconcile.pursue_targets(device)
@@ -58,7 +58,7 @@ def deadline(device: DeviceState, part: PartState) -> float:
         part.repeat_at,
         part.reports.reads_until,
         part.reports.returns_until,
-        part.renew_by if device.choices.current.hold is None else math.inf,
+        part.renewal_due if device.choices.current.hold is None else math.inf,
         math.inf if part.disconnected_since is None else fail_safe.disconnect_deadline(part),
         math.inf if part.delivery is None else device.sender.deadline(part, part.delivery),
     )

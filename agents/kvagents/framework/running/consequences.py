@@ -19,10 +19,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
+from kvagents.framework.planning.attributes import Output
+from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.use import ADOPTS, WRITES, Role, Use
 from kvagents.framework.running import registry
-from kvagents.framework.running.edits import Affected, Consequences, Edit, read_surroundings
+from kvagents.framework.running.edits import Affected, Consequences, Edit, Unowned, read_surroundings, still_affected
 from kvagents.framework.running.survey import by_agent, survey
+from kvagents.framework.running.trial import split_for_trial
 from kvagents.framework.toolbox.adoption import requested_places
 from kvnode.client import Client
 from kvnode.core.path import Path
@@ -30,6 +34,7 @@ from kvnode.model.about import ABOUT
 from kvnode.model.channels import channels_in
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES, Source
+from kvnode.model.trial import HouseTrial
 from kvnode.model.wording import Wording, entry_name
 
 Entries = Mapping[Path, Any]
@@ -95,8 +100,8 @@ class _Wiring:
 
 async def affected_by(kv: Client, edit: Edit) -> list[Affected]:
     """Return the entries in the tree that an edit would affect. Raises KvError."""
-    entries = await read_surroundings(kv, edit) if edit.may_affect_others else {}
-    return consequences(entries, edit).affected if entries else []
+    entries = await read_surroundings(kv, edit)
+    return await still_affected(kv, consequences(entries, edit).affected) if entries else []
 
 
 def consequences(entries: Entries, edit: Edit, *, may_follow: bool = False) -> Consequences:
@@ -111,8 +116,40 @@ def consequences(entries: Entries, edit: Edit, *, may_follow: bool = False) -> C
         tied = _Wiring({**after.entries, **following}, edit.deleted)
         following = {entry: rule for entry, rule in following.items() if tied.reached[entry] == before.reached[entry]}
     others = (before.reached.keys() | after.reached.keys()) - edit.paths - following.keys()
-    affected = (_affected(entry, before, after) for entry in sorted(others, key=str) if entry in after.entries)
-    return Consequences([user for user in affected if user.loses or user.gains or user.stops], following)
+    affected = {entry: _affected(entry, before, after) for entry in others if entry in after.entries}
+    for entry, outputs in _left_on(before, after):
+        if entry not in following:
+            affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(leaves=outputs)
+    return Consequences(
+        [affected[entry] for entry in sorted(affected, key=str) if affected[entry].is_changed], following
+    )
+
+
+def _left_on(before: _Wiring, after: _Wiring) -> Iterator[tuple[Path, tuple[Unowned, ...]]]:
+    """Yield the running entries whose outputs nothing would set back."""
+    agents = by_agent(after.entries)
+    trial = HouseTrial.of(after.entries)
+    made_safe = set(_made_safe(after, trial)) if trial.is_on else set()
+    for root, kind in before.survey.kinds.items():
+        if kind.role is not Role.CONTROLLER:
+            continue
+        planned = after.survey.plans.get(root)
+        bindings, _ = split_for_trial(kind, {} if planned is None else planned.plan.bindings, trial)
+        for entry, values in kind.left_on(Config(root, agents.get(root, {})), bindings, before.entries).items():
+            if entry in before.survey.plans[root].plan.bindings or entry not in after.entries:
+                paths = [path for path in values if path not in made_safe]
+                yield entry, tuple(Unowned(path, before.wording.name_of(path), values[path]) for path in paths)
+
+
+def _made_safe(wiring: _Wiring, trial: HouseTrial) -> Iterator[Path]:
+    """Yield the outputs that get their fail-safe value, because a trial takes them."""
+    for root, planned in wiring.survey.plans.items():
+        for entry, spec in planned.plan.bindings.items():
+            outputs = (flow for flow in wiring.survey.kinds[root].flows(spec) if isinstance(flow, Output))
+            commands = {output.src for output in outputs if output.rules.fail_safe is not NOTHING}
+            for path, source in planned.points[entry].items():
+                if source.set in commands and trial.holds_back(entry, path):
+                    yield path
 
 
 def after_rename(entries: Entries, renamed: Entries, new_path: Callable[[Path], Path]) -> list[Affected]:

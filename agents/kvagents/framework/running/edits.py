@@ -6,13 +6,17 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, Self
 
-from kvagents.framework.tree.reads import entries_below
-from kvnode.client import Client, Del, Put, Refused
+from kvagents.framework.errors import shown
+from kvagents.framework.tree.reads import entries_below, value_at
+from kvnode.client import Client, Del, KvError, Put, Refused
 from kvnode.core.path import Path
 from kvnode.model.about import ABOUT
 from kvnode.model.sources import SOURCES
+from kvnode.model.trial import TRIAL
 from kvnode.model.wording import listed
 
+STATES: Final = Path(("@", "rules"))
+_RULES: Final = Path(("agent", "rules"))
 _USERS: Final = (Path(("agent",)), Path(("web", "board")))
 _ANNOUNCEMENTS: Final = (Path(("mqtt", "homeassistant")), Path(("mqtt", "tasmota", "discovery")))
 _SORTS: Final = {("agent", "rules"): "rule", ("web", "board"): "dashboard", ABOUT: "group"}
@@ -43,6 +47,17 @@ class Edit(NamedTuple):
         return bool(self.deleted) or any(path[:2] != ("agent", "rules") for path in providers)
 
 
+class Unowned(NamedTuple):
+    """An output that keeps a rule's value, although nothing will set it back."""
+
+    path: Path
+    name: str
+    value: Any
+
+    def __str__(self) -> str:
+        return stays_text(str(self.path), self.value)
+
+
 class Affected(NamedTuple):
     """An entry that will act on other things than before. All names are those that people know."""
 
@@ -52,6 +67,7 @@ class Affected(NamedTuple):
     gains: list[str]
     stops: bool = False
     """True if it will not run at all."""
+    leaves: tuple[Unowned, ...] = ()
 
     @property
     def sort(self) -> str:
@@ -60,7 +76,15 @@ class Affected(NamedTuple):
 
     def row(self) -> dict[str, Any]:
         """Return it as JSON."""
-        return self._asdict() | {"entry": str(self.entry), "sort": self.sort}
+        row = self._asdict() | {"entry": str(self.entry), "sort": self.sort}
+        if row.pop("leaves"):
+            row["leaves"] = [{"path": str(path), "name": name, "value": value} for path, name, value in self.leaves]
+        return row
+
+    @property
+    def is_changed(self) -> bool:
+        """False if the edit does nothing to it."""
+        return bool(self.loses or self.gains or self.stops or self.leaves)
 
     def __str__(self) -> str:
         changes = ["stop"] if self.stops else []
@@ -68,6 +92,8 @@ class Affected(NamedTuple):
             changes.append(f"lose {listed(self.loses)}")
         if self.gains:
             changes.append(f"also use {listed(self.gains)}")
+        if self.leaves:
+            changes.append(f"not finish, so {listed(list(map(str, self.leaves)))}")
         return f"{self.entry}: the {self.sort} “{self.name}” will {', and '.join(changes)}"
 
 
@@ -78,15 +104,51 @@ class Consequences(NamedTuple):
     following: dict[Path, Any]
 
 
+def stays_text(name: str, value: Any) -> str:
+    """Say that an output keeps a value."""
+    if isinstance(value, bool):
+        return f"{name} stays {'on' if value else 'off'}"
+    return f"{name} stays at {shown(value)}"
+
+
+async def is_still(kv: Client, path: Path, value: Any) -> bool:
+    """Return False if an output that was switched on or off is known to have been switched back."""
+    with suppress(KvError):
+        return not isinstance(value, bool) or await value_at(kv, path) is not (not value)
+    return True
+
+
 async def read_surroundings(kv: Client, edit: Edit | None = None) -> dict[Path, Any]:
-    """Read what decides who uses what, as far as the user may. It is empty if nothing uses anything. Raises KvError."""
+    """Read what decides who uses what, as far as the user may. It is empty if nothing is at stake. Raises KvError."""
+    if edit is not None and not edit.may_affect_others and not await _may_abandon(kv, edit):
+        return {}
     entries = await _visible_below(kv, _USERS)
     if not entries:
         return {}
     entries |= await _visible_below(kv, (ABOUT, SOURCES))
+    if edit is not None:
+        entries |= await _visible_below(kv, (STATES, TRIAL))
     if edit is not None and any(path[:2] == ("agent", "mqtt") for path in edit.written):
         entries |= await _visible_below(kv, _ANNOUNCEMENTS)
     return entries
+
+
+async def _may_abandon(kv: Client, edit: Edit) -> bool:
+    """Return True if an edit concerns a trial, or a rule that is active or in the middle of a run."""
+    if any(path.is_below(TRIAL) for path in edit.written):
+        return True
+    tops = [STATES / path[len(_RULES) :] for path in edit.written if path.is_below(_RULES)]
+    states = (await _visible_below(kv, tops)).values()
+    return any(isinstance(state, dict) and (state.get("active") or "footprint" in state) for state in states)
+
+
+async def still_affected(kv: Client, affected: Iterable[Affected]) -> list[Affected]:
+    """Leave out the outputs that have been switched back already."""
+    checked = []
+    for user in affected:
+        leaves = [output for output in user.leaves if await is_still(kv, output.path, output.value)]
+        checked.append(user._replace(leaves=tuple(leaves)))
+    return [user for user in checked if user.is_changed]
 
 
 async def _visible_below(kv: Client, tops: Iterable[Path]) -> dict[Path, Any]:

@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import Final
 
 import anyio
 
 from kvnode.client import Client, KvError, Options, connect
 from kvnode.client.identity import Identity
+from kvnode.client.points import load_points_below, outcomes, visible
+from kvnode.core.path import ROOT, Path
 
 log: Final = logging.getLogger(__name__)
 
 FAREWELL_S: Final = 2.0
 """Time limit of the last write: the node may be gone too."""
+OUTCOMES_S: Final = 1.0
 
 
 async def say_goodbye(
@@ -28,3 +31,15 @@ async def say_goodbye(
                 await write(kv)
         except KvError as error:
             log.debug("cannot record the shutdown: %s", error)
+
+
+async def see_carried_out(kv: Client, written: Iterable[Path]) -> None:
+    """Wait briefly for the outcomes of the commands among these writes, because their drivers may be stopped next."""
+    paths = {path for path in written if path[:1] != ("@",)}
+    if not paths:
+        return
+    points, dots = await load_points_below(kv, ROOT), {}
+    for point, source in points.sources.items():
+        if source.set in paths and (command := await visible(kv, source.set)) is not None:
+            dots[point] = command.dot
+    await outcomes(kv, points, dots, OUTCOMES_S)

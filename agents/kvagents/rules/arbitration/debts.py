@@ -32,12 +32,12 @@ from kvagents.rules.arbitration.arbiter import Arbiter, Bid
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine.facts import Facts, Unknown
 from kvagents.rules.engine.gaps import Gaps
-from kvagents.rules.engine.running import ON_TIME_S, Running, Trouble
+from kvagents.rules.engine.running import ON_TIME_S, Running, Trouble, UrgentTrouble
 from kvagents.rules.engine.state import Debt, Stage, Want
-from kvagents.rules.parsing.rule import AUTHOR, Write
+from kvagents.rules.parsing.rule import ANSWER, AUTHOR, Write
 from kvnode.core.path import Path
 from kvnode.model.fencing import DEPOSED
-from kvnode.model.outcomes import Outcome, Result, unmarked
+from kvnode.model.outcomes import Outcome, Result
 from kvnode.model.sources import Quality
 
 MISSED: Final = "missed"
@@ -173,7 +173,7 @@ class Debts:
         if self._outputs.is_unechoed(write.command):
             return debt if now < self._answer_due(owed, debt) else replace(debt, stage=Stage.OPEN, why=UNREACHED)
         command = self._facts[write.command]
-        is_own = unmarked(command.author) == owed.rule.author and command.value == debt.value
+        is_own = owed.running.has_written(command.author) and command.value == debt.value
         result = self._device_agents.final_result(write.command) if is_own else None
         if owed.needs_cause:
             return self._after_door_result(owed, debt, result, now)
@@ -265,7 +265,7 @@ class Debts:
 
     def _is_replaced(self, owed: Bid, debt: Debt) -> bool:
         command = self._facts[owed.write.command]
-        is_by_other = unmarked(command.author) != owed.rule.author and not command.author.startswith(AUTHOR)
+        is_by_other = not command.author.startswith(AUTHOR)
         is_newer = command.time is not None and command.time > debt.due
         if is_by_other and is_newer and self._device_agents.have_carried_out(owed.write.command):
             return True
@@ -312,18 +312,29 @@ class Debts:
         return reading is not None and owed.write.habits.is_close(wanted, reading)
 
     def trouble(self, running: Running, now: datetime) -> Trouble | None:
-        """Report a value that was given up, while its device differs and no hold or active rule explains that."""
+        """Report a value that was given up, while its device differs and no hold or active rule explains that.
+
+        A person who has answered a question counts on the door, and learns of its first failure.
+        """
+        is_answered = any(ANSWER in run.inputs for run in running.state.runs[:1])
         for path, debt in running.state.owed.items():
-            if debt.stage is not Stage.GIVEN_UP:
+            if debt.stage is Stage.SETTLED:
                 continue
             write = next(write for write in running.rule.writes if write.path == path)
+            why = debt.why
+            if debt.stage is Stage.SENT:
+                why = self._device_agents.why_unsent(write.command) or ""
+            is_urgent = is_answered and bool(why) and write.needs_cause(debt.value)
+            if debt.stage is not Stage.GIVEN_UP and not is_urgent:
+                continue
             owed = Bid(running, write, Want(debt.value, debt.due))
             claims = Arbiter(self._outputs.bids(write.device), now).claims
             is_outranked = any(claim.conflicts_with(owed) and claim.rule.rank > owed.rule.rank for claim in claims)
             if self._has_value(owed) or is_outranked or self._device_agents.is_held(write.command, now):
                 continue
             what = f"{path} was not set to {shown(debt.value)} for {running.rule.name}"
-            return Trouble(MISSED, f"{what}{write.still(self._facts[path].value)}: {debt.why}")
+            message = f"{what}{write.still(self._facts[path].value)}: {why}"
+            return UrgentTrouble(MISSED, message) if is_urgent else Trouble(MISSED, message)
         return None
 
 

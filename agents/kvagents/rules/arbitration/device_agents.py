@@ -183,6 +183,14 @@ class DeviceAgents:
         failed = self._failed_actions.get(command)
         return failed.result if failed is not None and failed.dot == self._facts[command].dot else None
 
+    def why_unsent(self, command: Path) -> str | None:
+        """Return why the write at `command` has not gone out to its door, even if it is still being tried."""
+        for record in self._of(command):
+            last = record.last
+            if last is not None and last.dot == self._facts[command].dot and last.result.is_unsent:
+                return last.result.message
+        return None
+
     def have_received(self, command: Path) -> bool:
         """Return True if an agent has recorded an outcome for the write at `command`."""
         return any(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from kvagents.framework.planning.expression import Expression, with_names
 from kvagents.framework.planning.moments import Moment
@@ -12,18 +13,12 @@ from kvnode.model.literals import literal_text
 
 def meaning_of(rule: Rule) -> Iterator[str]:
     """Yield a line for each condition, duration and action, and for each value that other rules set too."""
-
-    def spelled(expression: Expression) -> str:
-        paths = {name: str(what) for name, what in {**rule.inputs, **rule.recent}.items()} | {
-            "True": "true",
-            "False": "false",
-        }
-        return with_names(expression.meaning, lambda name: paths.get(name, name))
+    spelled = partial(_spelled, rule)
 
     def action(act: Write | Send) -> str:
+        value = value_text(rule, act)
         if isinstance(act.value, Earlier):
-            return f"restore {act.path}"
-        value = spelled(act.value) if isinstance(act.value, Expression) else literal_text(act.value)
+            return f"{value} {act.path}"
         return f"send {value} to {act.path}" if isinstance(act, Send) else f"{act.path} = {value}"
 
     def sequence(steps: Sequence[Step]) -> Iterator[str]:
@@ -53,6 +48,18 @@ def meaning_of(rule: Rule) -> Iterator[str]:
         yield from (f"{key}: {line}" for line in sequence(steps))
     yield from rule.left_out
     yield from map(str, rule.orders)
+
+
+def value_text(rule: Rule, act: Write | Send) -> str:
+    """Spell out the value of an action."""
+    if isinstance(act.value, Earlier):
+        return "restore"
+    return _spelled(rule, act.value) if isinstance(act.value, Expression) else literal_text(act.value)
+
+
+def _spelled(rule: Rule, expression: Expression) -> str:
+    meanings = {**rule.inputs, **rule.recent, "True": "true", "False": "false"}
+    return with_names(expression.meaning, lambda name: str(meanings.get(name, name)))
 
 
 def _causes(rule: Rule) -> Iterator[str]:

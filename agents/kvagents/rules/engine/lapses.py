@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from kvagents.framework.toolbox.inbox import asks
 from kvagents.rules.engine.asking import QUESTION
+from kvagents.rules.engine.places import writes_in_force
 from kvagents.rules.engine.running import Running
 from kvagents.rules.engine.state import PendingSteps, State
 from kvagents.rules.parsing.rule import Earlier, Rule, Send, Step, Write
@@ -49,7 +50,8 @@ def steps_at_return(
     """Return what puts back the `given_up` devices, and continues a run that was `interrupted`."""
     rule = running.rule
     rest = () if interrupted is None else interrupted.remaining(rule)
-    acts: list[Write | Send] = [write for write in _last_writes(running, rest) if _is_set_again(rule, given_up, write)]
+    in_force = writes_in_force(running, rest).values()
+    acts: list[Write | Send] = [write for write in in_force if _is_set_again(rule, given_up, write)]
     if interrupted is None or not rest:
         return Resumption(Step(acts=tuple(acts)), (), now)
     due = interrupted.due
@@ -62,18 +64,6 @@ def steps_at_return(
         overdue = {act.path for act in rest[0].acts}
         acts = [act for act in acts if act.path not in overdue]
     return Resumption(Step(acts=tuple(acts)), rest, due)
-
-
-def _last_writes(running: Running, rest: Sequence[Step]) -> list[Write]:
-    """Return the last write to each output that ``do`` had made before `rest`."""
-    rule = running.rule
-    taken = rule.do[: rest[0].number] if rest else rule.do
-    writes = [act for step in taken for act in step.acts if isinstance(act, Write)]
-    if rule.branches:
-        wrote = next((run.wrote for run in running.state.runs if run.did == "do" and run.wrote), {})
-        writes = [write for write in writes if write.path in wrote]
-        writes = [write for write in writes if not write.is_constant or write.value == wrote[write.path]]
-    return list({write.path: write for write in writes}.values())
 
 
 def _last_question(rule: Rule, rest: Sequence[Step]) -> list[Send]:

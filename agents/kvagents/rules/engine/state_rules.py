@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
+from kvagents.rules.arbitration.debts import MISSED
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import delays, lapses
 from kvagents.rules.engine.asking import QUESTION
@@ -118,6 +119,9 @@ class StateRules:
         state = running.state
         state.repeat = None
         if is_active:
+            if not running.was_away:
+                running.clear_trouble(MISSED)
+            state.holder = ""
             self._steps.remember(running, now)
             self._repeats.begin(running, now, {})
         elif not state.lapsed:
@@ -192,6 +196,7 @@ class StateRules:
         elif self._guard.may_run(running, now):
             state.lapsed = True
             state.interrupted = state.progress
+            self._steps.note_undoing(running, now)
             self._outputs.end(running, given_up)
             self.set_active(running, False, running.reason, now, lapses.steps_at_loss(running))
 

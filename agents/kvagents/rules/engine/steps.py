@@ -6,7 +6,7 @@ A *run* is one pass through the steps of ``do`` or ``else``. Each step has a del
     do: [{valve: true}, 10 min, {valve: false, siren: true}]
 
 During the delay, `progress` has the last step, and `finish` has ``valve: false``. If the run is interrupted now, the
-valve is closed. The siren stays off, because the run has not touched it. ``recovery`` reads both after a restart.
+valve is closed. The siren stays off, because the run has not touched it. ``interruptions`` reads both.
 """
 
 from __future__ import annotations
@@ -19,12 +19,15 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.arbitration.outputs import Outputs
+from kvagents.rules.arbitration.reconciler import NOT_MOVED
 from kvagents.rules.engine import asking
 from kvagents.rules.engine.acts import Act, Acts
 from kvagents.rules.engine.branches import certain_steps, choose_case
 from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.facts import Facts, Unknown
+from kvagents.rules.engine.footprint import Undone
 from kvagents.rules.engine.gaps import Gaps
+from kvagents.rules.engine.places import last_writes
 from kvagents.rules.engine.running import Running, Trouble
 from kvagents.rules.engine.state import MAX_RUNS, STEP, PendingSteps
 from kvagents.rules.engine.tracing import trace
@@ -88,7 +91,14 @@ class Steps:
         if not rule.undoes_on_restart:
             state.finish = {}
         self.interrupt(running, now, except_for=set_again)  # undoing those would make them flicker
+        if only is None:
+            running.clear_trouble(NOT_MOVED)
+            state.is_edited = False
+            state.forget_undone()
         if did == "do" and only is None:
+            state.footprint = {}
+            state.taken = []
+            state.former_authors = []
             # The last run's values are dropped, apart from those that have just undone it.
             state.wants = {path: want for path, want in state.wants.items() if want is not old_wants.get(path)}
         state.runs = [trace(running, did, why, self._facts, now, given), *state.runs][:MAX_RUNS]
@@ -156,6 +166,8 @@ class Steps:
                 run.awaits_time_server = False
                 run.late_by = late_by
             step = run.steps.popleft()
+            if running.rule.branches and run.did == "do":
+                running.state.taken.append(step.number)
             since = run.step_at
             run.is_delayed |= step.wait_s > 0
             if asking.reads_answer(running.rule, step.until) or not run.steps:
@@ -201,6 +213,19 @@ class Steps:
         running.state.finish = {}
         running.run.before = {}
 
+    def note_undoing(self, running: Running, now: datetime) -> None:
+        """Note the values that an interruption is about to undo, unless a person or a rule has replaced them."""
+        state = running.state
+        outputs = self._outputs
+        for write in running.rule.writes:
+            setting = state.footprint.get(write.path)
+            if setting is None or state.finish.get(write.command, setting.value) == setting.value:
+                continue
+            if write.needs_cause(setting.value) or outputs.is_changed_by_rule(running, write.path, setting):
+                continue
+            if not outputs.is_changed_by_hand(running, write.path, setting):
+                setting.undone = Undone(setting.value, now)
+
     def abandon(self, running: Running, now: datetime) -> None:
         """Undo what a run has begun, because its rule or its agent stops. Doors stay as they are."""
         finish = running.state.finish
@@ -237,6 +262,29 @@ class Steps:
 
     def save_progress(self, running: Running, now: datetime) -> None:
         """Record the remaining steps in the rule's state, with the values that would undo the run."""
+        self._save_run(running, now)
+        self.note_ends(running, now)
+
+    def note_ends(self, running: Running, now: datetime) -> None:
+        """Record in the footprint what the rule has yet to do at each output."""
+        rule = running.rule
+        state = running.state
+        if not running.is_in_force:
+            state.footprint = {path: setting for path, setting in state.footprint.items() if setting.is_dropped}
+        if not state.footprint:
+            return
+        later = last_writes(running.run.steps)
+        if state.active:
+            later = last_writes(certain_steps(rule, rule.otherwise, {}, self._facts, now)) | later
+        for path, setting in state.footprint.items():
+            if setting.is_dropped:
+                continue
+            write = later.get(path)
+            setting.is_temporary = write is not None
+            setting.is_borrowed = write is not None and isinstance(write.value, Earlier)
+            setting.end = None if write is None else self._executor.end_of(running, write, now)
+
+    def _save_run(self, running: Running, now: datetime) -> None:
         run = running.run
         state = running.state
         state.finish = {}

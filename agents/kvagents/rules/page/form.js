@@ -1,9 +1,9 @@
 // Making or changing a rule: from a recipe, in the form, or as text. The server checks each edit as `kv plan` would.
 
-import { deletion, edit, offerUndo } from "../../edits.js"; // web/static; this file is served below pages/NAME
+import { deletion, edit, offerUndo, sendOrThrow } from "../../edits.js"; // web/static; this file is served below pages/NAME
 import { choices } from "./choices.js";
 import { emptyForm, ruleFields } from "./editor.js";
-import { RECIPES, recipeFields, recognise } from "./recipes.js";
+import { RECIPES, isSame, limitOf, recipeFields, recognise } from "./recipes.js";
 import { explain } from "./sentences.js";
 
 /** @typedef {{path: string, kind: string, type: string, name: string, room: string}} Point */
@@ -161,11 +161,22 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
       if (edits === mine) trial = found;
     });
 
+  /** The writes that keep a thermostat's second rule in line with its `next` entry. One that was edited by itself stays. */
+  function limitWrites(thermostat, next) {
+    const path = `${thermostat}_limit`;
+    const present = rules.get(path);
+    const isInLine = present ? isSame(present.value, limitOf(copyOf(row?.value ?? {}))) : !row || view.sort === "recipe";
+    const value = limitOf(next);
+    if (!isInLine || isSame(present?.value, value)) return [];
+    return [value ? { path, value, expect: present?.dots ?? [] } : deletion(present)];
+  }
+
   const save = () =>
     busy(async () => {
       const rule = await soundRule();
-      const writes = [{ path: rule.path, value: rule.entry, expect: row?.dots ?? [] }];
-      const { undo } = await api.ask("edits", { method: "POST", body: { writes } });
+      const writes = [{ path: rule.path, value: rule.entry, expect: row?.dots ?? [] }, ...limitWrites(rule.path, copyOf(rule.entry))];
+      const undo = await sendOrThrow({ writes });
+      if (!undo) return;
       const name = kv.values.title(kv.paths.split(rule.path));
       offerUndo(row ? t("Changed {name}.", { name }) : t("Created {name}.", { name }), undo, [t("Saved."), ...checked.rivals.map(rivalry), ...checked.warnings].join(" "));
       close();
@@ -173,7 +184,7 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
 
   async function remove() {
     const question = { title: t("Delete {name}?", { name: title }), yes: t("Delete") };
-    if (await edit([deletion(row)], t("Deleted {name}.", { name: title }), question)) close();
+    if (await edit([deletion(row), ...limitWrites(row.path, {})], t("Deleted {name}.", { name: title }), question)) close();
   }
 
   // -- drawing ---------------------------------------------------------------------------------------------------

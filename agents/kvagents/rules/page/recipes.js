@@ -1,10 +1,14 @@
 // Recipes for common rules, and the fields for their blanks.
 
-import { keypadFor } from "../../words.js"; // web/static; this file is served below pages/NAME
+import { household, keypadFor } from "../../words.js"; // web/static; this file is served below pages/NAME
 
 const SWITCHES = ["light", "switch", "fan"];
 const NOTIFY = "home.notify";
-const BAND = 0.3;
+const scale = () => (household?.fahrenheit ? { unit: " °F", band: 0.5, usual: 70 } : { unit: "", band: 0.3, usual: 21 });
+/** The temperature at which a thermostat switches, on one side of its goal. */
+const limit = (goal, side) => `${+(goal + side * scale().band).toFixed(2)}${scale().unit}`;
+/** After this time, a thermostat takes its heater back from a manual change. */
+const AGAIN = "10 min";
 /** Attributes that a rule may have beside those of its recipe. */
 const EXTRAS = ["zone", "rank", "paused", "enabled"];
 const input = (label, kinds) => ({ label, kinds });
@@ -20,9 +24,9 @@ export const RECIPES = [
   },
   {
     title: "Thermostat",
-    blanks: { temp: input("Sensor", ["temperature"]), heater: output("Heater", SWITCHES), goal: { label: "Target temperature", initial: 21 } },
-    rule: ({ temp, heater, goal }) => ({ use: { temp, heater }, while: `temp < ${+(goal - BAND).toFixed(2)}`, until: `temp > ${+(goal + BAND).toFixed(2)}`, do: { heater: true }, else: { heater: false } }),
-    read: (rule) => ({ goal: +(Number(String(rule.while).split("<")[1]) + BAND).toFixed(2) }),
+    blanks: { temp: input("Sensor", ["temperature"]), heater: output("Heater", SWITCHES), goal: { label: "Target temperature", get initial() { return scale().usual; } } },
+    rule: ({ temp, heater, goal }) => ({ use: { temp, heater }, while: `temp < ${limit(goal, -1)}`, until: `temp > ${limit(goal, 1)}`, repeat: AGAIN, do: { heater: true }, else: { heater: false } }),
+    read: (rule) => ({ goal: +(parseFloat(String(rule.while).split("<")[1]) + scale().band).toFixed(2) }),
   },
   {
     title: "Time switch",
@@ -46,11 +50,20 @@ export const RECIPES = [
 
 const sorted = (_, value) => (value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort()) : value);
 
+export const isSame = (rule, other) => JSON.stringify(rule, sorted) === JSON.stringify(other, sorted);
+
+/** Return the second rule of a thermostat, for a heater that was switched on by hand. Any other rule has none. */
+export function limitOf({ use, until, enabled, do: actions }) {
+  if (!use?.temp || !use.heater || !/^temp >=? [-\d.]+( ?°[CF])?$/.test(until) || actions?.heater !== true) return undefined;
+  return { use: { temp: use.temp, heater: use.heater }, while: `heater and ${until}`, for: AGAIN, repeat: AGAIN, do: { heater: false }, enabled };
+}
+
 /** Return the recipe that makes exactly this rule, with the values of its blanks, or undefined. */
 export function recognise(rule) {
   const own = Object.fromEntries(Object.entries(rule).filter(([key]) => !EXTRAS.includes(key)));
+  if (limitOf(own)) own.repeat ??= AGAIN; // saving mends a thermostat of release 0.7
   const guesses = RECIPES.map((recipe) => ({ recipe, given: { ...rule.use, ...recipe.read(rule) } }));
-  return guesses.find(({ recipe, given }) => Object.keys(recipe.blanks).every((key) => key in given) && JSON.stringify(recipe.rule(given), sorted) === JSON.stringify(own, sorted));
+  return guesses.find(({ recipe, given }) => Object.keys(recipe.blanks).every((key) => key in given) && isSame(recipe.rule(given), own));
 }
 
 /**

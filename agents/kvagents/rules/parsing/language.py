@@ -69,6 +69,7 @@ class _Reader:
         late_s = fresh_s if "when" in own and "at" not in own else read_seconds(self._shared, "late", DEFAULT_LATE_S)
         rule = Rule(
             path=self._path,
+            entry=self._config.own(self._path),
             name=".".join(map(str, self._path[len(self._config.root) :])),
             condition=self._expression("while"),
             until=self._expression("until"),

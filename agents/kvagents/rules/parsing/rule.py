@@ -330,6 +330,15 @@ class Rule:
     written: datetime | None = field(default=None, compare=False)
     """The time of its entry, if it is in the tree."""
     orders: tuple[Order, ...] = field(default=(), compare=False)
+    entry: Mapping[str, Any] = field(default_factory=dict, compare=False)
+    """Its own attributes, as they were typed."""
+    original: Rule | None = field(default=None, compare=False)
+    """In a trial, the rule as it would run without one."""
+
+    @property
+    def as_written(self) -> Rule:
+        """The rule without the changes that a trial makes."""
+        return self.original or self
 
     @property
     def priority(self) -> tuple[bool, int]:
@@ -353,7 +362,7 @@ class Rule:
     @cached_property
     def author(self) -> str:
         """The author recorded with the rule's writes."""
-        return AUTHOR + ".".join(map(str, self.path[2:]))
+        return author_of(self.path)
 
     @cached_property
     def is_state(self) -> bool:
@@ -473,6 +482,11 @@ class Rule:
     def time_inputs(self) -> tuple[Path, ...]:
         """The values from which ``at`` takes its times."""
         return tuple(time.path for _, time in self.at if isinstance(time, FromValue))
+
+
+def author_of(rule: Path) -> str:
+    """Return the author of the writes of the rule at a path."""
+    return AUTHOR + ".".join(map(str, rule[2:]))
 
 
 def _has_fields(value: Any, wanted: Mapping[str, Any]) -> bool:

@@ -13,7 +13,6 @@ from typing import Any, Final
 from kvagents.framework import Link
 from kvagents.rules.engine.acts import Act
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.member import Member
 from kvagents.rules.runtime.outbox import Outbox
 from kvagents.rules.runtime.outline import Outline
@@ -65,13 +64,13 @@ class Bookkeeper:
             changed += self._note_seen(set(changed))
         for path in changed:
             member = self._members[path]
-            seen = member.seen.entry() if member.keeps_seen else {}
-            self._outbox.add_state(member.rule, self.stored_form(member.rule, self._engine.saved(path)) | seen)
+            self._outbox.add_state(member.rule, self.stored_form(member, self._engine.saved(path)))
             self._outline.note_state(member.rule, self._engine.saved(path), member.link)
             member.check_at = None
+        hold_writes = self._safety.writes(member.rule for member in self._members.values())
         for path, trouble in self._engine.troubles().items():
             member = self._members[path]
-            if holds := self._safety.writes(member.rule):
+            if holds := hold_writes.get(path):
                 self._outbox.add_holds(member.rule, holds)
             unheld = self._safety.trouble(member.rule) if member.rule.is_safety else None
             member.report(member.pending.refusal or unheld or trouble)
@@ -100,7 +99,8 @@ class Bookkeeper:
                 outdated.append(path)
         return outdated
 
-    def stored_form(self, rule: Rule, state: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a state as it is stored: with this instance's mark, and the paths that the rule sets."""
-        sets = list(dict.fromkeys(write.command for write in rule.writes))
-        return {**state, "by": self.session, "sets": sets}
+    def stored_form(self, member: Member, state: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a state as it is stored: with this instance's mark, what the rule sets, and what it has seen."""
+        sets = list(dict.fromkeys(write.command for write in member.rule.writes))
+        seen = member.seen.entry() if member.keeps_seen else {}
+        return {**state, "by": self.session, "sets": sets, **seen}

@@ -9,12 +9,13 @@ from typing import Final
 
 from kvagents.framework import Inputs, Known, Link
 from kvagents.rules.engine.facts import Explained, Undecided, Unknown
-from kvagents.rules.engine.running import Trouble
+from kvagents.rules.engine.running import Trouble, UrgentTrouble
 from kvagents.rules.engine.seen import Seen
 from kvagents.rules.engine.state import State
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.runtime.outbox import Pending
 from kvagents.rules.runtime.results import Results
+from kvnode.data.errors import Severity
 
 _NOT_REPORTED: Final = Trouble("new", "")
 
@@ -55,4 +56,5 @@ class Member:
         elif trouble.code == Unknown.code:
             self.link.lacks(self.rule.path, trouble.code, trouble.message)
         elif trouble.code != Undecided.code:
-            self.link.failed(self.rule.path, trouble.code, trouble.message)
+            severity = Severity.CRITICAL if isinstance(trouble, UrgentTrouble) else Severity.ERROR
+            self.link.failed(self.rule.path, trouble.code, trouble.message, severity)

@@ -101,7 +101,7 @@ def timers_of(rule: Rule, state: Mapping[str, Any]) -> list[dict[str, Any]]:
         return []
     progress = PendingSteps.from_entry(state["progress"])
     steps = rule.do if progress.did == "do" else rule.otherwise
-    pending = [step for step in steps if step.number in progress.numbers] or steps[-len(progress.waits) :]
+    pending = progress.by_position(steps)
     if not pending or pending[0].until is not None or pending[0].wait_s < SHORTEST_TIMER_S:
         return []
     together = [pending[0], *takewhile(lambda step: not step.wait_s, pending[1:])]

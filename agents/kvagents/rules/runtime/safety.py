@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterable, Mapping
+from itertools import chain
 from typing import Any, Final
 
 import anyio
@@ -12,7 +14,7 @@ from kvagents.rules.engine.running import Trouble
 from kvagents.rules.parsing.rule import Rule
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from kvnode.model.holds import SafetyHold
+from kvnode.model.holds import HOLDS, SafetyHold
 
 ENFORCED_S: Final = 10.0
 """A hold that no agent has taken up within this time is an error."""
@@ -38,18 +40,27 @@ class Safety:
         else:
             self._present.get(str(path[-1]), {}).pop(path, None)
 
-    def writes(self, rule: Rule) -> dict[Path, Any]:
-        """Return the writes that bring a rule's holds up to date."""
-        present = self._present.get(rule.author, {})
-        if not present and not rule.is_safety:
-            return {}
+    def writes(self, rules: Iterable[Rule]) -> dict[Path, dict[Path, Any]]:
+        """Return the writes that bring the holds up to date, by rule."""
+        concerned = [rule for rule in rules if rule.is_safety or self._present_of(rule)]
+        # A rule may have the name under which a renamed one still holds. Then the stronger decides.
+        owners: dict[Path, Rule] = {}
+        for rule in sorted(concerned, key=lambda rule: rule.priority):
+            owners |= {hold.path: rule for hold in self._engine.holds(rule.path)}
+        return {rule.path: self._writes_of(rule, owners) for rule in concerned}
+
+    def _present_of(self, rule: Rule) -> dict[Path, SafetyHold]:
+        holder = self._engine.state(rule.path).holder
+        return self._present.get(rule.author, {}) | self._present.get(holder, {})
+
+    def _writes_of(self, rule: Rule, owners: Mapping[Path, Rule]) -> dict[Path, Any]:
         if rule.is_on_trial and self._engine.state(rule.path).active:
             return {}  # ending its hold now would let a wish through, just before the trial takes the device
-        wanted = {hold.path: hold for hold in self._engine.holds(rule.path)}
-        due = dict.fromkeys(present.keys() - wanted.keys(), ABSENT)
-        writes: dict[Path, Any] = due | {
-            path: hold.entry() for path, hold in wanted.items() if present.get(path) != hold
-        }
+        present = self._present_of(rule)
+        writes: dict[Path, Any] = dict.fromkeys(present.keys() - owners.keys(), ABSENT)
+        for hold in self._engine.holds(rule.path):
+            if owners[hold.path] is rule and not self._is_placed(hold, rule, owners):
+                writes[hold.path] = hold.entry()
         now = anyio.current_time()
         for path, value in list(writes.items()):
             before, at = self._written.get(path, (None, -math.inf))
@@ -58,6 +69,17 @@ class Safety:
             else:
                 self._written[path] = value, now
         return writes
+
+    def _is_placed(self, hold: SafetyHold, rule: Rule, wanted: Iterable[Path]) -> bool:
+        """Return True if the tree has a hold. An edited rank waits for a rival, since a new hold moves a door again."""
+        present = self._present.get(hold.holder, {}).get(hold.path)
+        if present is None or present.value != hold.value:
+            return False
+        if present.rank == hold.rank:
+            return True
+        device = next(write.device for write in rule.writes if write.command == hold.src)
+        others = [path for path in chain(wanted, *self._present.values()) if path[-1] != hold.holder]
+        return not any(path.is_below(HOLDS / device) or path.is_below(HOLDS / hold.src) for path in others)
 
     def trouble(self, rule: Rule) -> Trouble | None:
         """Report a hold that no agent enforces."""
@@ -72,7 +94,3 @@ class Safety:
             for path in [path for path in self._ignored_since if path[-1] == rule.author]:
                 del self._ignored_since[path]
         return None
-
-    def left_by(self, holder: str) -> list[Path]:
-        """Return the holds of a rule."""
-        return list(self._present.get(holder, ()))

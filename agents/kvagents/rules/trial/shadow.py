@@ -6,12 +6,11 @@ the house counts as a person's choice, and the rule competes only with other rul
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from kvagents.rules.engine.state import State
-from kvagents.rules.parsing.rule import Rule, Send, Step, Write, are_levels
+from kvagents.rules.parsing.rule import Rule, Send, Step, Write
 from kvagents.rules.simulation.comparison import RACE
 from kvnode.core.path import Path
 from kvnode.model.trial import TRIED
@@ -40,34 +39,10 @@ def real_path(path: Path) -> Path:
     return Path(path[len(TRIED) + 2 :]) if path.is_below(TRIED) else path
 
 
-def forget_trial(rule: Rule, state: State | None, stored: Any) -> None:
-    """Carry a rule's state across a hand-over or a take-back. Its deadlines stay, and its last commands do not."""
-    if state is None:
-        return
+def changes_owner(rule: Rule, stored: Mapping[str, Any]) -> bool:
+    """Return True if a rule has been handed over or taken back since its state was `stored`."""
     was_diverted = any(path[:2] == TRIED for path in stored.get("sets", ()))
-    if was_diverted == any(write.command.is_below(TRIED) for write in rule.writes):
-        return
-    state.finish = {}
-    state.owed = {}
-    _keep_marks(rule, state)
-    if rule.is_state and state.active:
-        state.wants = {path: replace(want, held=True) for path, want in state.wants.items()}
-    elif rule.is_state:
-        state.wants = {}  # its ``else`` is over, and the house may have had other values since
-    else:
-        state.wants = {}
-        state.repeat = None
-        # The old controller finishes its run too. A value may be set twice, but a press or a message must not.
-        if state.progress is not None and not are_levels(state.progress.remaining(rule)):
-            state.progress = None
-
-
-def _keep_marks(rule: Rule, state: State) -> None:
-    """Give the marks of a rule's conditions their keys, which name a ``for`` that a trial shortens."""
-    for edge in rule.edges:
-        former = [key for key in state.edges if key.rpartition(" ")[0] == edge.condition.text]
-        if edge.key not in state.edges and len(former) == 1:
-            state.edges[edge.key] = state.edges.pop(former[0])
+    return was_diverted != any(write.command.is_below(TRIED) for write in rule.writes)
 
 
 def on_trial(rule: Rule) -> Rule:
@@ -88,6 +63,7 @@ def on_trial(rule: Rule) -> Rule:
         hands_s=0.0,
         is_safety=False,
         is_on_trial=True,
+        original=rule,
     )
 
 

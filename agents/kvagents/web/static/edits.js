@@ -4,13 +4,14 @@ import { ask } from "./api.js";
 import { changed, live } from "./live.js";
 import { attempt, confirm, icon, say } from "./parts.js";
 import { session } from "./session.js";
-import { ago } from "./values.js";
+import { about, ago, plain, spoken } from "./values.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { t } from "./words.js";
 
 /** @typedef {Parameters<typeof import("./api.js").batch>[0]} Writes */
 /** @typedef {{path: string, expect: string[], to?: string, value?: any}} Step The way back for one entry. */
-/** @typedef {{entry: string, sort: string, name: string, loses: string[], gains: string[], stops: boolean}} Affected */
+/** @typedef {{path: string, name: string, value: any}} Unowned An output that nothing will set back. */
+/** @typedef {{entry: string, sort: string, name: string, loses: string[], gains: string[], stops: boolean, leaves?: Unowned[]}} Affected */
 /** @typedef {{text: string, time: string, steps: Step[]}} Change */
 /** @typedef {{title: string, body?: unknown, yes: string}} Question */
 
@@ -33,8 +34,9 @@ function store(changes) {
 /** @param {Affected[]} affected */
 function warning(affected) {
   if (!affected.length) return nothing;
-  const item = (/** @type {Affected} */ { sort, name, loses, gains, stops }) => html`<li><b>${t(SORTS[sort])}: ${name}</b>
+  const item = (/** @type {Affected} */ { sort, name, loses, gains, stops, leaves = [] }) => html`<li><b>${t(SORTS[sort])}: ${name}</b>
     ${stops ? html`<p>${t("It will stop.")}</p>` : nothing}
+    ${leaves.map(({ path, name, value }) => html`<p>${t("{name} will stay as it is: {value}.", { name, value: spoken(plain(value), about(path)) })}</p>`)}
     ${loses.length ? html`<p>${t("It will no longer work with {names}.", { names: loses.join(", ") })}</p>` : nothing}
     ${gains.length ? html`<p>${t("It will also use {names}.", { names: gains.join(", ") })}</p>` : nothing}</li>`;
   const more = affected.length > LISTED ? html`<li>${t("and {count} more", { count: affected.length - LISTED })}</li>` : nothing;
@@ -60,15 +62,18 @@ async function working(request) {
  * @param {Question} [question]
  * @returns {Promise<Step[] | undefined>} undefined if nothing was written
  */
-async function send(edit, question) {
-  const post = (/** @type {object} */ more) => working(() => attempt(() => ask("edits", { method: "POST", body: { ...edit, ...more }, exact: true })));
+const send = (edit, question) => attempt(() => sendOrThrow(edit, question));
+
+/** Like `send`, for a form that shows errors itself. @type {typeof send} */
+export async function sendOrThrow(edit, question) {
+  const post = (/** @type {object} */ more) => working(() => ask("edits", { method: "POST", body: { ...edit, ...more }, exact: true }));
   const { title, body = nothing, yes } = question ?? { title: t("This is in use"), yes: t("Change it anyway") };
   let answer = await post({ dry_run: !!question });
-  while (answer && !answer.done) {
+  while (!answer.done) {
     if (!(await confirm(title, html`${body}${warning(answer.affected)}`, yes, true))) return undefined;
     answer = await post({ accepted: answer.affected.map((/** @type {Affected} */ one) => one.entry) });
   }
-  return answer?.undo;
+  return answer.undo;
 }
 
 /**

@@ -1,0 +1,202 @@
+"""Passes the states of rules from one configuration to the next, and clears away those of deleted rules.
+
+It lasts for as long as the agent is active, even if no rule runs. Before the framework restarts the edited rules,
+:meth:`Succession.prepare` works out which entry takes over each state. A rule that leaves can then ask for its
+successor, and that one gets the state from here, since the tree may not have it yet.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, Final, NamedTuple
+
+import anyio
+from anyio.abc import TaskGroup
+
+from kvagents.framework import AWAY, Config, Link, Plan, Problem, values_below
+from kvagents.framework.running.edits import is_still, stays_text
+from kvagents.framework.tree.reads import reading_at
+from kvagents.rules.engine.left_on import StoredStates, by_rule, left_on, next_paths
+from kvagents.rules.engine.meetings import question_of
+from kvagents.rules.engine.state import State, state_of
+from kvagents.rules.parsing.rule import Rule, author_of
+from kvnode.client import ABSENT, KvError
+from kvnode.core.path import Path
+from kvnode.model.holds import HOLDS
+from kvnode.model.outcomes import unmarked
+
+log = logging.getLogger(__name__)
+
+FORGET_S: Final = 2.0
+"""A rule's state is deleted this long after its entry, so that a rename may take two writes."""
+RETRY_S: Final = 1.0
+
+
+class RunningRules(NamedTuple):
+    """The calls into the engine, while there is one."""
+
+    states: Callable[[], dict[Path, dict[str, Any]]] = dict
+    """Returns the stored form of the state of each rule that runs."""
+    forget: Callable[[Iterable[State]], object] = list
+    """Takes the last states of rules that are gone."""
+
+
+class Succession:
+    """The states of one agent's rules. `link` is that of the agent's own entry."""
+
+    def __init__(self, link: Link, tasks: TaskGroup) -> None:
+        self.link: Final = link
+        self._tasks: Final = tasks
+        self.session: Final = int(link.random() * 2**53) + 1
+        """A random number that marks the states which this instance has written."""
+        self.running = RunningRules()
+        self._config = Config(link.path, {})
+        self._rules: Mapping[Path, Rule] = {}
+        self._basis: object = None
+        """The entries and the names of the running rules from which the next two were worked out."""
+        self._moves: dict[Path, Path] = {}
+        self._notes: dict[Path, str] = {}
+        """For each entry that does not run, the words that say what it has left on."""
+        self._in_transit: Final[dict[Path, dict[str, Any] | None]] = {}
+        """The states that are on their way to the tree. None stands for one that has moved to another name."""
+        self._displaced: Final[list[tuple[Path, State]]] = []
+        """The states of deleted rules whose names others have taken."""
+        self._clearing = anyio.CancelScope()
+
+    async def prepare(self, config: Config, plan: Plan[Rule]) -> Plan[Rule]:
+        """Get ready for a new plan, and return it with errors that name what its broken rules leave on."""
+        self._clearing.cancel()
+        self._moves = {}
+        basis = {path: config.value(path) for path in config}, set(plan.bindings)
+        if basis != self._basis:
+            await self._pair(config, plan.bindings)
+            self._basis = basis
+        self._config = config
+        self._rules = plan.bindings
+        self._clearing = anyio.CancelScope()
+        self._tasks.start_soon(self._clear_later, self._clearing)
+        return replace(plan, problems=tuple(map(self._with_notes, plan.problems)))
+
+    async def _pair(self, config: Config, rules: Mapping[Path, Rule]) -> None:
+        in_tree = await self._read_states()
+        stored = self._with_newer(in_tree)
+        paths = next_paths(stored, config, rules)
+        idle = {path for path in stored if paths.get(path) not in rules}
+        self._notes = {}
+        for path, values in left_on(stored, paths, rules).items():
+            if path in idle and path in paths:
+                self._notes[paths[path]] = await self._note(values)
+        for path in idle - self.running.states().keys():
+            await self._undo_run(path, stored[path])
+        # Nothing waits from here until the rules that must leave have been cancelled.
+        self._moves = {old: new for old, new in paths.items() if old != new}
+        running = self.running.states()
+        for path, entry in self._with_newer(in_tree).items():
+            if path not in running and (path in self._moves or path in self._moves.values()):
+                self.keep(path, entry)
+
+    async def _read_states(self) -> StoredStates:
+        root = self.link.path
+        while True:
+            try:
+                return by_rule(root, await values_below(self.link.kv, state_of(root)))
+            except AWAY:
+                await anyio.sleep(RETRY_S)
+            except KvError as error:
+                log.warning("cannot check for renamed rules: %s", error)
+                return {}
+
+    def _with_newer(self, in_tree: StoredStates) -> StoredStates:
+        entries = {**in_tree, **self._in_transit, **self.running.states()}
+        return {path: entry for path, entry in entries.items() if entry is not None}
+
+    async def _note(self, values: Mapping[Path, Any]) -> str:
+        staying = [
+            stays_text(str(path), value) for path, value in values.items() if await is_still(self.link.kv, path, value)
+        ]
+        return ", and ".join(staying)
+
+    def _with_notes(self, problem: Problem) -> Problem:
+        notes = [note for path, note in self._notes.items() if note and path.is_below(problem.path)]
+        if not notes or problem.is_warning:
+            return problem
+        return replace(problem, message=f"{problem.message}; until that is corrected, {', and '.join(notes)}")
+
+    async def _undo_run(self, path: Path, entry: Mapping[str, Any]) -> None:
+        """Undo the run of a rule that could not do so itself, as after a crash. Later commands stay."""
+        state = State.from_value(entry) or State()
+        for setting in state.footprint.values():
+            if setting.command not in state.finish or setting.end is None:
+                continue
+            with suppress(KvError):
+                command = await reading_at(self.link.kv, setting.command)
+                if command is not None and unmarked(command.author) in (author_of(path), *state.former_authors):
+                    self.link.tell(setting.command, setting.end)
+
+    # -- rules that leave and join ---------------------------------------------------------------------------------
+
+    def successor(self, path: Path) -> Rule | None:
+        """Return the rule that takes over from one that is leaving because of the new plan."""
+        return None if self._is_displaced(path) else self._rules.get(self._moves.get(path, path))
+
+    def is_disabled(self, path: Path) -> bool:
+        """Return True if a rule is leaving because it has been disabled."""
+        return self._config.attribute(self._moves.get(path, path), "enabled") is False
+
+    def _is_displaced(self, path: Path) -> bool:
+        return path not in self._moves and path in self._moves.values()
+
+    def keep(self, path: Path, entry: Mapping[str, Any]) -> None:
+        """Store the state of a rule that does not run, under its next name."""
+        state = State.from_value(entry) or State()
+        if self._is_displaced(path):
+            self._displaced.append((path, state))
+            return
+        new_path = self._moves.get(path, path)
+        if new_path != path:
+            state.note_rename(author_of(path))
+            if path not in self._moves.values():
+                self._store(path, None)
+        self._store(new_path, {**entry, **state.value(), "by": self.session})
+
+    def _store(self, path: Path, entry: dict[str, Any] | None) -> None:
+        self._in_transit[path] = entry
+        self.link.tell(state_of(path), ABSENT if entry is None else entry)
+
+    def stored_state(self, path: Path, in_tree: Any) -> Any:
+        """Return the entry with which a rule starts."""
+        return self._in_transit.pop(path, in_tree)
+
+    # -- rules that are gone ---------------------------------------------------------------------------------------
+
+    async def _clear_later(self, scope: anyio.CancelScope) -> None:
+        """Delete the states of deleted rules, and let other rules have the outputs of all that have stopped."""
+        with scope, suppress(KvError):
+            await anyio.sleep(FORGET_S)
+            holds = await values_below(self.link.kv, HOLDS)
+            stored = self._with_newer(await self._read_states())
+            states = {path: State.from_value(entry) or State() for path, entry in stored.items()}
+            deleted = [(path, states.pop(path)) for path in stored if path not in self._config]
+            for path, _ in deleted:
+                self.link.tell(state_of(path), ABSENT)
+            deleted += self._displaced
+            self._displaced.clear()
+            self._withdraw(deleted, states, holds)
+            gone = [state for _, state in deleted]
+            for path in self._in_transit.keys() - self._rules.keys():
+                if self._in_transit.pop(path) is not None and path in states:
+                    gone.append(states[path])
+            self.running.forget(gone)
+
+    def _withdraw(
+        self, deleted: list[tuple[Path, State]], remaining: Mapping[Path, State], holds: Collection[Path]
+    ) -> None:
+        """Delete the holds and questions of deleted rules, unless another rule has taken them over."""
+        holders = {state.holder or author_of(path) for path, state in deleted}
+        holders -= {state.holder or author_of(path) for path, state in remaining.items()}
+        questions = {question_of(state) for _, state in deleted} - set(map(question_of, remaining.values()))
+        for path in (*(hold for hold in holds if hold[-1] in holders), *filter(None, questions)):
+            self.link.tell(path, ABSENT)

@@ -1,0 +1,37 @@
+"""The laws hold in random houses whose rules are edited, and catch planted bugs."""
+
+from __future__ import annotations
+
+import pytest
+
+from kvhouse.testing import edit_laws, play
+from kvhouse.testing.generate_edits import generate
+from kvhouse.testing.search import breaches
+from tests.houses.test_planted_bugs import Bug, plant, returns
+
+RULES = "kvagents.rules"
+BUGS = {
+    "a dropped output stays on": Bug(
+        3, "edits_take_effect", {f"{RULES}.arbitration.outputs.Outputs.release": returns(None)}
+    ),
+    "an edit undoes the run": Bug(
+        2, "edits_change_nothing_else", {f"{RULES}.runtime.runner._can_take_run": returns(False)}
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [2, 22, *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(100, 160))])
+def test_the_laws_hold(seed: int) -> None:
+    assert play(generate(seed), seed=seed).versions
+
+
+def test_each_law_has_a_bug() -> None:
+    assert {bug.law for bug in BUGS.values()} >= {law.__name__ for law in edit_laws.LAWS}
+
+
+@pytest.mark.proof
+@pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
+def test_a_law_catches_the_bug(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
+    plant(bug, monkeypatch)
+    assert bug.law in [broken.law for broken in breaches(generate(bug.seed), bug.seed)]
