@@ -112,7 +112,8 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - Tutorial: tutorial.md
       - How-to:
           - Run a house from one folder: how-to/house.md
-          - Add or replace a host: how-to/add-a-host.md
+          - Add a host to a house: how-to/add-a-host.md
+          - Replace a dead disk: how-to/replace-a-disk.md
           - Run a trial: how-to/trial.md
           - Reach it from outside: how-to/from-outside.md
           - Manage a Modbus inverter: how-to/energy-modbus.md

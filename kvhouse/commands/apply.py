@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path as FilePath
 from typing import Any, Final
 
@@ -13,6 +14,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import Exit, complain, usage
 from kvnode.cli.text import printable
+from kvnode.service.installation import Installation
 
 MAX_SINCE_S: Final = 3660 * 86_400
 
@@ -54,7 +56,10 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
 @yes_option
 @click.option("--force", is_flag=True, help="Let the files win over edits that were made outside them.")
 @click.option("--invite", metavar="HOST", help="Then write the file HOST.invitation for a new host of the house.")
-async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invite: str | None = None) -> None:
+@click.option("--broker", hidden=True, metavar="JSON", help="First write these options of this host's broker.")
+async def apply(
+    console: Console, folder: FilePath, yes: bool, force: bool, invite: str | None = None, broker: str | None = None
+) -> None:
     """Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
 
     Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
@@ -67,6 +72,9 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invi
     from kvnode.cli.admin import administering
     from kvnode.cli.admission import invite_host
 
+    if broker is not None:
+        async with console.client() as client:
+            _write_broker(folder, client.node, json.loads(broker))
     async with planning(console, folder, force=force) as (link, found):
         if invite is not None and invite not in found.checked.house.hosts:
             raise usage(f"--invite: add {invite} to hosts in the house's file first")
@@ -90,4 +98,21 @@ async def apply(console: Console, folder: FilePath, yes: bool, force: bool, invi
         file = FilePath(f"{invite}.invitation")
         async with administering(console) as (link, admin):
             await invite_host(link, admin, invite, file)
-        complain(f"copy {file} and the house's folder to {invite}, and run kv up there with --invitation {file}")
+        how = f"kv up there with --invitation {file}"
+        if (installation := Installation.of_this_host()).is_house:
+            how = f"there:  {installation.how_to_join(invite, file.name)}"
+        complain(f"copy {file} and the house's folder to {invite}, and run {how}")
+
+
+def _write_broker(folder: FilePath, host: str, options: dict[str, Any]) -> None:
+    """Give a host's broker the listeners and logins of the mosquitto that ``kv hass setup`` has stopped."""
+    from kvhouse.editing.host_options import with_host
+    from kvhouse.files.compiling import compile_house
+    from kvhouse.files.folder import merge, read_texts, write_texts
+    from kvhouse.host.hosts import choose_host
+
+    texts = read_texts(folder)
+    item = choose_host(compile_house(merge(texts)), host).servers.get("broker")
+    broker = {**((item and item.value) or {}), **options}
+    changed = with_host(texts, host, host, {"broker": broker}).items() - texts.items()
+    write_texts(dict(changed), {})

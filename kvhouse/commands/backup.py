@@ -15,12 +15,13 @@ from kvhouse.commands.shared import FOLDER
 from kvnode.cli.command import command
 from kvnode.cli.commands.store import fetch_backup, size_text, store_errors
 from kvnode.cli.console import Console
-from kvnode.cli.errors import usage
+from kvnode.cli.errors import complain, usage
 from kvnode.cli.progress import Progress
 from kvnode.cli.text import printable
 
 if TYPE_CHECKING:
     from kvhouse.host.hosts import Layout
+    from kvhouse.upkeep.archive import Header
 
 
 _FILE: Final = click.Path(dir_okay=False, allow_dash=True, path_type=FilePath)
@@ -112,17 +113,46 @@ def _layout_of(name: str, data: FilePath | None) -> Layout:
     "--user/--system", "user", default=None, help="Restore for you, or for system services (default: as it was)."
 )
 async def restore(console: Console, file: FilePath, user: bool | None) -> None:
-    """Restore a host from FILE, a backup of kv backup, or with - from standard input. Then start the host with kv up.
+    """Restore a host from FILE, a backup of kv backup, or with - from standard input.
 
-    The host must not have a store. The whole file is checked first, and no existing file is overwritten.
+    The host must not have a store. The whole file is checked first, and no existing file is overwritten. The command
+    then prints those that start the host as it was.
     """
-    layout = _restore_from_pipe(user) if file == _PIPE else _restore(file, user)
-    next_step = "kv up DIR" if layout.places.user else "kv up DIR --install"
-    text = printable(f"{layout.name} is restored to {layout.data}; next: {next_step}")
-    console.output().one({"restored": layout.name, "data": str(layout.data)}, lambda: text)
+    from kvnode.service.installation import typed
+
+    layout, header = _restore_from_pipe(user) if file == _PIPE else _restore(file, user)
+    is_as_it_was = header.is_system != layout.places.user
+    commands = header.commands if header.commands and is_as_it_was else [_first_command(layout)]
+    lines = [typed(layout.places, *words) for words in commands]
+    text = "\n".join(
+        map(printable, [f"{layout.name} is restored to {layout.data}", *(f"next: {one}" for one in lines)])
+    )
+    console.output().one({"restored": layout.name, "data": str(layout.data), "next": lines}, lambda: text)
+    _mention_folders(commands)
 
 
-def _restore_from_pipe(user: bool | None) -> Layout:
+def _first_command(layout: Layout) -> list[str]:
+    """Tell from the restored files how the host was started."""
+    from kvhouse.host.hosts import Settings
+
+    config = layout.places.configs / f"{layout.name}.yaml"
+    saved = Settings.read(layout.settings)
+    if saved is None and config.exists():
+        complain("after the node, repeat the install commands of the broker and the agents")
+        return ["node", "install", "--config", str(config)]
+    if saved is None and not layout.folder_of("web").exists():  # a house of release 0.3 has saved no settings
+        return ["node", "run", "--name", layout.name, "--data", str(layout.data)]
+    return ["up", "DIR" if saved is None else saved.folder, *(() if layout.places.user else ("--install",))]
+
+
+def _mention_folders(commands: list[list[str]]) -> None:
+    for words in commands:
+        match words:
+            case ["up", folder, *_] if not os.path.isdir(folder):
+                complain(f"the house's files are not in the backup; first copy them to {folder}")
+
+
+def _restore_from_pipe(user: bool | None) -> tuple[Layout, Header]:
     with _scratch() as scratch:
         file = FilePath(scratch, "standard input")
         with file.open("wb") as copy:
@@ -130,13 +160,13 @@ def _restore_from_pipe(user: bool | None) -> Layout:
         return _restore(file, user)
 
 
-def _restore(file: FilePath, user: bool | None) -> Layout:
+def _restore(file: FilePath, user: bool | None) -> tuple[Layout, Header]:
     from kvhouse.host.hosts import Layout
     from kvhouse.upkeep import archive
     from kvnode.store.sqlite import FILE_NAME
 
-    name, was_system = archive.read_header(file)
-    layout = Layout.of(name, os.environ, user=not was_system if user is None else user)
+    header = archive.read_header(file)
+    layout = Layout.of(header.node, os.environ, user=not header.is_system if user is None else user)
     if not layout.places.user and os.geteuid() != 0:
         raise usage("restoring system services needs root; use sudo, or add --user")
     if (layout.data / FILE_NAME).exists():
@@ -146,4 +176,4 @@ def _restore(file: FilePath, user: bool | None) -> Layout:
     with tempfile.TemporaryDirectory(prefix=".kv-restore-", dir=beside) as scratch, store_errors():
         archive.restore_backup(file, archive.folders_of(layout), FilePath(scratch))
     layout.places.make_agents_folder()
-    return layout
+    return layout, header

@@ -19,6 +19,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.text import printable
 from kvnode.data.text.yamlout import to_yaml
+from kvnode.service.installation import Installation, typed
 
 SCHEMA_FILE: Final = "house.schema.json"
 
@@ -69,14 +70,23 @@ async def init(
         lines = [*(f"{what}: {count}" for what, count in found.counts.items()), str(found.outcome)]
         lines.append(f"read {folder / REPORT}: {len(found.to_do)} to do, {len(found.left)} left out")
         lines.append("the house starts as a trial, which switches nothing; kv trial report compares its rules")
-        lines.append(f"next: {found.command or f'kv up {folder}'}")
+        lines.append(f"next: {found.command or _how_to_start(folder)}")
     elif not only_schema:
         starter = (files("kvhouse") / "starter.yaml").read_text(encoding="utf-8")
+        if any(unit.name == "kvagent-series-house.service" for unit in Installation.of_this_host().outside_house):
+            starter = starter.replace("  series:", "  # series:")  # the installed one keeps its settings
         texts = {"house.yaml": starter.replace("ZONE", zone or _local_zone())}
-        lines = [f"next: kv up {folder}"]
+        lines = [f"next: {_how_to_start(folder)}"]
     written = [str(file) for file in _write(folder, texts, private)]
     lines = [*(f"wrote {file}" for file in written), *lines]
     console.output().one({"files": written} | report, lambda: "\n".join(map(printable, lines)))
+
+
+def _how_to_start(folder: FilePath) -> str:
+    installation = Installation.of_this_host()
+    if installation.nodes and not installation.is_house:
+        return typed(installation.places, "up", str(folder), "--install")
+    return f"kv up {folder}"
 
 
 def _check_options(folder: FilePath, source: FilePath | None, zone: str | None, *, only_schema: bool) -> None:

@@ -94,7 +94,7 @@ def written_back(house: House, texts: Mapping[str, str], edits: Mapping[Path, An
         text, found = texts[file], list[Edit]()
         for section, key, node in (*_settings_in(text), *items_in(text)):
             if (own := items.get((file, key.start_mark.line + 1, key.value))) is not None:
-                found += _edits(text, section, key, node, own[0].value, own[1])
+                found += value_edits(text, section, key, node, own[0].value, own[1])
         changed[file] = edited(text, sorted(found))
     return changed
 
@@ -134,7 +134,7 @@ def _with_binding(written: dict[str, Any], key: str, before: dict[str, Any], aft
     return found | {key: _patched(written[key], part(before, outer=False), part(after, outer=False))}
 
 
-def _edits(text: str, parent: Any, key: Any, node: Any, before: Any, after: Any) -> Iterator[Edit]:
+def value_edits(text: str, parent: Any, key: Any, node: Any, before: Any, after: Any) -> Iterator[Edit]:
     """Yield the edits that turn the value `before`, at a key of the map `parent`, into `after`."""
     if after is ABSENT:
         yield _removal(text, parent, key, node)
@@ -152,7 +152,7 @@ def _map_edits(text: str, node: Any, before: Mapping[str, Any], after: Mapping[s
         if node.flow_style and has_kept and key.value not in after:
             yield end, _end(text, key, item), ""  # with the comma before it
         else:
-            yield from _edits(text, node, key, item, before[key.value], after.get(key.value, ABSENT))
+            yield from value_edits(text, node, key, item, before[key.value], after.get(key.value, ABSENT))
         end, has_kept = _end(text, key, item), has_kept or key.value in after
     separator = ", "
     if not node.flow_style:

@@ -17,7 +17,7 @@ from kvhouse.files.folder import SECRETS, read_text
 from kvhouse.host.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
 from kvhouse.host.joining import keep_enclosures, refuse_second_house
 from kvhouse.host.lineup import Description, Lineup
-from kvnode.cli.admin import is_admin, load_admin, now_us, refuse_second_admin
+from kvnode.cli.admin import Admin, is_admin, load_admin, now_us, refuse_second_admin
 from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.key_files import RECOVERY_FILE as RECOVERY_FILE
@@ -29,7 +29,7 @@ from kvnode.data.text.yaml_text import Map, YamlTextError, line_of_bare_anchor, 
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import INVITATION, KEY, Identity, read_invitation
 from kvnode.security.logins import new_token
-from kvnode.security.statements import LOGIN, NODE, USER
+from kvnode.security.statements import LOGIN, NODE, SETTING, USER
 
 OWNER: Final = "owner"
 LINK_FILE: Final = "login-link"
@@ -66,7 +66,7 @@ def give_key(host: Settings, layout: Layout, invitation: FilePath | None, url: s
             _join(host.name, layout, invitation)
         else:
             refuse_second_house(host)
-            _found(host.name, layout)
+            found(layout)
     file = admin_folder() / LINK_FILE
     if file.exists():  # the address may have changed
         write_private(file, f"{url}#{file.read_text(encoding='utf-8').partition('#')[2]}".encode())
@@ -87,8 +87,9 @@ def _join(name: str, layout: Layout, file: FilePath) -> None:
     complain(f"{name} has joined the cluster; delete {file}, which holds its key")
 
 
-def _found(name: str, layout: Layout) -> None:
-    folder = admin_folder()
+def found(layout: Layout, *, admits_plain: bool = False) -> None:
+    """Found a secured cluster. With `admits_plain`, programs without a key still get in. Raises CliError."""
+    name, folder = layout.name, admin_folder()
     if is_admin():
         admin = load_admin()
         if set(admin.trust.names(NODE)) - {name}:  # otherwise this house starts over, or its founding was interrupted
@@ -96,17 +97,31 @@ def _found(name: str, layout: Layout) -> None:
     else:
         recovery = secrets.token_bytes(RECOVERY_BYTES)
         own, trust = new_cluster(recovery)
-        token, login = new_token()
-        trust.sign(own, USER, OWNER, {"operator": True}, now_us())
-        trust.sign(own, LOGIN, f"{OWNER}.link", login, now_us())
         make_private_folder(folder)
+        trust.sign(own, USER, OWNER, {"operator": True}, now_us())
+        trust.sign(own, LOGIN, f"{OWNER}.link", _new_link(), now_us())
         write_private(folder / RECOVERY_FILE, f"{written(recovery)}\n".encode())
-        write_private(folder / LINK_FILE, f"#login={OWNER}:{token}\n".encode())
         admin = Identity.create(folder, own, trust)
         complain(f"founded a secured cluster; write down {folder / RECOVERY_FILE}, and then delete that file")
     key = issue_key(admin.trust, admin.key, NODE, name, {})
+    if admits_plain:
+        admin.trust.sign(admin.key, SETTING, "plain", {"allowed": True}, now_us())
     admin.save()
     Identity.create(layout.data, key, admin.trust)
+
+
+def _new_link() -> dict[str, Any]:
+    """Write the owner's link to the page, and return the login to sign."""
+    token, login = new_token()
+    write_private(admin_folder() / LINK_FILE, f"#login={OWNER}:{token}\n".encode())
+    return login
+
+
+async def add_owner(admin: Admin) -> None:
+    """Give a cluster that was secured without a house its owner, unless that name is taken. Needs a turn."""
+    if admin.trust.value(USER, OWNER) is None:
+        await admin.change(USER, OWNER, {"operator": True})
+        await admin.change(LOGIN, f"{OWNER}.link", _new_link())
 
 
 def _secrets_file(folder: FilePath) -> FilePath | None:

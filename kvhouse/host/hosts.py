@@ -281,7 +281,7 @@ def lineup(
         users = SERVER_USERS["broker"], SERVER_USERS[ADDRESS], EACH_AGENT
         own_sockets = [f"{user}:{mode}={layout.socket_of(user)}" for user in users]
         node["user-socket"] = [*(given if isinstance(given, list) else [given]), *own_sockets]
-        if not (broker.get("insecure") or broker.get("users")):
+        if not broker.get("insecure"):
             broker["cluster-users"] = True
     return Lineup(
         settings.name,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import time
 from contextlib import suppress
@@ -10,11 +11,12 @@ from typing import Final
 
 import msgspec
 
-from kvhouse.host.hosts import PORTS, Layout, Settings
-from kvhouse.host.lineup import NODE
+from kvhouse.host.hosts import PORTS, Layout, Settings, local
+from kvhouse.host.lineup import NODE, Lineup, Request
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.security.identity import KEY, enclosures_of
+from kvnode.service.installation import Installation, typed
 
 PEERS_FILE: Final = "invited-by"
 LISTEN_S: Final = 7.0
@@ -42,6 +44,26 @@ def keep_enclosures(layout: Layout, invitation: bytes) -> None:
     if enclosures.certificate:
         make_private_folder(layout.folder_of("web"))
         write_private(layout.folder_of("web") / "web.pem", enclosures.certificate)
+
+
+def refuse_second_cluster(request: Request, layout: Layout, programs: Lineup) -> None:
+    """Raise CliError if a new host would start beside an installed node. Another port asks for just that."""
+    if os.path.exists(layout.data / KEY) or local(programs.listeners[NODE])[1] != PORTS[NODE]:
+        return
+    beside = "for a second cluster beside it, add --free-ports"
+    for installation in Installation.all():
+        for unit in installation.nodes:
+            if request.install and (unit.node, installation.places) == (layout.name, layout.places):
+                return
+            words = ["up", str(request.folder), "--install", "--host", unit.node]
+            how = f"to make it this house's, run {typed(installation.places, *words)}"
+            if unit.is_of_house:
+                how = f"it belongs to the house in {installation.house_folder or 'another folder'}"
+            raise CliError(f"the node {unit.node} is installed on this host; {how}; {beside}", Exit.REFUSED)
+    for file in layout.places.configs.glob("*.yaml"):
+        if file.stem != layout.name and os.path.isdir(layout.places.state / file.stem):
+            how = f"to go on with it, first run {typed(layout.places, 'node', 'install', '--config', str(file))}"
+            raise CliError(f"this host has the data of the node {file.stem}; {how}; {beside}", Exit.REFUSED)
 
 
 def refuse_second_house(settings: Settings) -> None:

@@ -23,6 +23,7 @@ from kvhouse.runtime.launching import FILES, MANAGED, BadOption, launch_of, node
 from kvnode.cli.errors import complain
 from kvnode.client import AddressError
 from kvnode.data.system.extras import install_command
+from kvnode.service import mosquitto
 from kvnode.service.install import Places
 
 MAX_SOCKET_BYTES: Final = 103
@@ -140,6 +141,8 @@ def taken_port(programs: Lineup, listening: Mapping[str, str]) -> str | None:
     own = {local(address)[1] for address in listening.values()}
     for name, address in programs.listeners.items():
         if local(address)[1] not in own and listens(local(address)):
+            if mosquitto.is_at(local(address)[1]):
+                return f"mosquitto listens on {address}; to keep its clients, first run {mosquitto.HOW_TO_REPLACE}"
             how = f'stop it, set {name}: {{listen: "HOST:PORT"}} under hosts, or add --free-ports'
             return f"another program listens on {address}; {how}"
     return None

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import sys
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path as FilePath
 from typing import Final
 
@@ -13,15 +15,18 @@ import msgspec
 
 from kvhouse.host import founding
 from kvhouse.host.hosts import Layout, local
+from kvhouse.host.joining import refuse_second_cluster
 from kvhouse.host.lineup import NODE, WATCHER, Lineup, Request
 from kvhouse.planning.options import listens, taken_port
 from kvhouse.runtime import units
 from kvhouse.runtime.steward import PATIENCE_S, Start, Steward
+from kvhouse.runtime.takeover import Takeover, find_takeover
 from kvnode.cli.address import is_served
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.key_files import admin_folder
 from kvnode.client import Unavailable
 from kvnode.data.system.private_files import write_private
+from kvnode.service.unit import Unit
 
 POLL_S: Final = 0.05
 RESTART_S: Final = 5.0
@@ -39,6 +44,7 @@ def in_foreground(request: Request, before: Lineup | None, start: Start) -> None
 
     if before is None:
         if not request.simulate:
+            refuse_second_cluster(request, steward.layout, steward.lineup(()))
             steward.warn_of_host()
         _refuse_if_taken(steward.lineup(()))
         steward.provide()
@@ -53,8 +59,22 @@ def in_foreground(request: Request, before: Lineup | None, start: Start) -> None
 
 def install(request: Request, *, start: bool, dry_run: bool) -> int:
     """Install a host's programs as systemd services, and remove those that it no longer has. Raises CliError."""
+    takeover = find_takeover(request)
+    if takeover is not None:
+        texts = takeover.announce()
+        if dry_run:
+            return Exit.OK
+        node = Unit(takeover.layout.name, ()).file_name
+        units.check_possible(takeover.layout.places, {node: ""}, start=start)
+        takeover.prepare(texts, start=start)
+        request = replace(request, host=takeover.layout.name)
+    return _install_house(request, takeover, start=start, dry_run=dry_run)
+
+
+def _install_house(request: Request, takeover: Takeover | None, *, start: bool, dry_run: bool) -> int:
     steward = Steward(request)
     layout, planned = steward.layout, steward.planned()
+    refuse_second_cluster(request, layout, planned)
     wanted = units.wanted_units(request, layout, planned)
     steward.warn_of_host()
     if dry_run:
@@ -71,10 +91,15 @@ def install(request: Request, *, start: bool, dry_run: bool) -> int:
     units.steward(layout, "stop")
 
     def settle() -> Lineup:
-        if not is_served(layout.socket):
+        again = takeover is not None  # an interrupted run may have written a unit without restarting its service
+        if again or not is_served(layout.socket):
             _save(_only(planned, NODE), layout)
-            units.install(layout.places, {node: units.wanted_units(request, layout, _only(planned, NODE))[node]})
-        return steward.settle(lambda found: _install(request, layout, found, start=True))
+            text = units.wanted_units(request, layout, _only(planned, NODE))[node]
+            units.install(layout.places, {node: text}, restart=[node] if again else ())
+        if takeover is not None:
+            asyncio.run(takeover.apply())
+            steward.provide()  # completes the owner's link
+        return steward.settle(lambda found: _install(request, layout, found, start=True, again=again))
 
     try:
         running = settle()
@@ -84,6 +109,8 @@ def install(request: Request, *, start: bool, dry_run: bool) -> int:
             time.sleep(POLL_S)
         running = settle()
     _wait_for_servers(running, {}, "journalctl -u 'kv*'")
+    if takeover is not None:
+        asyncio.run(takeover.finish())
     units.steward(layout, "start")
     _announce(running, layout)
     return Exit.OK
@@ -103,12 +130,15 @@ def follow_services(request: Request, before: Lineup | None, start: Start) -> No
     steward.settle(start_services)
 
 
-def _install(request: Request, layout: Layout, programs: Lineup, *, start: bool) -> dict[str, int | None]:
+def _install(
+    request: Request, layout: Layout, programs: Lineup, *, start: bool, again: bool = False
+) -> dict[str, int | None]:
     founding.make_folders(layout, programs)
     _save(programs, layout)
     wanted = units.wanted_units(request, layout, programs)
     units.remove_others(layout.places, wanted)
-    units.install(layout.places, wanted, start=start)
+    units.remove_guests(layout.places, programs)
+    units.install(layout.places, wanted, start=start, restart=list(wanted)[1:] if again else ())
     return {}
 
 

@@ -123,12 +123,22 @@ def remove_others(places: Places, wanted: Mapping[str, str]) -> None:
         sys.stdout.write(f"removed {file}\n")
 
 
-def install(places: Places, wanted: Mapping[str, str], *, start: bool = True) -> None:
-    """Write units, and start all but the steward's. A running service is restarted only if its unit has changed."""
+def remove_guests(places: Places, programs: Lineup) -> None:
+    """Remove the units that ``install`` commands have written for programs which now share the node's process."""
+    for program in programs.shared().values():
+        name = AgentUnit(folder_kind(program), program.name, ()).file_name
+        if (places.units / name).exists():
+            service.remove(places, name, name, ())
+
+
+def install(places: Places, wanted: Mapping[str, str], *, start: bool = True, restart: Collection[str] = ()) -> None:
+    """Write units, and start all but the steward's. Those that have changed are restarted, and those in `restart`."""
     files = {places.units / name: text for name, text in wanted.items()}
     changed = [file for file, text in files.items() if not file.exists() or file.read_text(encoding="utf-8") != text]
-    for file in (file for file in changed if file.exists() and file not in places.house_units()):
-        complain(f"the house takes over {file.name}; its options now come from the house's files")
+    for file in changed:
+        if file.exists() and file not in places.house_units() and file.name not in restart:
+            complain(f"the house takes over {file.name}; its options now come from the house's files")
+    changed += [file for file in files if file.name in restart and file not in changed]
     programs = [file for file in files if not file.name.startswith(STEWARD)]
     outdated = [file.name for file in programs[1:] if file in changed and file.exists()]
     if start and programs[0] in changed and outdated:

@@ -3,7 +3,7 @@
 =============== ==============================================================
 member          holds
 =============== ==============================================================
-backup.json     the format, the node's name, and whether it is a system service
+backup.json     the format, the node's name, whether it is a system service, and its install commands
 store           a backup of the node's store
 node/           the node's other files: its key, and the cluster's members
 agents/         the folders of agents, broker and web server, with their secrets
@@ -28,12 +28,15 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import closing, suppress
 from pathlib import Path as FilePath
 from pathlib import PurePosixPath
-from typing import Any, BinaryIO, Final, cast
+from typing import Any, BinaryIO, Final, NamedTuple, cast
+
+import msgspec
 
 from kvhouse.host.hosts import SOCKETS, Layout
 from kvnode.cli.errors import CliError, complain, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
+from kvnode.service.installation import Installation
 from kvnode.store.backup import restore
 from kvnode.store.fsck import check
 from kvnode.store.sqlite import FILE_NAME
@@ -137,7 +140,8 @@ def stream_backup(
     copy = store.with_name("copy")
     sums: dict[str, str] = {}
     with tarfile.open(fileobj=out, mode="w|") as tar:
-        _add_json(tar, HEADER, {"format": FORMAT, "node": layout.name, "system": not layout.places.user})
+        header = {"format": FORMAT, "node": layout.name, "system": not layout.places.user}
+        _add_json(tar, HEADER, header | {"commands": Installation(layout.places).commands()})
         sums[STORE] = _add_file(tar, STORE, store, 0o600)
         # Databases come last. A series store moves points from its logs into its database, never back.
         for name in [*(name for name in members if name not in skipped), *databases]:
@@ -188,8 +192,16 @@ def _checksum(file: FilePath) -> str:
         return hashlib.file_digest(source, "sha256").hexdigest()
 
 
-def read_header(source: FilePath) -> tuple[str, bool]:
-    """Return the name of a backup's node, and whether it was a system service. Raises CliError."""
+class Header(NamedTuple):
+    """The host of a backup. `commands` are the arguments of ``kv`` that install its services; release 0.7 has none."""
+
+    node: str
+    is_system: bool
+    commands: list[list[str]]
+
+
+def read_header(source: FilePath) -> Header:
+    """Read the start of a backup. Raises CliError."""
     header = None
     try:
         with tarfile.open(source) as tar:
@@ -202,7 +214,8 @@ def read_header(source: FilePath) -> tuple[str, bool]:
         pass
     match header:
         case {"format": 1, "node": str(name), "system": bool(system)} if _is_inside(name) and "/" not in name:
-            return name, system
+            with suppress(msgspec.ValidationError):
+                return Header(name, system, msgspec.convert(header.get("commands", []), list[list[str]]))
         case {"format": int(number)} if number > FORMAT:
             raise usage(f"{source} has format {number}, which needs a newer kvnode")
     raise usage(f"{source} is not a file of kv backup; for one of kv store backup, use kv store restore")

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import platform
 import secrets
+import shlex
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -73,10 +75,24 @@ async def _show_recovery_code(text: str, sure: bool) -> None:
         click.echo("that does not match the end of the code", err=True)
 
 
+def install_line(names: Sequence[str], listen: str) -> str:
+    """Return the command with which hosts without a node join the one that listens at this address."""
+    from kvnode.node.peers.discovery import is_wildcard
+
+    address = parse_address(listen, DEFAULT_PORT)
+    peer = f"{platform.node()}:{address.port}" if is_wildcard(address) else shlex.quote(listen)
+    return f"sudo kv node install --name {names[0] if len(names) == 1 else 'NAME'} --join CODE --peer {peer}"
+
+
 async def wait_for(link: CommandSession, admin: Admin, names: Sequence[str], how: str, kind: str = NODE) -> None:
-    """Print the command `how` with a new code in place of CODE, and admit these nodes or users when they use it."""
+    """Print the command `how` with a new code in place of CODE, and admit these nodes or users when they use it.
+
+    A second line of `how` is an alternative.
+    """
     secret = secrets.token_bytes(JOIN_BYTES)
-    click.echo(f"on {', '.join(names)}:  {how.replace('CODE', written(secret), 1)}")
+    line, _, otherwise = how.replace(" CODE", f" {written(secret)}").partition("\n")
+    click.echo(f"on {', '.join(names)}:  {line}")
+    complain(otherwise)
     left, admitted = set(names), dict[str, bytes]()
     while left:
         async with admin.paused():

@@ -19,7 +19,7 @@ from typing import Final, Literal, NamedTuple
 from kvnode.data.clock import system_time_source
 from kvnode.data.system.time_source import TimeSource
 from kvnode.data.text.host_port import join_host
-from kvnode.service import holders
+from kvnode.service import holders, mosquitto
 from kvnode.service.holders import Holder
 from kvnode.service.needs import DeviceFile, ListeningPort, ProgramNeeds, SecretFile, ServiceAccount
 from kvnode.service.unit import DEVICES, HOMES
@@ -172,6 +172,10 @@ def of_port(program: ProgramNeeds, port: ListeningPort) -> Iterator[HostFinding]
     if program.may_be_running and (not listeners or any(holder.is_kv for holder in listeners)):
         return
     needs = f"{program.program} needs the port {join_host(port.host, port.port)}"
+    if mosquitto.is_at(port.port):
+        way = f"replace it with {mosquitto.HOW_TO_REPLACE}, or use another"
+        yield HostFinding("error", "ports", f"{needs}, on which mosquitto listens", way)
+        return
     if not listeners:
         way = f"find it with sudo ss -ltnp sport = :{port.port}, and stop it; or choose another port"
         yield HostFinding("error", "ports", f"{needs}, on which another program listens", way)

@@ -14,7 +14,9 @@ from kvnode.data.system.private_files import write_private
 from kvnode.service import install
 
 UNIT: Final = "mosquitto.service"
+USUAL_PORT: Final = 1883
 CONF: Final = "/etc/mosquitto/mosquitto.conf"
+HOW_TO_REPLACE: Final = f"sudo kv hass setup --from {CONF}"
 _KEEP_OFF: Final = """\
 # kvnode's broker has replaced mosquitto. The way back: kv hass setup --undo
 [Unit]
@@ -42,6 +44,11 @@ def is_installed() -> bool:
 def is_running() -> bool:
     """Return True if the service is active."""
     return _property("ActiveState") == "active"
+
+
+def is_at(port: int) -> bool:
+    """Return True if it is taken to be the program that listens on a port."""
+    return port == USUAL_PORT and is_running()
 
 
 def is_replaced() -> bool:

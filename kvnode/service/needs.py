@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import glob
 import os
-import shlex
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
 from kvnode.service.install import Places, is_below_home
 from kvnode.service.unit import DEVICES
-from kvnode.service.whereabouts import code, sudo
+from kvnode.service.whereabouts import code
 
 
 class DeviceFile(NamedTuple):
@@ -82,66 +80,3 @@ def new_account(places: Places, folder: Path, device_classes: Sequence[str]) -> 
         return None
     groups = {DEVICES[key].group for key in device_classes} & {group.gr_name for group in grp.getgrall()}
     return ServiceAccount(folder, frozenset(groups), is_below_home(sys.executable, code()))
-
-
-class InstalledUnit:
-    """A unit in `places`, with its drop-ins. Raises OSError."""
-
-    def __init__(self, places: Places, name: str) -> None:
-        self.places = places
-        self.name = name
-        files = [places.units / name, *sorted((places.units / f"{name}.d").glob("*.conf"))]
-        self.lines = [line.strip() for file in files for line in file.read_text("utf-8", "replace").splitlines()]
-
-    def values(self, key: str) -> list[str]:
-        """Return the words of a setting. As in systemd, its lines add up, and an empty one starts afresh."""
-        words: list[str] = []
-        for line in self.lines:
-            name, _, text = line.partition("=")
-            if name.strip() != key:
-                continue
-            if not text.strip():
-                words.clear()
-            with suppress(ValueError):
-                words += shlex.split(text.replace("%%", "%").replace("$$", "$"))
-        return words
-
-    def arguments(self) -> list[str]:
-        """Return the arguments of its ``kv``."""
-        words = self.values("ExecStart")
-        return words[3:] if words[1:3] == ["-m", "kvnode"] else []
-
-    def install_command(self) -> str:
-        """Return the command that writes it anew, and restarts it."""
-        words = self.arguments()
-        if "--data" in words[-2:-1]:
-            words = words[:-2]
-        match words:
-            case [program, "run" | "serve", *options] | [program, *options]:
-                words = [program, "install", *options]
-        command = shlex.join(["kv", *words, "--user"]) if self.places.user else sudo(*words)
-        if words[:1] != ["node"]:
-            return command
-        restart = shlex.join(self.places.systemctl("restart", self.name))
-        return f"{command} && {'' if self.places.user else 'sudo '}{restart}"
-
-    def program(self, label: str, needs: Sequence[Need], folder: Path) -> ProgramNeeds:
-        """Describe its program, which owns `folder`."""
-        return ProgramNeeds(label, needs, self.account(folder), may_be_running=True, install=self.install_command())
-
-    def account(self, folder: Path) -> ServiceAccount | None:
-        """Return its account, or None for a user's service."""
-        if self.places.user:
-            return None
-        sees_homes = self.values("ProtectHome")[-1:] != ["yes"]
-        return ServiceAccount(folder, frozenset(self.values("SupplementaryGroups")), sees_homes)
-
-
-def installed_units(pattern: str) -> Iterator[InstalledUnit]:
-    """Yield the system's and this user's units whose names match, except those of a house."""
-    for places in (Places.chosen(user=False), Places.chosen(user=True)):
-        of_house = places.house_units()
-        for file in sorted(places.units.glob(pattern)):
-            if file not in of_house:
-                with suppress(OSError):
-                    yield InstalledUnit(places, file.name)

@@ -15,7 +15,8 @@ import pytest
 from kvnode.data.system.time_source import TimeSource
 from kvnode.service import holders, host_checks, install
 from kvnode.service.install import Places
-from kvnode.service.needs import DeviceFile, InstalledUnit, ListeningPort, ProgramNeeds, SecretFile, ServiceAccount
+from kvnode.service.installation import InstalledUnit
+from kvnode.service.needs import DeviceFile, ListeningPort, ProgramNeeds, SecretFile, ServiceAccount
 from kvnode.service.unit import AgentUnit, Unit, steward_text
 from kvnode.testing.processes import free_port
 

@@ -120,9 +120,9 @@ def test_add_a_host(open_page: Callable[[str], Walk]) -> None:
     cellar.until("kv status", r"attic +lead .* rules/house[^$]*cellar +standby")
     first.interrupt()
     cellar.until("kv status", "cellar +lead .* rules/house")
-    cellar.type("kv cluster recover", stdin=(attic.home / ".config/kvnode/admin/recovery-code").read_text())
-    cellar.type("kv cluster remove attic")
-    cellar.type("kv cluster invite attic --file attic.invitation")
+    cellar.run("kv cluster recover", stdin=(attic.home / ".config/kvnode/admin/recovery-code").read_text())
+    cellar.run("kv cluster remove attic")
+    cellar.run("kv cluster invite attic --file attic.invitation")
     card.spawn("kv up house --host attic --free-ports --invitation ../cellar/attic.invitation").find("( up: )")
     card.until("kv status", r"attic +standby[^$]*cellar +lead .* rules/house")
 

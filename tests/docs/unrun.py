@@ -28,9 +28,7 @@ UNRUN: Final = {
     "examples/kvnode-agent-dimmer/README": dict.fromkeys(("pip install --editable '.[test]'", "pytest"), PLUG_IN),
     "how-to/add-a-host": {
         "kv up house --install --invitation cellar.invitation": SERVICES,
-        "kv up house --install --invitation attic.invitation": SERVICES,
     },
-    "how-to/back-up": {"kv up house --install": SERVICES},
     "how-to/connect-an-esp32": {
         "pip install esptool": ESPTOOL,
         "esptool --port /dev/ttyUSB0 erase-flash": ESPTOOL,

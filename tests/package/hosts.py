@@ -16,6 +16,7 @@ from tests.package.podman import BASE, Podman, eventually
 
 NETWORK = "house"
 ADDRESSES = {"attic": "10.77.0.11", "cellar": "10.77.0.12"}
+DEVICES = "10.77.0.30"
 HOUSE_ADDRESS = "10.77.0.10"
 PYTHON = "/opt/kvnode/bin/python"
 CHIP = f"""
@@ -59,7 +60,7 @@ class Host:
 
     def __init__(self, podman: Podman, name: str, shared: Path, image: str = BASE) -> None:
         self.name, self._podman = name, podman
-        network = (f"--hostname={name}", f"--network={NETWORK}", f"--ip={ADDRESSES[name]}")
+        network = (f"--hostname={name}", f"--network={NETWORK}", f"--ip={ADDRESSES.get(name, DEVICES)}")
         # systemd needs SYS_ADMIN to set up the sandboxes of our services. The others are for the house's address.
         options = ("--detach", "--systemd=always", "--cap-add=SYS_ADMIN,NET_ADMIN,NET_RAW", f"--volume={shared}:/mnt")
         self._id = podman("run", *options, *network, image, "/lib/systemd/systemd")
@@ -104,6 +105,9 @@ class Host:
     def power_off(self) -> None:
         self._podman("stop", "--time=120", self._id)  # systemd's signal for an orderly shutdown
         assert self._podman("inspect", "--format={{.State.ExitCode}}", self._id) != "137", "it had to be killed"
+
+    def destroy(self) -> None:
+        self._podman("rm", "--force", "--time=0", self._id)
 
     def boot(self) -> None:
         self._podman("start", self._id)

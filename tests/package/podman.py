@@ -99,11 +99,15 @@ def eventually(command: Callable[..., str], *words: str, timeout_s: float = 120)
         time.sleep(1)
 
 
-def mosquitto_image(podman: Podman, folder: Path) -> str:
-    """Build the base image with Debian's mosquitto, and return its name."""
-    context = folder / "mosquitto-image"
-    context.mkdir()
-    install = "apt-get update && apt-get install -y --no-install-recommends mosquitto mosquitto-clients"
+def image_with(podman: Podman, folder: Path, *packages: str) -> str:
+    """Build the base image with more of Debian's packages, and return its name."""
+    name = "-".join(["with", *packages])
+    (context := folder / name).mkdir()
+    install = f"apt-get update && apt-get install -y --no-install-recommends {' '.join(packages)}"
     (context / "Dockerfile").write_text(f"FROM {BASE}\nRUN {install}\n")
-    podman.build("with-mosquitto", context)
-    return "with-mosquitto"
+    podman.build(name, context)
+    return name
+
+
+def mosquitto_image(podman: Podman, folder: Path) -> str:
+    return image_with(podman, folder, "sudo", "mosquitto", "mosquitto-clients")

@@ -11,7 +11,7 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
@@ -49,6 +49,17 @@ class Host:
 
     def __init__(self, podman: Podman, folder: Path, device: str = "", port: Path | None = None) -> None:
         self.name, self.root, self._podman = folder.name, folder, podman
+        self._line = device, port
+        self._boot_new_system()
+
+    def new_disk(self) -> None:
+        self._podman("rm", "--force", "--time=0", self._id)
+        shutil.rmtree(self.root)
+        self._boot_new_system()
+        eventually(self, "systemctl is-active multi-user.target")
+
+    def _boot_new_system(self) -> None:
+        podman, folder, (device, port) = self._podman, self.root, self._line
         for name in ("etc/systemd/system", "root", "var/log/journal", "var/tmp", "tmp", "opt/bin", "usr"):
             (folder / name).mkdir(parents=True)
         for name in ("bin", "sbin", "lib", "lib64"):
@@ -178,16 +189,24 @@ def check_doctor(shed: Host) -> None:
     assert "run sudo systemctl" not in shed("kv doctor || true")
 
 
-def test_twelve_commands_set_up_three_hosts(hosts: dict[str, Host]) -> None:
-    attic, _, shed = hosts.values()
+def start_bus(shed: Host) -> None:
     bus = f"[Service]\nExecStart={sys.executable} -m kvagents.onewire.simulated --port 4304\n"
     (shed.root / "etc/systemd/system/bus.service").write_text(f"{bus}[Install]\nWantedBy=multi-user.target\n")
     shed("systemctl enable --now bus")
+
+
+def set_up(hosts: dict[str, Host]) -> dict[str, str]:
+    start_bus(hosts["shed"])
     pool = ThreadPoolExecutor()
     try:
-        printed = walk(hosts, pool)
+        return walk(hosts, pool)
     finally:
         pool.shutdown(wait=False)  # a command that still waits ends with its host
+
+
+def test_twelve_commands_set_up_three_hosts(hosts: dict[str, Host]) -> None:
+    attic, _, shed = hosts.values()
+    printed = set_up(hosts)
     assert [text for text in printed.values() if "warning" in text] == []
     assert not (shed.root / "root/shed.invitation").exists()
     password = re.search(r"Password +(\S+)", printed["kv hass setup"])[1]
@@ -199,3 +218,73 @@ def test_twelve_commands_set_up_three_hosts(hosts: dict[str, Host]) -> None:
     check_cluster(hosts, password)
     check_clock(attic)
     check_doctor(shed)
+
+
+def typed(host: Host, command: str, answer: str = "") -> str:
+    output = host(f"echo {answer} | {command.removeprefix('sudo ')} 2>&1")
+    sys.stdout.write(f"{host.name}$ {command}\n{output}\n")
+    return output
+
+
+def of_disk_page(word: str, dead: Host) -> str:
+    """Return a command of replace-a-disk.md, for this host."""
+    page = (ROOT / "docs/how-to/replace-a-disk.md").read_text(encoding="utf-8")
+    return re.search(rf"\$ (sudo kv .*{word}.*)", page)[1].replace("attic", dead.name)
+
+
+def install_commands(host: Host) -> list[str]:
+    return [line for name, line, _ in STEPS if name == host.name and re.match(r"kv \w+ (install|setup)", line)]
+
+
+def lose_disk(host: Host) -> None:
+    host.new_disk()
+    if host.name == "shed":
+        start_bus(host)
+
+
+def restore(host: Host, stick: Path, live_on: Callable[[], None]) -> None:
+    typed(host, f"kv backup {host.name}.tar")
+    backup = shutil.move(host.root / f"root/{host.name}.tar", stick)
+    host.reboot()
+    live_on()
+    lose_disk(host)
+    shutil.move(backup, host.root / "root")
+    for command in re.findall("next: (.*)", typed(host, of_disk_page("restore", host))):
+        typed(host, command)
+
+
+def invite_again(host: Host, other: Host, recovery_code: str) -> None:
+    lose_disk(host)
+    if host.name == "attic":
+        typed(other, of_disk_page("recover", host), recovery_code)
+    typed(other, of_disk_page("remove", host))
+    join = re.search("sudo .*", typed(other, of_disk_page("invite", host)))[0]
+    shutil.move(other.root / f"root/{host.name}.invitation", host.root / "root")
+    first, *services = install_commands(host)
+    typed(host, " ".join([join, *re.findall(r"--peer serial:\S+", first)]))
+    if host.name == "attic":
+        with pytest.raises(BuildError, match="cluster recover"):
+            host("kv hass setup")
+    typed(host, of_disk_page("recover", host), recovery_code)
+    for command in services:
+        typed(host, command)
+
+
+def test_each_disk_is_replaced_with_a_backup_and_without(hosts: dict[str, Host], tmp_path: Path) -> None:
+    printed = "\n".join(set_up(hosts).values())
+    password = re.search(r"Password +(\S+)", printed)[1]
+    recovery_code = re.search(r"(\w{6}-){4}\w{4}", printed)[0]
+
+    def check() -> None:
+        check_cluster(hosts, password)
+        for host in hosts.values():
+            eventually(host, "kv doctor", timeout_s=180)
+
+    for host in hosts.values():
+        restore(host, tmp_path, check)
+        check()
+        for command in install_commands(host):
+            typed(host, command)
+    for host in hosts.values():
+        invite_again(host, hosts["cellar" if host.name == "attic" else "attic"], recovery_code)
+        check()

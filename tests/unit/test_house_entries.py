@@ -44,6 +44,7 @@ from kvnode.model.holds import ENDED, Decision, Intent, Mark, SafetyHold
 from kvnode.model.hosts import Standing
 from kvnode.model.lead import CHOSEN, PREFERRED
 from kvnode.model.locale import Locale
+from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.outcomes import Last
 from kvnode.model.points import Points
 from kvnode.model.quality import AgentStatus
@@ -426,3 +427,10 @@ async def test_a_key_that_waits_for_an_admin() -> None:
     async with served_client() as (_, kv):
         await kv.set(path.parent / (kv.node,), key)
         assert await waiting_keys(kv, trust, "gpio", "house") == {kv.node: bytes(range(32))}
+
+
+def test_the_logins_of_a_broker() -> None:
+    (value,) = values_in("mqtt-logins.jsonl").values()
+    policy = LoginPolicy.from_value(value)
+    assert [policy.is_under_acl(user) for user in ("lamp", "", "owner")] == [True, True, False]
+    assert policy.value() == value

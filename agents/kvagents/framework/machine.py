@@ -34,6 +34,23 @@ class Machine:
         Raises :class:`Failed`, whose message never contains a secret.
         """
         path = self.secrets or self.data / SECRETS
+        found = self._all_secrets(path).get(name, {})
+        if not isinstance(found, dict):
+            raise Failed("secrets", f"{path}: expected a map below {name!r}")
+        return _with_texts(found, f"{name} in the secrets file {path}")
+
+    def secret_files(self) -> list[Path]:
+        """Return the keyrings and certificates that the secrets name. Raises :class:`Failed`."""
+        files = []
+        for secret in self._all_secrets(self.secrets or self.data / SECRETS).values():
+            if isinstance(secret, dict):
+                # Without a certificate, a key is the secret itself.
+                keys = ("keyring", "ca", "certificate", *(["key"] if secret.get("certificate") else []))
+                names = (secret[key] for key in keys if isinstance(secret.get(key), str))
+                files += [self.secret_file(name) for name in names if name and "-----" not in name]
+        return files
+
+    def _all_secrets(self, path: Path) -> Mapping[str, Any]:
         try:
             with path.open("rb") as file:
                 mode = os.fstat(file.fileno()).st_mode
@@ -46,10 +63,7 @@ class Machine:
             raise Failed("secrets", f"the secrets file {path} cannot be read: {error.strerror}") from None
         if stat.S_IMODE(mode) & 0o077:
             raise Failed("secrets", f"others can read the secrets file {path}: chmod 600 {path}")
-        found = _parsed(path, data).get(name, {})
-        if not isinstance(found, dict):
-            raise Failed("secrets", f"{path}: expected a map below {name!r}")
-        return _with_texts(found, f"{name} in the secrets file {path}")
+        return _parsed(path, data)
 
     def secret_file(self, name: str) -> Path:
         """Return a file that the secrets name. A relative one is looked for beside the secrets file first."""

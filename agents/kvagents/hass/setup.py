@@ -17,17 +17,20 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import values_below
+from kvagents.framework.cli.broker_logins import login_policies
 from kvagents.framework.cli.console import Console
 from kvagents.framework.cli.systemd import folder_of, is_secured
 from kvagents.hass import takeover
-from kvagents.hass.setup_step import STEP_TIMEOUT_S, SetupStep, pass_on_hints
+from kvagents.hass.setup_step import STEP_TIMEOUT_S, SetupStep, refuse_unadmitted
 from kvnode.client import KvError, parse_address
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD
 from kvnode.model.dialling import BROKERS, house_address
+from kvnode.model.login_policy import LoginPolicy
 from kvnode.service import install, mosquitto
 from kvnode.service.install import Places
+from kvnode.service.installation import Installation
 
 USER: Final = "homeassistant"
 PORT: Final = 1883
@@ -84,11 +87,12 @@ async def _set_up_house(console: Console, agent: str, *, new_password: bool, dry
     root = Path(("agent", "hass", agent))
     async with console.client() as client:
         host, trust = client.node, await client.trust.get()
+        policy = (await login_policies(client)).get(host, LoginPolicy())
         has_agent = bool(await values_below(client, root))
         record, brokers = await visible(client, RECORD), await values_below(client, BROKERS)
     options = (record.value if record else {}).get("options", {}).get(host, {})
-    if "users" in options.get("servers", {}).get("broker", {}):
-        raise click.ClickException(f"this house's broker has a file of users; add {USER} to it with kv mqtt user add")
+    if USER in policy.names or (policy.names and not policy.cluster_users):
+        raise click.ClickException(f"this house's broker has a file of users; set {USER} in it with kv mqtt user add")
     is_new = trust is not None and trust.value("user", USER) is None
     todo = _login_steps(add_user=is_new, new_token=is_new or new_password)
     if not has_agent:
@@ -191,7 +195,7 @@ async def _set_up_host(
         raise click.ClickException(f"{users.parent}: {error.strerror}; run sudo kv hass setup, or add --user") from None
     printed = {step: step.run() for step in todo}
     password = printed.get(_NEW_TOKEN) or next((step.input.strip() for step in todo if step.input), None)
-    pass_on_hints("\n".join(printed.values()))
+    refuse_unadmitted(printed.values())
     fields = {"broker": host, "addresses": _addresses(), "port": PORT, "username": USER, "password": password}
     console.answer(fields, _instructions(fields))
 
@@ -215,7 +219,7 @@ def _has_login(users: FilePath) -> bool:
 
 async def _has_node(console: Console, places: Places) -> bool:
     """Return True if a node is installed as a service, or answers."""
-    if any(places.units.glob("kvnode-*.service")):
+    if Installation(places).nodes:
         return True
     try:
         async with console.client() as client:

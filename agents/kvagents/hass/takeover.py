@@ -14,9 +14,10 @@ from typing import Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import Console
-from kvagents.hass.setup_step import SetupStep, pass_on_hints
+from kvagents.hass.setup_step import SetupStep, refuse_unadmitted
 from kvnode.service import mosquitto
 from kvnode.service.install import Places
+from kvnode.service.installation import Installation
 
 _BROKER_UNIT: Final = "kvagent-mqtt.service"
 _UNINSTALL: Final = SetupStep(("mqtt", "uninstall", "--system"))
@@ -44,33 +45,45 @@ def refuse_beside_mosquitto(port: int) -> None:
         ports = {word.rpartition(":")[2] for word in words if ":" in word}
         if ports and str(port) not in ports:
             return
-    how = f"sudo kv hass setup --from {mosquitto.CONF}"
+    how = mosquitto.HOW_TO_REPLACE
     raise click.ClickException(f"mosquitto uses port {port}; to replace it, and keep its logins and messages: {how}")
 
 
 def replace(console: Console, conf: str, first: Sequence[SetupStep], *, is_house: bool, dry_run: bool) -> None:
-    """Run the steps in `first`, and then replace mosquitto. A house's broker is left to the house's file."""
+    """Run the steps in `first`, and then replace mosquitto. A house's broker gets its options in the files."""
     node = console.node if is_house else None
     take_over = _import(conf, "--replace")
     planned = _rows(_import(conf, "--replace", "--dry-run"), node)
     install = SetupStep(shlex.split(_text(planned, "broker"))[1:])
+    folder = _folder_without_edits(node) if is_house else None
+    if folder is not None:
+        install = SetupStep(("apply", folder, "--yes", "--broker", _text(planned, "house").removeprefix("broker: ")))
+    is_by_hand = is_house and folder is None
     line = f"write this under the host in the house's file, and run kv apply:\n  {_text(planned, 'house')}"
     if dry_run:
-        commands = [str(step) for step in (*first, take_over, *([] if is_house else [install]))]
-        console.answer({"commands": commands}, "\n".join([*commands, line] if is_house else commands))
+        commands = [str(step) for step in (*first, take_over, *([] if is_by_hand else [install]))]
+        console.answer({"commands": commands}, "\n".join([*commands, line] if is_by_hand else commands))
         return
-    for step in first:
-        pass_on_hints(step.run(node))
+    refuse_unadmitted([step.run(node) for step in first])
     rows = _rows(take_over, node)
-    if not is_house:
+    if not is_by_hand:
         try:
-            pass_on_hints(install.run())
+            refuse_unadmitted([install.run(node)])
         except click.ClickException as error:
-            _bring_back(conf, node, is_house=False)
+            _bring_back(conf, node, is_house=is_house)
             raise click.ClickException(f"{error.message}; mosquitto runs again") from None
     notes = [_note(row) for row in rows if row["what"] not in ("broker", "house", "acl", "rights", "no grant")]
-    last = line if is_house else "Home Assistant and the devices reconnect by themselves, with the same settings."
+    last = line if is_by_hand else "Home Assistant and the devices reconnect by themselves, with the same settings."
     console.answer({"replaced": conf, "notes": notes, "house": _text(planned, "house")}, "\n".join([*notes, last]))
+
+
+def _folder_without_edits(node: str | None) -> str | None:
+    """Return the folder of the installed house, unless applying it would change more than options."""
+    folder = Installation.of_this_host().house_folder
+    if folder is None:
+        return None
+    plan = json.loads(SetupStep(("plan", folder, "--format", "json"), codes=(0, 1)).run(node))
+    return folder if plan["count"] == len(plan["repairs"]) else None
 
 
 def _note(row: dict[str, str]) -> str:

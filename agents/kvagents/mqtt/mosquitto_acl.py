@@ -53,6 +53,25 @@ class Acl:
                 return "deny" not in found
         return False
 
+    def may_as_any_client(self, user: str, topic: str, *, write: bool) -> bool:
+        """Like :meth:`may`, with the client id that suits the user best. A client chooses its own."""
+        clients = {"any"}
+        for _, levels in self._patterns:
+            for level, wanted in zip(levels, topic.split("/"), strict=False):
+                before, placeholder, after = level.replace("%u", user).partition("%c")
+                if placeholder:
+                    clients.add(wanted.removeprefix(before).removesuffix(after))
+        return any(self.may(user, client, topic, write=write) for client in clients)
+
+    def has_share_of(self, user: str, levels: tuple[str, ...]) -> bool:
+        """Return True if a user may read or write some topic of a filter."""
+        for _, allowed in (*self._own.get(user, ()), *self._patterns_for(user, "any")):
+            sample = [allowed[at] if one in ("+", "#") and at < len(allowed) else one for at, one in enumerate(levels)]
+            topic = "/".join("any" if level in ("+", "#") else level for level in sample)
+            if any(self.may_as_any_client(user, topic, write=write) for write in (True, False)):
+                return True
+        return False
+
     def _patterns_for(self, user: str, client: str) -> Iterator[_Rule]:
         if any(char in user + client for char in "+#"):
             return

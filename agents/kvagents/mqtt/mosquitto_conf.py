@@ -8,18 +8,18 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kvagents.mqtt.mosquitto_listeners import Listener, Security, differences, listener_options, shared_security
 from kvagents.mqtt.ports import PORT
 from kvnode.data.text.encodings import encoding_of
-from kvnode.transport.address import Address
 
 NOT_NEEDED: Final = frozenset(
     {
-        "allow_anonymous", "allow_zero_length_clientid", "autosave_interval", "autosave_on_changes",
+        "allow_zero_length_clientid", "autosave_interval", "autosave_on_changes",
         "bridge_attempt_unsubscribe", "bridge_outgoing_retain", "bridge_protocol_version", "cleansession",
         "connection_messages", "idle_timeout", "keepalive_interval", "local_clientid", "log_dest", "log_timestamp",
         "log_timestamp_format", "log_type", "max_inflight_bytes", "max_inflight_messages", "notification_topic",
         "notifications", "notifications_local_only", "persistence", "persistence_file", "pid_file", "protocol",
-        "restart_timeout", "retain_available", "set_tcp_nodelay", "socket_domain", "start_type", "sys_interval",
+        "restart_timeout", "retain_available", "set_tcp_nodelay", "start_type", "sys_interval",
         "threshold", "try_private", "upgrade_outgoing_qos", "use_username_as_clientid", "user"
     }
 )  # fmt: skip
@@ -29,10 +29,6 @@ _FIXED: Final = {
     "bridge_outgoing_retain": ("true", "a bridge always passes on the retain flag"),
     "notifications": ("false", "a bridge reports its state in kv errors, not on a topic"),
     "notification_topic": ("", "a bridge reports its state in kv errors, not on a topic"),
-    "per_listener_settings": (
-        "false",
-        "all listeners have the same users, so anonymous access beside them is left out",
-    ),
     "retain_available": ("true", "messages can always be retained"),
     "start_type": ("automatic", "a bridge is always connected"),
     "upgrade_outgoing_qos": ("false", "the QoS of a message is never raised"),
@@ -42,35 +38,10 @@ _FIXED: Final = {
 _BRIDGE_FILES: Final = {"bridge_cafile": "ca", "bridge_certfile": "certificate", "bridge_keyfile": "key"}
 _RESTRICTIONS: Final = frozenset({"bind_interface", "capath", "crlfile", "mount_point", "psk_hint"})
 """Settings of a listener that this broker lacks. Without them, it would let more clients in, or let them see more."""
-_OPTIONS: Final = {"password_file": "--users", "acl_file": "--acl"}
+_TRUE: Final = ("true", "1")
 _PSK: Final = "bridge_psk"
 _LOGIN: Final = "login"
 """Holds a bridge's login during parsing, because its address may come later in the file."""
-
-
-@dataclass
-class Listener:
-    """A ``listener`` and its settings."""
-
-    port: str
-    address: str = ""
-    websocket: bool = False
-    tls: dict[str, str] = field(default_factory=dict)
-    requires_certificate: bool = False
-    restrictions: set[str] = field(default_factory=set)
-
-    def unmet(self) -> list[str]:
-        """Return the restrictions that are in effect."""
-        return sorted(self.restrictions - (set() if self.requires_certificate else {"capath", "crlfile"}))
-
-    def options(self) -> list[str]:
-        """Return the equivalent ``kv mqtt serve`` options."""
-        kind = "websocket" if self.websocket else "listen"
-        option = f"--tls-{kind}" if self.tls.get("certfile") else f"--{kind}"
-        files = {key: value for key, value in self.tls.items() if key != "cafile" or self.requires_certificate}
-        more = [word for key, value in files.items() for word in (f"--{key}", value)]
-        address = self.address or "0.0.0.0"  # noqa: S104  # mosquitto's default
-        return [option, f"[{address}]:{self.port}" if ":" in address else f"{address}:{self.port}", *more]
 
 
 @dataclass
@@ -83,7 +54,6 @@ class Imported:
     """Entries below the agent, by name."""
     secrets: dict[str, dict[str, str]] = field(default_factory=dict)
     """Logins and certificate files for remote brokers, for the secrets file."""
-    allows_anonymous: bool = False
     acl_files: list[str] = field(default_factory=list)
     not_taken: list[tuple[int, str, str]] = field(default_factory=list)
     """The line number, name and reason for each setting that was not imported."""
@@ -136,13 +106,14 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
     found = Imported()
     listeners: list[Listener] = []
     listener = default = Listener(str(PORT))
+    is_per_listener = False
     bridge: dict[str, Any] | None = None
     for number, label, key, value in _settings(data, found, folder):
         if key in _FIXED:
             if value != _FIXED[key][0]:
                 found.not_taken.append((number, label, _FIXED[key][1]))
-        elif key in ("password_file", "acl_file") and _OPTIONS[key] in found.serve:
-            found.not_taken.append((number, label, "all listeners share the first such file"))
+        elif key == "per_listener_settings":
+            is_per_listener = value in _TRUE
         elif key == "connection":
             bridge = found.bridges[value] = {"topics": []}
         elif bridge is not None and _of_bridge(bridge, found, key, value):
@@ -153,16 +124,13 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
                 listeners.append(default)
         elif key == "listener":
             port, _, address = value.partition(" ")
-            listener = Listener(port, address.strip())
-            if port == "0":
-                found.not_taken.append((number, label, "Unix sockets are not supported"))
-            else:
-                listeners.append(listener)
+            listener = Listener(port, address.strip(), Security() if is_per_listener else default.security)
+            listeners.append(listener)
         elif not _of_listener(listener, key, value) and not _of_broker(found, key, value):
             found.not_taken.append((number, label, _why(key)))
+    listeners = listeners or _local_listeners(found, Security() if is_per_listener else default.security)
     _leave_out_weakened(found, listeners)
-    _admit_anonymous(found, listeners)
-    found.serve = [word for listener in listeners for word in listener.options()] + found.serve
+    _take_listeners(found, listeners)
     for name in [name for name, entry in found.bridges.items() if "bridge" not in entry or not entry["topics"]]:
         del found.bridges[name]
         found.not_taken.append((0, f"connection {name}", "it has no address, or no topics"))
@@ -174,6 +142,10 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
 
 def _leave_out_weakened(found: Imported, listeners: list[Listener]) -> None:
     """Remove the listeners and bridges that would be less protected here."""
+    for portless in [one for one in listeners if not one.port.isdecimal() or one.port == "0"]:
+        listeners.remove(portless)
+        why = "Unix sockets are not supported" if portless.port == "0" else "that is not a port"
+        found.not_taken.append((0, f"listener {portless.port}", why))
     for weakened in [one for one in listeners if one.unmet()]:
         listeners.remove(weakened)
         found.not_taken.append((0, f"listener {weakened.port}", f"it needs {', '.join(weakened.unmet())}"))
@@ -182,15 +154,30 @@ def _leave_out_weakened(found: Imported, listeners: list[Listener]) -> None:
         found.not_taken.append((0, f"connection {name}", _why("psk")))
 
 
-def _admit_anonymous(found: Imported, listeners: list[Listener]) -> None:
-    if not found.allows_anonymous:
-        return
-    if "--users" in found.serve:
-        if not any(key.startswith("per_listener_settings") for _, key, _ in found.not_taken):
-            found.serve.append("--allow-anonymous")
-    elif all(Address("tcp", one.address).is_loopback for one in listeners):
+def _local_listeners(found: Imported, security: Security) -> list[Listener]:
+    """Without a listener, mosquitto serves this machine, and admits anonymous clients."""
+    if security.allow_anonymous is False:
+        why = f"without one, some releases ignore allow_anonymous false; add listener {PORT} localhost"
+        found.not_taken.append((0, "listener", why))
+    security.allow_anonymous = security.allow_anonymous is not False
+    return [Listener(str(PORT), address, security) for address in ("127.0.0.1", "::1")]
+
+
+def _take_listeners(found: Imported, listeners: list[Listener]) -> None:
+    """Add the options for addresses and logins, and note each listener that they do not reproduce."""
+    shared = shared_security(listeners)
+    found.not_taken += dict.fromkeys((0, f"listener {one.port}", why) for one, why in differences(listeners))
+    found.serve = listener_options(listeners) + found.serve
+    if shared.password_file:
+        found.serve += ["--users", shared.password_file]
+    if shared.acl_file:
+        found.serve += ["--acl", shared.acl_file]
+        found.acl_files.append(shared.acl_file)
+    if shared.allow_anonymous and shared.password_file:
+        found.serve.append("--allow-anonymous")
+    elif shared.allow_anonymous and all(one.is_local for one in listeners):
         found.not_taken.append((0, "allow_anonymous", "on loopback, only a secured cluster needs --insecure for it"))
-    else:
+    elif shared.allow_anonymous:
         found.serve.append("--insecure")
 
 
@@ -230,7 +217,17 @@ def _of_listener(listener: Listener, key: str, value: str) -> bool:
     elif key in ("certfile", "keyfile", "cafile"):
         listener.tls[key] = value
     elif key == "require_certificate":
-        listener.requires_certificate = value == "true"
+        listener.requires_certificate = value in _TRUE
+    elif key == "use_identity_as_username":
+        listener.names_by_certificate = value in _TRUE
+    elif key == "socket_domain":
+        listener.domain = value
+    elif key == "password_file":
+        listener.security.password_file = value
+    elif key == "acl_file":
+        listener.security.acl_file = value
+    elif key == "allow_anonymous":
+        listener.security.allow_anonymous = value in _TRUE
     elif key in _RESTRICTIONS:
         listener.restrictions.add(key)
     else:
@@ -242,16 +239,9 @@ def _of_broker(found: Imported, key: str, value: str) -> bool:
     """Apply or ignore a global setting. Return False if `key` is unsupported."""
     if key.startswith("persistence"):
         found.persistence[key] = value
-    if key == "password_file":
-        found.serve += ["--users", value]
-    elif key == "persistence_location":
+    if key == "persistence_location":
         found.serve += ["--data", value.rstrip("/") + "/kvnode"]
-    elif key == "acl_file":
-        found.serve += ["--acl", value]
-        found.acl_files.append(value)
-    elif key == "allow_anonymous":
-        found.allows_anonymous = value == "true"
-    return key in ("password_file", "acl_file", "persistence_location") or key in NOT_NEEDED
+    return key == "persistence_location" or key in NOT_NEEDED
 
 
 def _why(key: str) -> str:

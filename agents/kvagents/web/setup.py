@@ -31,8 +31,10 @@ async def gateway_login(request: web.Request, visitor: Visitor) -> web.Response:
     if not isinstance(program, str) or program not in PROGRAMS:
         raise Problem("bad_request", f"program must be one of {', '.join(PROGRAMS)}")
     async with administering(request, visitor, f"kv mqtt login {program}") as admin:
-        made = await make_login(admin, visitor.kv, program, program)
-    return answer({"user": program, "login": made.label, "settings": made.settings, "is_local": made.is_local})
+        made = await make_login(admin, visitor.kv, program)
+    return answer(
+        {"user": made.fields["user"], "login": made.label, "settings": made.settings, "is_local": made.is_local}
+    )
 
 
 async def board_key(request: web.Request, visitor: Visitor) -> web.Response:

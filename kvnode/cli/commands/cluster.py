@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,6 +17,7 @@ from kvnode.cli.rows import check_names
 from kvnode.cli.session import CommandSession
 from kvnode.cli.text import printable
 from kvnode.core.path import Path as TreePath
+from kvnode.service.installation import Installation
 
 cluster: Final = KvGroup(
     "cluster",
@@ -129,7 +130,7 @@ async def secure(console: Console, sure: bool, new: bool) -> None:
 async def invite(console: Console, names: tuple[str, ...], file: Path | None) -> None:
     """Invite hosts to the secured cluster: new ones, or existing ones that have not joined yet.
 
-    Prints a join code and waits; run kv node join CODE on each host. The code expires when this command exits.
+    Prints the command for each host, with a join code, and waits. The code expires when this command exits.
 
     --file writes an invitation instead of waiting. Put it in the host's data folder under the name invitation, and the
     node joins when it starts. Keep the file safe: anyone who has it can join as that host.
@@ -143,10 +144,30 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
         if link.client.node in names:
             raise usage(f"{link.client.node} is this node; name the host to invite")
         if file is None:
-            await wait_for(link, admin, list(dict.fromkeys(names)), "kv node join CODE")
+            await wait_for(link, admin, list(dict.fromkeys(names)), await _how_to_join(link, names))
         else:
             await invite_host(link, admin, names[0], file)
             console.output().one({"file": str(file)}, lambda: f"wrote the invitation for {names[0]} to {file}")
+            if (installation := Installation.of_this_host()).nodes:
+                complain(f"on {names[0]}:  {installation.how_to_join(names[0], file.name)}")
+
+
+async def _how_to_join(link: CommandSession, names: Sequence[str]) -> str:
+    """Return the command for invited hosts, and an alternative. Most likely, they are set up as this one is."""
+    from kvnode.cli.admission import install_line
+    from kvnode.client.points import visible
+
+    with link.limit():
+        status = await link.client.status()
+        record = await visible(link.client, TreePath(("@", "nodes", link.client.node)))
+    addresses = record.value.get("addresses") if record is not None and isinstance(record.value, dict) else None
+    install = install_line(names, str(addresses[0]) if addresses else "[::]")
+    installation = Installation.of_this_host()
+    if installation.is_house:
+        complain(f"for a host of the house, use kv cluster invite {names[0]} --file {names[0]}.invitation instead")
+    if installation.nodes and _linked(status).isdisjoint(names):
+        return f"{install}\nif a node runs there already:  sudo kv node join CODE"
+    return f"kv node join CODE\nif no node runs there yet:  {install}"
 
 
 @command("admit", examples=("kv cluster admit garage", "kv cluster admit eva --user"))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli import session as sessions
-from kvnode.cli.address import node_address
+from kvnode.cli.address import is_served, node_address
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, unwrap
@@ -132,12 +132,29 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
         if getattr(error, "code", None) not in _GONE:
             raise
         why = str(error)
+        if _is_closed_to_us(address, error):
+            return {"findings": [_needs_login(address)]}
     if house is None and config is None and os.path.exists(_HOUSE_FILE):  # noqa: ASYNC240  # once, in a command
         house = FilePath()
     answer = await _stopped(_no_node(address, why, config, house), config, bundle=bundle)
     if house is not None or config is not None or _is_here(address):
         answer["findings"] += [_finding(*row) for row in await machine_findings(None, config, house)]
     return answer
+
+
+def _is_closed_to_us(address: str, error: BaseException) -> bool:
+    """Return True if a node runs at the address, and does not let this user in."""
+    socket = FilePath(address.removeprefix("unix:"))
+    if address.startswith("unix:") and is_served(socket) and not os.access(socket, os.W_OK):
+        return True
+    return "login_required" in getattr(error, "fields", {}).get("codes", ())
+
+
+def _needs_login(address: str) -> dict[str, Any]:
+    from kvnode.service.whereabouts import sudo
+
+    way = f"run {sudo('doctor')}{'' if _is_here(address) else ' on its host'}, or get a key with kv user invite"
+    return _finding("error", "node", f"the node at {address} is running, but it needs a login to be examined", way)
 
 
 def _is_here(address: str) -> bool:
@@ -164,9 +181,12 @@ def _address_of(config: NodeConfig) -> str:
 
 def _no_node(address: str, why: str, config: NodeConfig | None, house: FilePath | None) -> dict[str, Any]:
     from kvnode.service.install import Places
+    from kvnode.service.installation import Installation
 
     way = "start it with kv node run or systemctl start"
-    if house is not None:
+    if _is_here(address) and (start := Installation.of_this_host().how_to_start()):
+        way = f"start it with {start}"
+    elif house is not None:
         way = f"start it with {shlex.join(['kv', 'up', str(house)])}, or as services with --install"
         if not any(any(Places.chosen(user).configs.glob("*.host.json")) for user in (True, False)):
             return _finding("info", "node", "this host has not run a house yet", way)

@@ -19,6 +19,7 @@ from kvnode.model.health import HEALTH, PROGRAM_FAILED, STALE_FILES, HostHealth
 from kvnode.model.holds import Decision, far_rules
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.sources import STATUS, is_device_status, state_of
+from kvnode.service.installation import Installation
 
 if TYPE_CHECKING:
     from kvnode.client import Client
@@ -105,10 +106,12 @@ def _is_told_by_node(place: Path, record: ErrorRecord, node: str) -> bool:
 async def _unread(client: Client) -> AsyncIterator[Finding]:
     now = datetime.now(UTC)
     states: dict[tuple[Any, ...], set[str]] = {}
+    hosts: dict[tuple[Any, ...], str] = {}
     async with client.tree(STATUS) as rows:
         async for row in rows:
             if not is_device_status(row.path, row.value):
                 states.setdefault(row.path[len(STATUS) :][:2], set()).add(state_of(row.value, now))
+                hosts[row.path[len(STATUS) :][:2]] = row.node
     kinds = {entry.name for entry in installed(AGENTS)}
     for below in await client.children(_CONFIGURATION):
         kind = str(below.path[-1])
@@ -117,9 +120,12 @@ async def _unread(client: Client) -> AsyncIterator[Finding]:
             if "running" in found:
                 continue
             what = "has stopped reporting" if "lost" in found else "is stopped" if found else "has never run"
-            way = f"start it with kv agent run {kind} {name}, or delete the configuration"
+            start = Installation.of_this_host().how_to_run(kind, str(name))
+            if (host := hosts.get(child.path[1:], client.node)) != client.node:
+                start += f" on {host}"
+            way = f"start it with {start}, or delete the configuration"
             if "lost" in found:
-                way = f"check its host with kv status; if that is up, start it with kv agent run {kind} {name}"
+                way = f"check its host with kv status; if that is up, start it with {start}"
             elif not found and kind in kinds:
                 way += did_you_mean(str(name), [agent[-1] for agent in states if agent[0] == kind])
             elif not found:

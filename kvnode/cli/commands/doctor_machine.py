@@ -19,7 +19,8 @@ from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis.needs import needs_of_node, node_label
 from kvnode.service.host_checks import HostFinding, examine, of_time_source
-from kvnode.service.needs import ProgramNeeds, installed_units
+from kvnode.service.installation import Installation, installed_units, typed
+from kvnode.service.needs import ProgramNeeds
 
 if TYPE_CHECKING:
     from kvnode.client import Client
@@ -35,11 +36,11 @@ async def machine_findings(client: Client | None, config: NodeConfig | None, hou
     findings = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
     if client is None:  # otherwise the node has said it
         findings += of_time_source(system_time_source())
-    return [*findings, *_outdated_units()]
+    return [*findings, *_outdated_units(), *_nodes_beside_a_house()]
 
 
 def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
-    for unit in installed_units("kvnode-*.service"):
+    for unit in installed_units("kvnode-"):
         match unit.arguments():
             case ["node", "run", "--config", file]:
                 with suppress(ConfigError, OSError):  # kv doctor --config reports these
@@ -49,8 +50,16 @@ def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
 
 def _outdated_units() -> Iterator[HostFinding]:
     """Yield the services of earlier releases, which may not ask the kernel about the clock."""
-    for unit in (*installed_units("kvnode-*.service"), *installed_units("kvagent-*.service")):
+    for unit in installed_units("kv"):
         calls = unit.values("SystemCallFilter")
         if calls and "adjtimex" not in calls:
             what = f"{unit.name} is from an earlier release, and cannot tell whether the clock has been set"
             yield HostFinding("info", "clock", what, f"run {unit.install_command()}")
+
+
+def _nodes_beside_a_house() -> Iterator[HostFinding]:
+    for installation in (one for one in Installation.all() if one.is_house):
+        for unit in (unit for unit in installation.outside_house if unit.node):
+            what = f"the node {unit.node} is installed beside the house, which does not have its data or its logins"
+            remove = typed(installation.places, "node", "uninstall", unit.node)
+            yield HostFinding("warning", "node", what, f"to get them back, see docs/how-to/upgrade.md; or run {remove}")

@@ -10,6 +10,7 @@ import json
 import platform
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
@@ -120,7 +121,7 @@ async def install(
     """Install a node as a systemd service that starts now and at boot.
 
     Writes a configuration file (unless --config names one) and a unit that can access only its own folder and the
-    network. The service is restarted if it fails or hangs. Existing files are kept.
+    network. The service is restarted if it fails or hangs. If you repeat the command, files and keys are kept.
 
     With --secure the node starts a secured cluster, and with --join or --invitation it joins one. It then listens on
     all addresses, and announces itself by mDNS, unless you give --listen. Its name defaults to the host name.
@@ -129,6 +130,8 @@ async def install(
     given = {key: value for key, value in options.items() if value not in (None, (), False)}
     securing = Securing(*(options[key] for key in Securing._fields))
     given = {key: value for key, value in given.items() if key not in Securing._fields}
+    if securing.is_used_up and config is None and (config := _saved_config(places, options["name"])):
+        given = {}
     if securing.is_wanted and config is None:
         given = {"name": platform.node().partition(".")[0], "listen": EVERYWHERE} | given
     if securing.invitation is not None and config is None:
@@ -149,13 +152,23 @@ async def install(
     if not dry_run:
         if securing.is_wanted:
             service.check_writable(plan, places, ("node", "install"))  # before a code is used up
-            await securing.make_keys(settings)
+            unit = Unit(name, ()).file_name
+            if await securing.make_keys(settings) and start and (places.units / unit).exists():
+                plan = replace(plan, commands=[*plan.commands, places.systemctl("restart", unit)])
+            service.write(plan, places, ("node", "install"))
+            securing.delete_invitation()
         service.carry_out(plan, places, start=start)
     out.one(plan.as_data(dry_run), lambda: plan.for_people(dry_run))
     if securing.invite and not dry_run:
         is_system_socket = settings.socket == "auto" and not places.user
         console.node = f"unix:{f'{SERVICE_DIR}/{name}.sock' if is_system_socket else settings.socket_path}"
         await securing.wait_for_hosts(console, settings)
+
+
+def _saved_config(places: Places, name: str | None) -> FilePath | None:
+    """Return the settings that an earlier run has written for the named node, or for the only one."""
+    files = [file for file in places.configs.glob("*.yaml") if name in (None, file.stem)]
+    return files[0] if len(files) == 1 else None
 
 
 def _warn_of_host(places: Places, config: NodeConfig, devices: Sequence[str]) -> None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import platform
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from kvnode.cli.admin import administering, create_admin
+from kvnode.cli.admin import administering, create_admin, is_admin, load_admin
 from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.errors import CliError, Exit, complain, reported, usage
 from kvnode.cli.key_files import admin_folder
 from kvnode.cli.rows import check_names
 
@@ -32,6 +32,11 @@ class Securing(NamedTuple):
     def is_wanted(self) -> bool:
         """True if the node gets a key."""
         return self.secure or self.join is not None or self.invitation is not None
+
+    @property
+    def is_used_up(self) -> bool:
+        """True if the invitation is gone, as it is when the command is repeated."""
+        return self.invitation is not None and not os.path.exists(self.invitation)
 
     def with_invited(self, settings: Mapping[str, Any], *, has_name: bool) -> dict[str, Any]:
         """Add the name that the invitation is for and, if there are no peers, the members' addresses in it."""
@@ -73,38 +78,48 @@ class Securing(NamedTuple):
             raise usage("--join needs --peer HOST:PORT, the node that issued the invitation")
         if self.is_wanted and config.data_dir is None:
             raise usage("a node with its store in memory has no folder for a key")
-        if self.is_wanted and config.encrypted:
-            raise CliError(f"{config.name} already has a key in {config.data_dir}", Exit.REFUSED)
 
-    async def make_keys(self, config: NodeConfig) -> None:
-        """Create or join the cluster, and save the node's key in its data folder."""
-        from kvnode.cli.admission import found_cluster, knock, read_code
-        from kvnode.security.identity import Identity
+    async def make_keys(self, config: NodeConfig) -> bool:
+        """Create or join the cluster, and save the node's key in its data folder. Returns False if it keeps its key."""
+        from kvnode.cli.admission import found_cluster, issue_key, knock, read_code
+        from kvnode.security.identity import Identity, IdentityError
 
         assert config.data_dir is not None
-        if self.secure:
+        with reported(IdentityError, code=Exit.FAILED):
+            held = Identity.load(config.data_dir)
+        if config.encrypted and (self.invitation is None or self.is_used_up):
+            complain(f"{config.name} keeps its key in {config.data_dir}; kv node join --new replaces it")
+            return False
+        if self.secure and is_admin() and set((founder := load_admin()).trust.names("node")) == {config.name}:
+            trust = founder.trust  # the founding was interrupted
+            key = issue_key(trust, founder.key, "node", config.name, {})
+            founder.save()
+        elif self.secure:
             admin, key, trust = await found_cluster(config.name, sure=self.yes)
             await create_admin(admin, trust)
             complain(f"the admin key is in {admin_folder()}")
         elif self.invitation is not None:
             _, key, trust = self._read_invitation()
+            if held is not None and held.trust.cluster != trust.cluster:
+                raise CliError(f"{config.name} has the key of another cluster in {config.data_dir}", Exit.REFUSED)
         else:
             secret = await read_code(None if self.join == "-" else self.join)
             key, trust = await knock(config.peers, secret, config.name)
         Identity.create(config.data_dir, key, trust)
+        return True
+
+    def delete_invitation(self) -> None:
+        """Delete the invitation, once the node's settings have all that it has said."""
         if self.invitation is not None:
             try:
-                self.invitation.unlink()
+                self.invitation.unlink(missing_ok=True)
             except OSError as error:
                 complain(f"warning: delete {self.invitation}, which has this host's key: {error.strerror}")
 
     async def wait_for_hosts(self, console: Console, config: NodeConfig) -> None:
         """Print the line to type on the invited hosts, and admit them."""
-        from kvnode.cli.admission import wait_for
-        from kvnode.node.peers.discovery import is_wildcard
+        from kvnode.cli.admission import install_line, wait_for
 
-        address = config.listen_address
-        peer = f"{platform.node()}:{address.port}" if is_wildcard(address) else config.listen
-        name = self.invite[0] if len(self.invite) == 1 else "NAME"
         async with administering(console) as (link, admin):
-            await wait_for(link, admin, self.invite, f"sudo kv node install --name {name} --join CODE --peer {peer}")
+            if names := [name for name in self.invite if admin.trust.value("node", name) is None]:
+                await wait_for(link, admin, names, install_line(names, config.listen))

@@ -124,7 +124,7 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
     if count := status["conflicts"]:
         what = counted(count, "path has", "paths have")
         yield Finding("warning", "conflicts", f"{what} concurrent values", "kv conflicts list")
-    if count := status["quarantine"]:
+    if count := status["quarantine"] - status.get("quarantine_of_system", 0):
         what = f"{counted(count, 'value was', 'values were')} set aside"
         yield Finding("warning", "quarantine", what, "kv quarantine list, then restore or clear them")
     if count := status["counters"]["log_lines_dropped"]:
@@ -151,6 +151,7 @@ def of_peers(peers: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
     A node may be listed among its own peers, so that all nodes can be configured with the same list.
     """
     told = {row["name"] for row in peers if row["state"] == "linked"} - {""}
+    has_only_lines = all(row["address"].startswith("serial:") for row in peers if row["state"] == "linked")
     for row in peers:
         name, address, lag, error = row["name"], row["address"], row["lag"], str(row.get("error", ""))
         if row["state"] == "linked" and lag is not None and lag > LAG_WARNING:
@@ -159,7 +160,8 @@ def of_peers(peers: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
         elif row["state"] not in ("linked", "elsewhere") and name not in told and ITSELF not in error:
             told |= {name} - {""}
             finding = _no_link(row, error)
-            if finding is not None:
+            is_as_built = has_only_lines and row.get("reachable") and "network is unreachable" in error
+            if finding is not None and not is_as_built:
                 yield finding
 
 

@@ -10,6 +10,7 @@ import pytest
 from kvagents.mqtt.adoption.devices import devices_in
 from kvagents.mqtt.adoption.senders import Senders, Signature
 from kvnode.building.access.agent_rights import agent_rules
+from kvnode.model.login_policy import LoginPolicy
 from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 from tests.agents.mqtt.test_adoption import ROOT, SHELLY
@@ -108,3 +109,30 @@ def test_an_adopted_entity_outlives_the_login_that_announced_it(trust: TrustSet)
 def test_only_the_agent_may_describe_any_shelly(trust: TrustSet) -> None:
     assert refusal(trust, Signature("mqtt/house", "mqtt-house"), shelly(SHELLY)) is None
     assert refusal(trust, ZWAVE, shelly(SHELLY))
+
+
+NAMES = ("plug", "door", "zigbee")
+
+
+@pytest.mark.parametrize(
+    ("policy", "author", "is_offered"),
+    [
+        (LoginPolicy(NAMES), "mqtt/plug", True),
+        (LoginPolicy(NAMES), "mqtt/removed", False),
+        (LoginPolicy(NAMES), "mqtt/zwave", False),
+        (LoginPolicy(NAMES), "mqtt", False),
+        (LoginPolicy(NAMES, anonymous=True), "mqtt", True),
+        (LoginPolicy(any_name=True, cluster_users=False), "mqtt", True),
+        (LoginPolicy(NAMES, acl="user zigbee\ntopic other/#"), "mqtt/zigbee", False),
+        (LoginPolicy(("plug",), acl="user plug\ntopic other/#"), "mqtt/zigbee", True),
+        (LoginPolicy(NAMES, acl="pattern zigbee/id-%c/#"), "mqtt/plug", True),
+        (LoginPolicy(NAMES, acl="user plug\ntopic read #"), "mqtt/plug", False),
+        (LoginPolicy(NAMES, acl="user plug\ntopic read zigbee/#\nuser door\ntopic zigbee/#"), "mqtt/plug", False),
+        (LoginPolicy((*NAMES, "curious"), acl="user plug\ntopic read zigbee/#\nuser door\ntopic #"), "mqtt/plug", True),
+    ],
+)
+def test_a_login_announces_what_its_broker_lets_it_use(trust, policy, author, is_offered) -> None:
+    messages = plug({"command_topic": "zigbee/id-7/set", "state_topic": "zigbee/id-7/+"})
+    senders = Senders(trust, {TOPIC: Signature(author, "broker", "attic")}, {}, {"attic": policy})
+    devices, _ = devices_in(messages, "homeassistant", check=senders.check)
+    assert bool(devices) == is_offered

@@ -118,8 +118,8 @@ remote_password secret
 def test_mosquitto_conf(encoding: str, newline: str) -> None:
     found = read_conf(CONF.replace("\n", newline).encode(encoding))
     assert command_line(found) == (
-        "kv mqtt serve --listen 0.0.0.0:1883 --tls-listen 192.0.2.7:8883 --certfile /etc/ssl/attic.pem "
-        "--users /etc/mosquitto/passwd --data /var/lib/mosquitto/kvnode --acl /etc/mosquitto/acl"
+        "kv mqtt serve --listen '[::]:1883' --tls-listen 192.0.2.7:8883 --certfile /etc/ssl/attic.pem "
+        "--data /var/lib/mosquitto/kvnode --users /etc/mosquitto/passwd --acl /etc/mosquitto/acl"
     )
     assert found.bridges == {"garden": {"bridge": "garden.lan:1883", "topics": ['sensors/# in 1 garden/ ""']}}
     assert found.secrets == {"garden.lan:1883": {"user": "bridge", "password": "secret"}}
@@ -165,7 +165,7 @@ def test_settings_that_would_make_a_difference_are_listed() -> None:
     found = read_conf(
         b"max_queued_messages 5\nlistener 0 /run/mqtt\nconnection a\naddress a\ntopic #\nbridge_capath ca"
     )
-    assert [key for _, key, _ in found.not_taken] == ["max_queued_messages", "listener", "bridge_capath"]
+    assert [key for _, key, _ in found.not_taken] == ["max_queued_messages", "bridge_capath", "listener 0"]
     assert not found.serve
 
 
@@ -190,7 +190,7 @@ def test_included_files_and_the_acl_are_imported(tmp_path: FilePath, capsys: pyt
     (tmp_path / "main.conf").write_text(f"include_dir {tmp_path}/conf.d\ninclude_dir {tmp_path}/missing")
     assert main(["mqtt", "import", str(tmp_path / "main.conf"), "--dry-run", "--format", "jsonl"]) == 0
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
-    assert rows[0]["text"] == f"kv mqtt serve --listen 0.0.0.0:1884 --acl {tmp_path}/acl"
+    assert rows[0]["text"] == f"kv mqtt serve --listen '[::]:1884' --acl {tmp_path}/acl"
     room, safe = "mqtt.living:_room.+.v1:.0", "--except 'mqtt.living:_room.safe.#'"
     assert [row["text"] for row in rows if row["what"] == "rights"] == [
         f"kv grant anna read {room} 'mqtt.cmnd.anna.#' {safe}",
@@ -220,7 +220,7 @@ def test_the_rules_of_an_acl(user: str, topic: str, may_read: bool, may_write: b
 
 @pytest.mark.parametrize(("more", "is_open"), [("", True), ("per_listener_settings true", False)])
 def test_anonymous_access_beside_a_password_file(more: str, is_open: bool) -> None:
-    found = read_conf(f"{more}\nlistener 1883\nallow_anonymous true\npassword_file users".encode())
+    found = read_conf(f"{more}\nlistener 1883\nallow_anonymous true\npassword_file users\nlistener 1884".encode())
     assert ("--allow-anonymous" in found.serve, not found.not_taken) == (is_open, is_open)
 
 
@@ -234,8 +234,8 @@ def test_the_empty_pattern_maps_one_topic() -> None:
     "restriction", ["mount_point guests/", "bind_interface eth1", "psk_hint x", "require_certificate true\ncrlfile x"]
 )
 def test_a_listener_is_not_imported_without_its_restriction(restriction: str) -> None:
-    found = read_conf(f"listener 1883 127.0.0.1\nlistener 1884\n{restriction}".encode())
-    assert command_line(found) == "kv mqtt serve --listen 127.0.0.1:1883"
+    found = read_conf(f"password_file users\nlistener 1883 127.0.0.1\nlistener 1884\n{restriction}".encode())
+    assert command_line(found) == "kv mqtt serve --listen 127.0.0.1:1883 --users users"
     assert [key for _, key, _ in found.not_taken] == ["listener 1884"]
 
 

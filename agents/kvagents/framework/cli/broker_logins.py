@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import platform
 from collections.abc import Sequence
-from itertools import count
+from contextlib import suppress
+from itertools import chain, count
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from kvnode.client import Address, Client, parse_address
+from kvnode.client import Address, Client, Refused, parse_address
+from kvnode.client.errors import refused
 from kvnode.core.path import Path, Pattern
 from kvnode.model.dialling import BROKERS, house_address
+from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 
 if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
@@ -64,13 +67,39 @@ class BrokerLogin(NamedTuple):
     is_local: bool
 
 
+async def login_policies(client: Client) -> dict[str, LoginPolicy]:
+    """Return the policy of the broker at each node, as far as this user may see them."""
+    with suppress(Refused):
+        async with client.tree(LOGIN_POLICIES) as rows:
+            return {row.node: LoginPolicy.from_value(row.value) async for row in rows}
+    return {}
+
+
+async def _usable_name(client: Client, program: str, user: str | None) -> str:
+    """Return a name under which the brokers admit a user of the cluster. Raises Refused."""
+    policies = await login_policies(client)
+    here = policies.get(client.node, LoginPolicy())
+    how = f"kv mqtt user add {user or program} --users FILE"
+    if not here.cluster_users and (here.names or not here.any_name):
+        raise refused("bad_request", f"this host's broker admits only the logins of its password file; use {how}")
+    taken = {name for policy in policies.values() for name in policy.names}
+    if user in taken:
+        raise refused("bad_request", f"{user} is in a broker's password file; choose another name, or use {how}")
+    names = chain([user or program], (f"{program}-{number}" for number in count(2)))
+    return next(name for name in names if name not in taken)
+
+
 async def make_login(
-    admin: Admin, client: Client, program: str, user: str, more: Sequence[str] = (), *, tls: bool = False
+    admin: Admin, client: Client, program: str, user: str | None = None, more: Sequence[str] = (), *, tls: bool = False
 ) -> BrokerLogin:
-    """Give `user` the rights on the topics of a program, and on the patterns in `more`, and a new password."""
+    """Give `user` the rights on the topics of a program, and on the patterns in `more`, and a new password.
+
+    Without `user`, the login is named after the program. Raises Refused if the broker would not admit it.
+    """
     from kvnode.security.logins import new_token
     from kvnode.security.statements import LOGIN, USER
 
+    user = await _usable_name(client, program, user)
     topics = PROGRAMS[program].topics
     own_patterns = [Pattern.below(Path(("mqtt", *topic.format(user=user).split("/")))).text for topic in topics or ()]
     rule = (["#"], ["agent.#"]) if topics is None else ([*own_patterns, *more], [])

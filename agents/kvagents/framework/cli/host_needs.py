@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+from kvagents.framework.errors import Failed
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.machine import SECRETS, Machine
 from kvagents.framework.planning.config import Config
@@ -21,14 +22,13 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD
 from kvnode.model.sources import STATUS
+from kvnode.service.installation import InstalledUnit, installed_units
 from kvnode.service.needs import (
     DeviceFile,
-    InstalledUnit,
     ListeningPort,
     Need,
     ProgramNeeds,
     SecretFile,
-    installed_units,
 )
 
 _FILES: Final = ("certfile", "keyfile", "cafile", "users", "acl", "programs")
@@ -51,6 +51,8 @@ def needs_of_agent(kind: AgentKind[Any], name: str, entries: Mapping[Path, Any],
     secrets = machine.secrets or machine.data / SECRETS
     needs.append(SecretFile(secrets, is_private=True, is_optional=machine.secrets is None))
     needs.append(SecretFile(machine.data / "key.pem", is_optional=True))
+    with suppress(Failed):  # the agent reports that
+        needs += map(SecretFile, machine.secret_files())
     return [*needs, *_files(machine.options)]
 
 
@@ -73,20 +75,11 @@ def _files(options: Mapping[str, Any]) -> Iterator[SecretFile]:
     return (SecretFile(FilePath(options[key])) for key in _FILES if options.get(key))
 
 
-def options_in(words: Sequence[str]) -> dict[str, Any]:
-    """Return the options of a command line that have a value. That of a repeated one is a list."""
-    values: dict[str, list[str]] = {}
-    for word, following in zip(words, words[1:], strict=False):
-        if word.startswith("--") and not following.startswith("--"):
-            values.setdefault(word.removeprefix("--"), []).append(following)
-    return {key: texts[0] if len(texts) == 1 else texts for key, texts in values.items()}
-
-
 async def of_agents(client: Client | None, house: FilePath | None) -> list[ProgramNeeds]:
     """List the agents and servers outside a house: those installed here, and those that run here by hand."""
     agents = {} if client is None else by_agent(await entries_below(client, ROOT))
     programs = []
-    for unit in installed_units("kvagent-*.service"):
+    for unit in installed_units("kvagent-"):
         with suppress(registry.RegistryError, ValueError):  # its own start reports these
             programs += _of_unit(unit, agents)
     if client is None or await visible(client, RECORD) is not None:
@@ -108,7 +101,7 @@ async def of_agents(client: Client | None, house: FilePath | None) -> list[Progr
 
 def _of_unit(unit: InstalledUnit, agents: Mapping[Path, Mapping[Path, Any]]) -> list[ProgramNeeds]:
     folder = unit.places.agents / unit.name.removeprefix("kvagent-").removesuffix(".service")
-    options = options_in(unit.arguments()) | {"data": str(folder)}
+    options = unit.options() | {"data": str(folder)}
     match unit.arguments():
         case ["agent", "run", kind_name, name, *_]:
             kind = registry.load(kind_name)

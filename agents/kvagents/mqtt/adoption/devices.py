@@ -83,6 +83,12 @@ def devices_in(
     return devices, problems
 
 
+def refused_devices(messages: Mapping[str, str], prefix: str, problems: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return a row for each device in the readable messages that have `problems`, with the reason as ``refused``."""
+    devices, _ = devices_in({topic: messages[topic] for topic in problems}, prefix)
+    return [{**device.row(), "refused": problems[device.entities[0].topic]} for device in devices]
+
+
 def _named(device: AnnouncedDevice) -> Iterator[Entity]:
     """Name the entities again. Often only the first has the name of its device, and ids tell equal names apart."""
     counts = Counter(entity.name for entity in device.entities)

@@ -24,9 +24,10 @@ from kvagents.mqtt.tree.paths import path_of, topic_of
 from kvnode.client import ABSENT, Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.errors import Severity
+from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 
 from . import gateways, shelly
-from .devices import AnnouncedDevice, devices_in, places
+from .devices import AnnouncedDevice, devices_in, places, refused_devices
 from .entries import EDITED, RENEWED, Adoption, area_of
 from .in_use import in_use
 from .lifecycle import Lifecycle, adopted_devices
@@ -70,6 +71,7 @@ class _Discoverer:
         """The time of each message, and of each one that is retained."""
         self._signatures: Final[dict[str, Signature]] = {}
         """The sender of each message and list."""
+        self._policies: Final[dict[str, LoginPolicy]] = {}
         self._lists: Final[dict[str, Any]] = {}
         """The gateways' lists of devices that have not been read yet."""
         self._triggers: Final[dict[str, dict[str, str]]] = {}
@@ -93,7 +95,7 @@ class _Discoverer:
 
     async def run(self) -> None:
         """Raises :class:`Failed`."""
-        tops = [self._spec.root, self._listed_at, *self._places]
+        tops = [self._spec.root, self._listed_at, LOGIN_POLICIES, *self._places]
         patterns = [*(f"{Pattern.exact(top).text}.#" for top in tops), *shelly.PATTERNS, *gateways.PATTERNS]
         kv = self._link.kv
         unsubscribe = self._link.on_rights(lambda: self._has_changed.set())
@@ -118,6 +120,9 @@ class _Discoverer:
             self._has_reactions.set()
         elif isinstance(item, Change) and item.path.is_below(self._listed_at):
             _put(self._listed, item.path, item.value)
+        elif isinstance(item, Change) and item.path.is_below(LOGIN_POLICIES):
+            self._policies[item.node] = LoginPolicy.from_value(item.value)
+            self._has_changed.set()
         elif isinstance(item, Change) and item.path.is_below(self._spec.root):
             _put(self._known, item.path, item.value)
             self._shared.announced.vacated.difference_update(_points_in([item.value]))
@@ -128,7 +133,7 @@ class _Discoverer:
                 self._hear_announcement(topic, payload if payload and isinstance(payload, str) else ABSENT, item)
             elif topic.endswith(gateways.ZIGBEE_DEVICES):
                 self._lists[topic] = payload
-                self._signatures[topic] = Signature(item.author, item.principal)
+                self._signatures[topic] = Signature(item.author, item.principal, item.node)
                 self._has_changed.set()
             elif isinstance(payload, str) and (reactions := self._interviews.hear(topic, payload)):
                 self._reactions.extend(reactions)
@@ -136,7 +141,7 @@ class _Discoverer:
 
     def _hear_announcement(self, topic: str, payload: Any, item: Change | EventItem) -> None:
         before = self._messages.get(topic, ABSENT)
-        signature = ABSENT if payload is ABSENT else Signature(item.author, item.principal)
+        signature = ABSENT if payload is ABSENT else Signature(item.author, item.principal, item.node)
         if payload == before and signature == self._signatures.get(topic, ABSENT):
             return
         _put(self._signatures, topic, signature)
@@ -195,7 +200,7 @@ class _Discoverer:
         trust = await self._link.kv.trust.get()
         self._changed.clear()
         messages, signatures = self._announcements()
-        check = Senders(trust, signatures, self._known).check
+        check = Senders(trust, signatures, self._known, dict(self._policies)).check
         times = dict(self._times)
         devices, problems = await anyio.to_thread.run_sync(devices_in, messages, self._spec.prefix, times, check)
         self._topics.update({entity.id: entity.topic for device in devices for entity in device.entities})
@@ -213,7 +218,10 @@ class _Discoverer:
         lifecycle = Lifecycle(root, known, requests_in(Config(root, known)), devices, is_gone, staying)
         for name, writes in lifecycle.changes():
             await self._write(name, writes)
-        refused = await self._adopt_all(devices)
+        ignored = (
+            await anyio.to_thread.run_sync(refused_devices, messages, self._spec.prefix, problems) if problems else []
+        )
+        refused = await self._adopt_all(devices, ignored)
         self._release(refused)
         await self._annotate()
         self._report_errors(reported)
@@ -242,7 +250,7 @@ class _Discoverer:
                     signatures[topic] = self._signatures[listed_at]
         return messages, signatures
 
-    async def _adopt_all(self, devices: Sequence[AnnouncedDevice]) -> set[Path]:
+    async def _adopt_all(self, devices: Sequence[AnnouncedDevice], ignored: Sequence[Mapping[str, Any]]) -> set[Path]:
         """Adopt, renew and list. Return the entries that could not be written."""
         requests = requests_in(Config(self._spec.root, self._known))
         new = {device.id for device in devices} - adopted_devices(self._known).keys()
@@ -268,6 +276,8 @@ class _Discoverer:
                 home = adoption.home(device)
                 request = {"adopt_device": device.id, "dest": str(adoption.dest(device, USUAL_DEST))}
                 listed[self._listed_at / home[-1:]] = {**device.row(), "adopt": {"path": str(home), "value": request}}
+        for row in ignored[: MOST_LISTED - len(listed)] if self._spec.lists else ():
+            listed.setdefault(self._listed_at / (element_of(row["name"]),), row)
         tell_offers(self._link, self._listed, listed)
         return refused
 

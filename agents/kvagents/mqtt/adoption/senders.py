@@ -6,7 +6,7 @@ announce a plug anew, with the command topic of a door lock.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from typing import Any, Final, NamedTuple, Protocol
@@ -14,10 +14,12 @@ from typing import Any, Final, NamedTuple, Protocol
 from kvagents.framework import AttributeProblem
 from kvagents.mqtt.config import Exchange, read_exchange
 from kvagents.mqtt.discovery import Entity, NotUnderstood, command_topic_keys, kept_settings, map_in
+from kvagents.mqtt.mosquitto_acl import Acl
 from kvagents.mqtt.platforms.parts import EntitySettings
 from kvagents.mqtt.tree.paths import EXACT
 from kvagents.mqtt.tree.view import WILL
 from kvnode.core.path import Path
+from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.outcomes import unmarked
 from kvnode.security.rights import READ, WRITE, Rights, rights_of
 from kvnode.security.statements import NODE, USER
@@ -26,6 +28,8 @@ from kvnode.security.trustset import TrustSet
 from . import shelly
 
 _BRIDGE: Final = "bridge/"
+_ANY_TOPIC: Final = "no device/has this topic"
+_NO_BROKER: Final = LoginPolicy()
 
 
 class Signature(NamedTuple):
@@ -33,6 +37,7 @@ class Signature(NamedTuple):
 
     author: str
     principal: str | None
+    node: str = ""
 
 
 class _Sender(Protocol):
@@ -45,21 +50,43 @@ class _Sender(Protocol):
 
 
 class _Login:
-    def __init__(self, name: str, rights: Rights, others: Mapping[str, Rights]) -> None:
-        self.name = name
+    """A client of a broker, with the `rights` of a user, the limits of an `acl`, both or neither."""
+
+    def __init__(self, name: str, rights: Rights | None, acl: Acl | None = None) -> None:
+        self.name = name or "a client without a login"
+        self.devices: Sequence[_Login] = ()
+        self._user: Final = name
         self._rights: Final = rights
-        self._others: Final = [one for user, one in others.items() if user != name]
+        self._acl: Final = acl
 
     def may_use(self, topic: str, *, for_commands: bool) -> bool:
         """A device may have only the right to receive its commands. That counts if no other device receives them."""
-        path = (EXACT, *topic.split("/"))
         if not for_commands:
-            return self._rights.operator or any(
-                rule.covers(_within(path, rule.pattern.prefix), rule.mode) for rule in self._rights.rules
-            )
-        if self._rights.may(path, WRITE):
+            return self._has_share_of(tuple(topic.split("/")))
+        if self._may(topic, WRITE):
             return True
-        return self._rights.may(path, READ) and not any(other.may(path, READ) for other in self._others)
+        reads_all = self._rights is None and self._may(_ANY_TOPIC, READ)
+        is_shared = any(other._may(topic, READ) for other in self.devices if other.name != self.name)
+        return self._may(topic, READ) and not reads_all and not is_shared
+
+    def is_device(self) -> bool:
+        """Return True for a login that is limited to some topics, and may write nothing else."""
+        if self._rights is None:
+            return not self._may(_ANY_TOPIC, READ)
+        return {rule.pattern.prefix[:1] for rule in self._rights.rules if rule.mode == WRITE} == {(EXACT,)}
+
+    def _may(self, topic: str, mode: str) -> bool:
+        if self._acl is not None and not self._acl.may_as_any_client(self._user, topic, write=mode == WRITE):
+            return False
+        return self._rights is None or self._rights.may((EXACT, *topic.split("/")), mode)
+
+    def _has_share_of(self, levels: tuple[str, ...]) -> bool:
+        if self._acl is not None and not self._acl.has_share_of(self._user, levels):
+            return False
+        if self._rights is None or self._rights.operator:
+            return True
+        path = (EXACT, *levels)
+        return any(rule.covers(_within(path, rule.pattern.prefix), rule.mode) for rule in self._rights.rules)
 
 
 def _within(path: tuple[str, ...], prefix: Path) -> tuple[str | int, ...]:
@@ -79,12 +106,17 @@ class _Bridge(NamedTuple):
 class Senders:
     """Judges announcements by their `signatures`, which are by topic. `entries` are those of the agents.
 
-    Without a `trust` set, the cluster is not secured, and only bridges have limits.
+    `policies` has that of the broker at each node. Without a `trust` set, only bridges and ACLs set limits.
     """
 
     def __init__(
-        self, trust: TrustSet | None, signatures: Mapping[str, Signature], entries: Mapping[Path, Any]
+        self,
+        trust: TrustSet | None,
+        signatures: Mapping[str, Signature],
+        entries: Mapping[Path, Any],
+        policies: Mapping[str, LoginPolicy] | None = None,
     ) -> None:
+        self._policies: Final = policies or {}
         self._trust: Final = trust
         self._signatures: Final = signatures
         self._entries: Final = {path: entry for path, entry in entries.items() if isinstance(entry, dict)}
@@ -114,20 +146,31 @@ class Senders:
             return self._login(str(user))
         if label.startswith(_BRIDGE):
             return _Bridge(f"the bridge {label.removeprefix(_BRIDGE)}", self._exchanges(label))
-        if self._trust is None:
-            return None
         program, _, client = label.partition("/")
-        if is_shelly and program == EXACT and (not is_operator or client not in self._users):
+        policy = self._policies.get(signature.node, _NO_BROKER)
+        is_client = is_operator and (client in self._users or client in policy.names)
+        if is_shelly and program == EXACT and not is_client:
             return None  # the agent has asked the Shelly, and chosen the topics itself
         if not is_operator:
-            return _Login("the agent's own command", Rights(()), {}) if program == EXACT else self._login(str(user))
+            return _Login("the agent's own command", Rights(())) if program == EXACT else self._login(str(user))
+        if program == EXACT and policy.is_own(client):
+            return self._login(client, policy)
+        if self._trust is None:
+            return None
         if label == WILL or (label == EXACT and user is not None):
-            return _Login("a client's will", Rights(()), {})
-        return self._login(client) if program == EXACT and client else None
+            return _Login("a client's will", Rights(()))
+        return self._login(client, policy) if program == EXACT and client else None
 
-    def _login(self, user: str) -> _Login:
-        devices = {name: rights for name, rights in self._users.items() if _is_device(rights)}
-        return _Login(user, self._users.get(user, Rights(())), devices)
+    def _login(self, user: str, policy: LoginPolicy = _NO_BROKER) -> _Login:
+        acl = Acl("")
+        with suppress(ValueError):
+            acl = Acl(policy.acl or "")
+        logins = {}
+        for name in (user, *self._users, *policy.names):
+            rights = None if policy.is_own(name) else self._users.get(name, Rights(()))
+            logins[name] = _Login(name, rights, acl if policy.is_under_acl(name) else None)
+        logins[user].devices = [login for login in logins.values() if login.is_device()]
+        return logins[user]
 
     @cached_property
     def _users(self) -> dict[str, Rights]:
@@ -148,12 +191,6 @@ def _changes_nothing(entity: Entity, adopted: Mapping[str, Any]) -> bool:
     has_its_name = map_in(entity.settings, "device").get("name") in (None, map_in(adopted, "device").get("name"))
     is_in_its_place = entity.topic == map_in(adopted, "announced").get("topic")
     return has_its_name and is_in_its_place and kept_settings(entity) == adopted.get("entity")
-
-
-def _is_device(rights: Rights) -> bool:
-    """Return True for a login that may publish messages, and write nothing else."""
-    written = {rule.pattern.prefix[:1] for rule in rights.rules if rule.mode == WRITE}
-    return written == {(EXACT,)}
 
 
 def _topics_in(settings: Mapping[str, Any]) -> Iterator[tuple[str, bool]]:

@@ -11,6 +11,7 @@ import asyncclick as click
 
 from kvagents.framework import values_below
 from kvagents.framework.cli.adoption import SELECTION, replacing
+from kvagents.framework.cli.broker_logins import login_policies
 from kvagents.framework.cli.console import Console, command, parameters, usage_errors
 from kvagents.framework.cli.into import INTO, write_devices
 from kvagents.framework.cli.listing import Rows, listing
@@ -54,13 +55,13 @@ async def _announced(kv: Client, prefix: str, known: Mapping[Path, Any], *, dry_
         async with kv.tree(top) as rows:
             async for row in rows:
                 found[row.path] = row.value
-                signatures[_topic(row.path)] = Signature(row.author, row.principal)
+                signatures[_topic(row.path)] = Signature(row.author, row.principal, row.node)
     described, silent = await _interview(kv, found)
     if not dry_run:
         for path, value in described.items():
             await kv.set(path, value, if_changed=True)
     signatures |= {_topic(path): Signature("", None) for path in described}
-    senders = Senders(await kv.trust.get(), signatures, known)
+    senders = Senders(await kv.trust.get(), signatures, known, await login_policies(kv))
     return _Announced(list((found | described).items()), senders.check, silent)
 
 
@@ -109,7 +110,7 @@ def _planned(
     awaited: Awaited | None = None,
 ) -> list[ProposedEntry]:
     """Return the entries to write, and what was not understood. `names` restricts this to some devices."""
-    from kvagents.mqtt.adoption.devices import devices_in
+    from kvagents.mqtt.adoption.devices import devices_in, refused_devices
     from kvagents.mqtt.adoption.entries import Adoption, ProposedEntry, area_of
     from kvagents.mqtt.discovery import is_meant
     from kvagents.mqtt.tree.paths import EXACT
@@ -117,6 +118,9 @@ def _planned(
     devices, problems = devices_in(_messages(announced), prefix, check=check)
     for name in names:
         if not any(name in (device.id, device.name) for device in devices):
+            for row in refused_devices(_messages(announced), prefix, problems):
+                if name in (row["id"], row["name"]):
+                    raise click.UsageError(f"the announcement of {name} is refused: {row['refused']}")
             raise click.UsageError(f"no device is called {name}; see kv mqtt discovered")
     adoption = Adoption(root, known or {}, awaited={device.id: awaited for device in devices if awaited})
     rows = [ProposedEntry(Path((EXACT, *topic.split("/"))), None, why) for topic, why in problems.items() if not names]
@@ -245,13 +249,13 @@ def _shown(row: ProposedEntry) -> tuple[tuple[str, ...], dict[str, Any]]:
         "MODEL": lambda row: row["model"] or "",
         "ENTITIES": lambda row: len(row["entities"]),
         "ID": "id",
-        "ADOPTED": lambda row: "yes" if row["adopted"] else "no",
+        "ADOPTED": lambda row: f"refused: {row['refused']}" if "refused" in row else "yes" if row["adopted"] else "no",
     },
     empty="no new device has announced itself",
 )
 async def discovered(console: Console, prefix: str, all: bool) -> Rows:
-    """List the devices that have announced themselves and are not adopted yet."""
-    from kvagents.mqtt.adoption.devices import devices_in
+    """List the devices that have announced themselves and are not adopted yet. A refused one has its reason."""
+    from kvagents.mqtt.adoption.devices import devices_in, refused_devices
     from kvagents.mqtt.adoption.entries import Adoption
 
     async with console.session() as session:
@@ -259,8 +263,10 @@ async def discovered(console: Console, prefix: str, all: bool) -> Rows:
             known = await values_below(session.client, _AGENTS)
         announced, check, _ = await _announced(session.client, prefix, known, dry_run=True)
     adopted = Adoption(_AGENTS, known).adopted
-    devices, _ = devices_in(_messages(announced), prefix, check=check)
-    return [{**one.row(), "adopted": one.id in adopted} for one in devices if all or one.id not in adopted]
+    messages = _messages(announced)
+    devices, problems = devices_in(messages, prefix, check=check)
+    rows = [one.row() for one in devices if all or one.id not in adopted] + refused_devices(messages, prefix, problems)
+    return [row | {"adopted": row["id"] in adopted} for row in rows]
 
 
 @command("replace", examples=("kv mqtt replace home.hall_lamp 'New lamp'",))

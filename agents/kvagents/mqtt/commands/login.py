@@ -24,9 +24,8 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     from kvnode.cli.admin import administering
     from kvnode.cli.rows import check_names
 
-    user = user or program
-    check_names([user])
-    if "." in user:
+    check_names([user or program])
+    if user and "." in user:
         raise click.UsageError(f"{user!r}: the name must not contain a dot")
     with usage_errors("--topic"):
         patterns = [Pattern.below(path_of(one.removesuffix("/#"))).text for one in topic]
@@ -35,4 +34,4 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     console.answer(made.fields | {"login": made.label}, made.settings)
     if made.is_local:
         click.echo('only this machine reaches the broker; for others, set broker: {listen: "[::]:1883"}', err=True)
-    click.echo(f"to revoke this password: kv user remove {user} {made.label}", err=True)
+    click.echo(f"to revoke this password: kv user remove {made.fields['user']} {made.label}", err=True)

@@ -35,7 +35,10 @@ Options = dict[str, Any]
 _LISTENERS: Final = ("listen", "tls-listen", "websocket", "tls-websocket")
 _FLAGS: Final = ("insecure", "allow-anonymous")
 _FILES: Final = ("users", "acl", "certfile", "keyfile", "cafile")
-_ADMISSION: Final = ("acl_file", "auth_plugin", "global_plugin", "listener", "password_file", "plugin", "psk", "use_")
+_ADMISSION: Final = (
+    *("acl_file", "auth_plugin", "clientid_prefixes", "global_plugin", "include_dir"),
+    *("listener", "password_file", "plugin", "psk", "use_"),
+)
 """The settings that decide who gets in. Without one of them, clients would be locked out, or let in."""
 PROBE_S: Final = 2.0
 
@@ -60,8 +63,7 @@ def obstacle(found: Imported, *, secured: bool) -> str | None:
     """Return the reason why the broker cannot take over unnoticed by the clients, or None."""
     options = options_of(found)
     for _, key, why in found.not_taken:
-        mixes_logins = key.startswith("per_listener_settings") and found.allows_anonymous and "users" in options
-        if mixes_logins or (key.startswith(_ADMISSION) and not key.startswith("use_username")):
+        if key.startswith(_ADMISSION) and not key.startswith("use_username"):
             return f"{key}: {why}"
     if found.database is None:
         return "it saves no retained messages; set persistence and persistence_location, and reload it"
@@ -79,6 +81,8 @@ async def replace(console: Console, found: Imported, *, dry_run: bool) -> list[R
     theirs = options_of(found)
     folder = folder_of(Places.chosen(False), "mqtt", "")
     ours = theirs | {key: str(folder / key) for key in _FILES if key in theirs}
+    if "listen" in ours and not _has_ipv6():  # mosquitto skips it too
+        ours["listen"] = [address for address in ours["listen"] if not address.startswith("[::1]")]
     launch((), **{key.replace("-", "_"): value for key, value in ours.items()})  # only checks the options
     rows = [("broker", _install_command(ours)), ("house", f"broker: {json.dumps(ours)}")]
     if secured and "acl" not in ours:
@@ -140,6 +144,13 @@ def _install_command(options: Options) -> str:
         for item in value if key in _LISTENERS else [value]:
             words += [f"--{key}", item]
     return shlex.join(words)
+
+
+def _has_ipv6() -> bool:
+    with suppress(OSError), socket.socket(socket.AF_INET6) as trial:
+        trial.bind(("::1", 0))
+        return True
+    return False
 
 
 def _check_service() -> None:

@@ -25,6 +25,7 @@ from kvnode.building.access.household import Household, refusal_to_delete
 from kvnode.client import Client, Del, KvError, Put
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.model.login_policy import LoginPolicy
 from kvnode.security.identity import set_of
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.rights import READ, WRITE, Rights, rights_of
@@ -32,6 +33,7 @@ from kvnode.security.statements import USER, Statement
 from kvnode.security.trustset import TrustSet
 
 from .logins import Logins
+from .own_logins import OwnLogins
 from .server import LoginRefused, Server
 
 log: Final = logging.getLogger(__name__)
@@ -47,11 +49,18 @@ CATCH_UP_PAUSE_S: Final = 0.1
 
 
 class ClusterUsers:
-    """Follows the trust set. Once there is one, clients of `server` have to log in."""
+    """Follows the trust set. Once there is one, clients of `server` have to log in, as its users or as `own` logins."""
 
     def __init__(
-        self, server: Server, problem: Problem, clock: Callable[[], float], values: TypedValues | None = None
+        self,
+        server: Server,
+        problem: Problem,
+        clock: Callable[[], float],
+        values: TypedValues | None = None,
+        own: OwnLogins | None = None,
     ) -> None:
+        self._own: Final = own or OwnLogins(LoginPolicy())
+        self._own.on_names = self._disconnect
         self._values: Final = values or TypedValues(lambda kind: None, SYSTEM.now)
         self._household: Final = Household(self._values.points)
         self._server: Final = server
@@ -68,7 +77,7 @@ class ClusterUsers:
         """The logins that clients have used, by a keyed hash of name and secret."""
 
     def take_over(self) -> None:
-        """From now on, admit only users of the cluster."""
+        """From now on, ask each client for a login."""
         self._server.login = self
         self._server.broker.access, self._server.broker.wants_login = self, True
 
@@ -107,7 +116,7 @@ class ClusterUsers:
         self._trust, self._rights = trust, {}
         self.take_over()
         for connection in list(self._server.broker.connections):
-            if connection.connect is None:
+            if connection.connect is None or self._is_own(connection.user):
                 continue
             user = connection.user
             login = self._matched.get(self._digest(user, connection.connect.password or b""))  # none with a certificate
@@ -115,8 +124,18 @@ class ClusterUsers:
                 connection.fail(Reason.NOT_AUTHORIZED, "the login was withdrawn")
         self._server.flush()
 
+    def _disconnect(self, names: set[str]) -> None:
+        """End the connections whose names now stand for another login."""
+        for connection in list(self._server.broker.connections):
+            if connection.connect is not None and connection.user in names:
+                connection.fail(Reason.NOT_AUTHORIZED, "the login was withdrawn")
+        self._server.flush()
+
+    def _is_own(self, user: str) -> bool:
+        return self._own.policy.is_own(user)
+
     def _rights_of(self, user: str) -> Rights | None:
-        if self._trust is None:
+        if self._trust is None or self._is_own(user):
             return None
         if user not in self._rights:
             self._rights[user] = rights_of(self._trust, user)
@@ -126,7 +145,7 @@ class ClusterUsers:
         """See :class:`~kvagents.mqtt.session.Access`. The writes of a typed message also pass :meth:`refusal`."""
         rights = self._rights_of(user)
         if rights is None:
-            return False
+            return self._is_own(user)
         if not write and topic.startswith(f"{STATUSES}/"):
             topic = topic.removeprefix("$")
         try:
@@ -144,7 +163,9 @@ class ClusterUsers:
     def may_leave(self, user: str, topic: str, payload: bytes) -> bool:
         """See :class:`~kvagents.mqtt.session.Access`. Any rule may be active by the time that a child's will is due."""
         rights = self._rights_of(user)
-        if rights is None or not self.may(user, topic, write=True):
+        if rights is None:
+            return self._is_own(user)
+        if not self.may(user, topic, write=True):
             return False
         if not topic.startswith(TYPED):
             return True
@@ -175,7 +196,16 @@ class ClusterUsers:
         return author if rights is None else marked(author, rights)
 
     async def __call__(self, packet: Connect, peer: str, *, overheard: bool = False) -> str | None:
-        """See :class:`~.server.Login`. Tokens and known passwords do not queue behind passwords being checked."""
+        """See :class:`~.server.Login`."""
+        name = packet.username or ""
+        if not self._is_own(name):
+            await self._own.reload()  # it may have been added a moment ago
+        is_own = self._is_own(name)
+        user = await (self._own if is_own else self._log_in)(packet, peer, overheard=overheard)
+        return user if is_own == self._is_own(name) else None
+
+    async def _log_in(self, packet: Connect, peer: str, *, overheard: bool = False) -> str | None:
+        """Tokens and known passwords do not queue behind passwords being checked."""
         with anyio.move_on_after(FIRST_ANSWER_S):
             await self._answered.wait()
         if not self._answered.is_set():  # "wrong password" would make Home Assistant ask its owner for a new one

@@ -104,16 +104,3 @@ class Logins:
         if len(self._failures) > MOST_REMEMBERED:
             self._failures.popitem(last=False)
         log.warning("login refused", extra={"peer": place[0], "user": place[1], "failures": count})
-
-
-class AnonymousLogins:
-    """Admits clients without a user name. Others need their password if there are `passwords`."""
-
-    def __init__(self, passwords: Logins | None) -> None:
-        self._passwords: Final = passwords
-
-    async def __call__(self, packet: Connect, peer: str, *, overheard: bool = False) -> str | None:
-        """See :class:`~.server.Login`."""
-        if self._passwords is None or not packet.username:
-            return packet.username or ""
-        return await self._passwords(packet, peer)

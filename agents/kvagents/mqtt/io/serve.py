@@ -16,7 +16,6 @@ from anyio import to_thread
 from anyio.abc import TaskStatus
 
 from kvagents.framework import CannotServe, report_health
-from kvagents.mqtt.passwords import PasswordFileError
 from kvagents.mqtt.session import Broker, Limits, Message
 from kvagents.mqtt.tree import TreeUpstream, TreeView, TypedValues
 from kvagents.mqtt.tree.paths import EXACT
@@ -27,13 +26,13 @@ from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.system.versions import software
 from kvnode.model.dialling import ADDRESS, UNCERTIFIED
 from kvnode.model.kinds import kinds
+from kvnode.model.login_policy import LoginPolicy
 
-from .acl_file import AclFile
 from .cluster_users import ClusterUsers
 from .listeners import Certificate, ListenAddress, listen, renew
-from .logins import AnonymousLogins, Logins, PasswordFile
 from .node_link import NodeLink
 from .own_certificate import is_valid_for, own_certificate, publish
+from .own_logins import OwnLogins
 from .report import ASSIGNED, BrokerReporter
 from .server import Login, Server
 from .session_file import SessionFile, SessionKeeper
@@ -54,7 +53,7 @@ class Options:
     insecure: bool = False
     """Admit anyone. Without this or a password file, a secured cluster requires its users to log in."""
     cluster_users: bool = False
-    """Admit only cluster users, even while the cluster is not secured."""
+    """Ask for a login even while the cluster is not secured. With a password file, also admit the cluster's users."""
     data: FilePath | None = None
     """The folder for persistent sessions. Without one, sessions end with the process."""
     certificate: Certificate | None = None
@@ -67,6 +66,14 @@ class Options:
     """Beside the users of the password file, admit clients that give no user name."""
     address: str = ""
     """The house's address, which moves between hosts."""
+
+    def login_policy(self) -> LoginPolicy:
+        """Return who gets in, apart from what the files say."""
+        if self.users is None:
+            return LoginPolicy(any_name=self.insecure, cluster_users=not self.insecure)
+        by_certificate = self.certificate is not None and self.certificate.cafile is not None
+        cluster_users = self.cluster_users and not by_certificate  # a certificate could name one of them
+        return LoginPolicy(any_name=by_certificate, anonymous=self.anonymous, cluster_users=cluster_users)
 
 
 class Parts:
@@ -90,9 +97,9 @@ class Parts:
         self.broker.on_unexpected_tls = self.report.unexpected_tls
         self.broker.on_admitted = self.report.admitted
 
-    def cluster_users(self, *, now: bool) -> ClusterUsers:
+    def cluster_users(self, own: OwnLogins, *, now: bool) -> ClusterUsers:
         """Require cluster logins: immediately if `now`, otherwise once the cluster is secured."""
-        users = ClusterUsers(self.server, self._problem, SYSTEM.steady, self._view.typed)
+        users = ClusterUsers(self.server, self._problem, SYSTEM.steady, self._view.typed, own)
         self._upstream.roles = users
         if now:
             users.take_over()
@@ -122,8 +129,9 @@ class Parts:
 
 async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = anyio.TASK_STATUS_IGNORED) -> None:
     """Run a broker until cancelled. Signals `task_status` once it listens. Raises CannotServe."""
-    login = await _login(options)
-    acl = None if options.acl is None else await AclFile.open(options.acl)
+    logins = OwnLogins(options.login_policy(), options.users, options.acl)
+    await logins.load()
+    login = logins if options.users or options.acl else None
     certificate, own = options.certificate, ""
     if certificate is None and options.data is not None and any(place.tls for place in options.places):
         hosts = [place.address.host for place in options.places]
@@ -134,7 +142,7 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
     wants_login = (
         login is not None or options.cluster_users or (context is not None and context.verify_mode is ssl.CERT_REQUIRED)
     )
-    has_passwords = options.cluster_users or (options.users is not None and not options.anonymous)
+    has_passwords = (options.cluster_users or options.users is not None) and not options.anonymous
     async with AsyncExitStack() as stack:
         listeners = await listen(options.places, context, any_page=has_passwords)
         for listener in listeners:
@@ -145,13 +153,13 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             connect(options.nodes, author="mqtt", patient=True, identity=identity, options=writing)
         )
         parts = Parts(options, kv, login, wants_login=wants_login)
-        parts.broker.acl = acl
+        parts.broker.acl = logins if options.acl else None
         stack.push_async_callback(parts.report.say_goodbye, options.nodes, identity)
         async with anyio.create_task_group() as tasks:
-            if acl is not None:
-                tasks.start_soon(acl.follow)
-            if options.users is None and not options.insecure:
-                tasks.start_soon(parts.cluster_users(now=options.cluster_users or identity is not None).run, kv)
+            tasks.start_soon(logins.follow)
+            tasks.start_soon(logins.publish, kv, options.name)
+            if logins.policy.cluster_users:
+                tasks.start_soon(parts.cluster_users(logins, now=options.cluster_users or identity is not None).run, kv)
             if options.data is not None:
                 keeper = SessionKeeper(SessionFile(options.data), parts.broker, SYSTEM.steady, SYSTEM.wall)
                 await _load(keeper, options.data)
@@ -182,19 +190,6 @@ def _places(options: Options, pem: str) -> dict[str, Any]:
 async def _shielded(call: Callable[[], Awaitable[None]]) -> None:
     with anyio.CancelScope(shield=True):
         await call()
-
-
-async def _login(options: Options) -> Login | None:
-    """Return what checks the clients' logins. Without a password file, the rules of an ACL take names on trust."""
-    if options.users is None:
-        return None if options.acl is None else AnonymousLogins(None)
-    file = PasswordFile(options.users)
-    try:
-        await to_thread.run_sync(file.load)
-    except (OSError, PasswordFileError) as error:
-        raise CannotServe(f"{options.users}: {error.strerror if isinstance(error, OSError) else error}") from None
-    passwords = Logins(file.check, SYSTEM.steady)
-    return AnonymousLogins(passwords) if options.anonymous else passwords
 
 
 async def _identity(folder: FilePath | None) -> Identity | None:

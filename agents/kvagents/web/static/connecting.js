@@ -5,8 +5,8 @@ import { Follower } from "./follower.js";
 import { changed, live } from "./live.js";
 import { attempt, awaited, command, confirm, entered, icon, say } from "./parts.js";
 import { pattern, split } from "./paths.js";
-import { entryAt, rowsBelow } from "./placing.js";
-import { may, session } from "./session.js";
+import { entryAt } from "./placing.js";
+import { may, mayConfigure, session } from "./session.js";
 import { about, openErrors, plain, verdict } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { t } from "./words.js";
@@ -14,9 +14,24 @@ import { t } from "./words.js";
 /** @typedef {import("./devices.js").Device} Device */
 
 const MQTT = "agent.mqtt.house";
+const ANNOUNCEMENTS = ["mqtt.homeassistant", "mqtt.tasmota.discovery", "mqtt.shellies"];
 
 /** Recognise Zigbee2MQTT itself among the devices that have announced themselves. @param {any} offer */
 export const isBridge = (offer) => offer.maker === "Zigbee2MQTT" && offer.model === "Bridge";
+
+/** Add the agent that lists announced devices, unless the house has one. */
+async function startListing() {
+  if (!(await hasBelow("agent.mqtt"))) await batch([{ path: MQTT, value: {}, expect: [] }]);
+}
+
+/** @param {string} path */
+const hasBelow = async (path) => (await ask("entries", { query: { path, limit: "1" } })).rows.length > 0;
+
+/** Start listing if devices have announced themselves already, as after a move from mosquitto. */
+export async function listAnnounced() {
+  if (!mayConfigure(MQTT) || !(await entryAt("@.house"))) return;
+  if ((await Promise.all(ANNOUNCEMENTS.map(hasBelow))).includes(true)) await startListing();
+}
 
 /** Make a login, and show the lines for Zigbee2MQTT's configuration once. @param {boolean} canSign */
 async function showLogin(canSign) {
@@ -25,7 +40,7 @@ async function showLogin(canSign) {
     return void confirm(t("Login for Zigbee2MQTT"), how, t("Done"), false, false);
   }
   const made = await attempt(async () => {
-    if (!(await rowsBelow("agent.mqtt")).length) await batch([{ path: MQTT, value: {}, expect: [] }]); // it lists what the gateway announces
+    await startListing();
     return ask("gateway-logins", { method: "POST", body: { program: "zigbee2mqtt" } });
   });
   if (!made) return;

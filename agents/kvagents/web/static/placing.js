@@ -142,7 +142,7 @@ export async function replaceDevice(device) {
   const request = rows && requestOf(device, rows);
   if (!request || !discovered) return;
   const announced = [...discovered.map((row) => row.value), ...rows.filter((row) => row.value?.announced && !row.value.announced.withdrawn).map((row) => row.value.device)];
-  const others = [...new Map(announced.filter((one) => one?.id && one.id !== request.value.adopt_device).map((one) => [one.id, one])).values()];
+  const others = [...new Map(announced.filter((one) => one?.id && !one.refused && one.id !== request.value.adopt_device).map((one) => [one.id, one])).values()];
   if (!others.length) return say(t("Pair the new device first."));
   const choices = (await attempt(() => Promise.all(others.map(choiceOf)))) ?? [];
   choices.sort((a, b) => Number(a.isInUse) - Number(b.isInUse) || a.label.localeCompare(b.label));

@@ -1,6 +1,6 @@
 // Setting up: gateways, devices to adopt, devices that need attention, helpers, messages, and people.
 
-import { Zigbee, boardKeys, isBridge } from "../connecting.js";
+import { Zigbee, boardKeys, isBridge, listAnnounced } from "../connecting.js";
 import { House, roomsOf } from "../devices.js";
 import { recentChanges } from "../edits.js";
 import { Follower } from "../follower.js";
@@ -55,13 +55,16 @@ export default function setup(kv) {
     if (await parts.attempt(() => api.batch(writes))) parts.say(t("Adopted {name}.", { name: about.name ?? found.name }));
   }
 
-  const offers = () => [...(discovered?.rows.values() ?? [])].map((row) => row.value).filter((one) => one?.adopt?.value);
+  const announced = () => [...(discovered?.rows.values() ?? [])].map((row) => row.value);
+  const offers = () => announced().filter((one) => one?.adopt?.value);
 
   function newDevices() {
-    const found = offers().filter((one) => !isBridge(one));
+    const found = [...offers().filter((one) => !isBridge(one)), ...announced().filter((one) => one?.refused)];
     const item = (/** @type {any} */ one) => html`<div class="item plain">
       <div><h3>${one.name}</h3><p class="quiet small">${[one.maker, one.model, one.area].filter(Boolean).join(", ")}</p></div>
-      <div class="actions"><button class="main" aria-label=${t("Adopt {name}", { name: one.name })} @click=${() => adopt(one)}>${t("Adopt")}</button></div>
+      ${one.refused
+        ? html`<p class="notice">${one.refused}</p>`
+        : html`<div class="actions"><button class="main" aria-label=${t("Adopt {name}", { name: one.name })} @click=${() => adopt(one)}>${t("Adopt")}</button></div>`}
     </div>`;
     return html`<section class="card">
       <h2>${t("New devices")}</h2>
@@ -187,6 +190,7 @@ export default function setup(kv) {
       house ??= new House();
       atHome.open();
       messages.open();
+      listAnnounced().catch(() => {}); // the next visit tries again
       discovered ??= live.watch({ patterns: ["@.+.discovered.#"] });
       stop();
       if (!kv.session.rules) stop = kv.poll(look, LOOK_MS);

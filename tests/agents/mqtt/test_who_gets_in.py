@@ -1,0 +1,112 @@
+"""The real mosquitto and this broker admit the same clients at each listener, or the move is refused."""
+
+from __future__ import annotations
+
+import getpass
+import itertools
+import re
+import socket
+import ssl
+import subprocess
+from pathlib import Path
+
+import anyio
+import pytest
+
+from kvagents.mqtt.commands.replace import obstacle, options_of
+from kvagents.mqtt.commands.serve import launch
+from kvagents.mqtt.io.client import ClientError, connected
+from kvagents.mqtt.io.migration import greeting
+from kvagents.mqtt.mosquitto_conf import read_conf
+from kvagents.mqtt.passwords import Hash, password_file
+from kvnode.cli.ports import free_port
+from kvnode.client import Address
+from tests.agents.mqtt.certificates import Authority
+from tests.support.nodes import wait_for
+
+pytestmark = [pytest.mark.anyio, pytest.mark.integration, pytest.mark.needs("mosquitto")]
+
+APART = "per_listener_settings true; "
+USERS = "password_file {users}"
+TLS = "cafile {ca}; certfile {pem}; keyfile {pem}"
+CERTIFIED = f"{TLS}; require_certificate true"
+A, B = "listener {a} 127.0.0.1", "listener {b} 127.0.0.1"
+CASES = [
+    (f"listener {{a}}; {USERS}", None),
+    (f"listener {{a}}; socket_domain ipv4; {USERS}", None),
+    (f"{USERS}; listener {{a}} 0.0.0.0; listener {{a}} ::", None),
+    (USERS, None),
+    (f"{USERS}; allow_anonymous false", "ignore allow_anonymous false"),
+    (f"{APART}{A}; {USERS}; {B}; {USERS}", None),
+    (f"{A}; allow_anonymous true; {B}; allow_anonymous false; {USERS}", None),
+    (f"{USERS}; {A}; {B}; {CERTIFIED}; use_identity_as_username true", None),
+    (f"{APART}{A}; allow_anonymous true; {B}; allow_anonymous false; {USERS}", "anonymous clients would be locked out"),
+    (f"{APART}{A}; {B}; {USERS}", "would share the password_file"),
+    (f"allow_anonymous true; {A}; {TLS}; {B}; {CERTIFIED}", "would need a certificate"),
+    (f"{USERS}; {A}; {CERTIFIED}", "a certificate alone"),
+    (f"{USERS}; listener {{a}} ::", "only IPv6"),
+    (A, "admits nobody"),
+]
+
+
+@pytest.fixture
+def anyio_backend() -> str:
+    return "asyncio"
+
+
+async def admitted(ports: dict[int, dict[str, ssl.SSLContext | None]]) -> set[tuple]:
+    found = set()
+    logins = [(None, None), ("lamp", "secret"), ("lamp", "wrong")]
+    for port, ways in ports.items():
+        for host, way, login in itertools.product(("127.0.0.1", "::1"), ways, logins):
+            try:
+                async with connected(Address("tcp", host, port), greeting(*login), ways[way]):
+                    found.add((host, port, way, login))
+            except ClientError:
+                continue
+    return found
+
+
+def listens(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@pytest.mark.parametrize(("lines", "refusal"), CASES)
+async def test_the_move_is_refused_just_if_other_clients_would_get_in(lines, refusal, tmp_path: Path, monkeypatch):
+    authority, a, b = Authority(tmp_path), free_port(), free_port()
+    (tmp_path / "users").write_text(password_file({"lamp": Hash.of(b"secret", bytes(12), 101)}))
+    lines = lines.format(a=a, b=b, users=tmp_path / "users", ca=authority.file, pem=authority.issue("broker"))
+    conf = f"{lines}; user {getpass.getuser()}; persistence true; persistence_location {tmp_path}/; "
+    (tmp_path / "conf").write_text(conf.replace("; ", "\n"))
+    secure = {way: ssl.create_default_context(cafile=authority.file) for way in ("TLS", "certificate")}
+    secure["certificate"].load_cert_chain(authority.issue("plug"))
+    sections = re.findall(r"listener (\d+)(.*?)(?=listener |$)", lines)
+    ports = {int(port): secure if "certfile" in rest else {"plain": None} for port, rest in sections or [(a, "")]}
+
+    log = tmp_path / "log"
+    command = ["mosquitto", "-c", tmp_path / "conf", *(() if sections else ("-p", str(a)))]
+    with log.open("w") as out:
+        async with await anyio.open_process(command, stderr=out, stdout=subprocess.DEVNULL) as mosquitto:
+            try:
+                wait_for(lambda: " running" in log.read_text(), "mosquitto")
+                theirs = await admitted(ports)
+            finally:
+                mosquitto.terminate()
+
+    monkeypatch.setattr("kvagents.mqtt.mosquitto_conf.PORT", a)
+    imported = read_conf((tmp_path / "conf").read_bytes())
+    options = {key.replace("-", "_"): value for key, value in options_of(imported).items()}
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(launch([f"unix:{tmp_path}/none"], **options).main)
+        await anyio.to_thread.run_sync(wait_for, lambda: all(map(listens, ports)), "the broker")
+        ours = await admitted(ports)
+        tasks.cancel_scope.cancel()
+
+    reason = obstacle(imported, secured=False)
+    if refusal is None:
+        assert (reason, ours) == (None, theirs)
+        assert ours
+    else:
+        assert refusal in reason
+        assert ours != theirs
