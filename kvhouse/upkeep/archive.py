@@ -202,7 +202,7 @@ class Header(NamedTuple):
 
 def read_header(source: FilePath) -> Header:
     """Read the start of a backup. Raises CliError."""
-    header = None
+    header: Any = None
     try:
         with tarfile.open(source) as tar:
             first = tar.next()

@@ -288,3 +288,19 @@ def test_each_disk_is_replaced_with_a_backup_and_without(hosts: dict[str, Host],
     for host in hosts.values():
         invite_again(host, hosts["cellar" if host.name == "attic" else "attic"], recovery_code)
         check()
+
+
+def test_a_house_takes_over_all_three(hosts: dict[str, Host]) -> None:
+    password = re.search(r"Password +(\S+)", set_up(hosts)["kv hass setup"])[1]
+    attic, cellar, shed = hosts.values()
+    typed(attic, "kv init house")
+    attic("sed -i 's/^  house:/  cellar:\\n  shed: {lead: false}\\n  attic:/' house/house.yaml")
+    for host, following in ((attic, cellar), (cellar, shed), (shed, attic)):
+        typed(host, "kv up house --install" + " --compact" * (host is attic))
+        check_cluster(hosts, password)
+        shutil.copytree(host.root / "root/house", following.root / "root/house", dirs_exist_ok=True)
+    typed(attic, "kv apply house --yes")
+    for host in hosts.values():
+        eventually(host, """test -z "$(grep -L 'kv up' /etc/systemd/system/kv*.service)" && kv doctor""")
+    check_cluster(hosts, password)
+    assert "no changes" in typed(attic, "kv apply house --yes")

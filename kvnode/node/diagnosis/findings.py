@@ -77,7 +77,7 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "namesake": ("duplicates", "error", "give the other node a name and a data folder of its own"),
     "copied_process": ("duplicates", "error", "stop the copy of this machine, or start it with an empty data folder"),
     "dot_clash": ("duplicates", "error", "find the copied machine and stop it; kv quarantine list has the other value"),
-    "restored_store": ("store", "warning", "nothing to do if a backup was restored; otherwise check the disk"),
+    "restored_store": ("store", "info", "nothing to do if a backup was restored; otherwise check the disk"),
     "store_doubt": (
         "store",
         "error",
@@ -124,7 +124,7 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
     if count := status["conflicts"]:
         what = counted(count, "path has", "paths have")
         yield Finding("warning", "conflicts", f"{what} concurrent values", "kv conflicts list")
-    if count := status["quarantine"] - status.get("quarantine_of_system", 0):
+    if count := status["quarantine"] - status.get("quarantine_outdated", 0):
         what = f"{counted(count, 'value was', 'values were')} set aside"
         yield Finding("warning", "quarantine", what, "kv quarantine list, then restore or clear them")
     if count := status["counters"]["log_lines_dropped"]:
