@@ -23,6 +23,7 @@ pattern write homeassistant/#
 """
 
 
+@pytest.mark.slow
 @pytest.mark.integration
 @pytest.mark.timeout(300)
 @pytest.mark.needs("mosquitto_pub", "chromium")
