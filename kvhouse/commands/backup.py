@@ -125,7 +125,7 @@ async def restore(console: Console, file: FilePath, user: bool | None) -> None:
     commands = header.commands if header.commands and is_as_it_was else [_first_command(layout)]
     lines = [typed(layout.places, *words) for words in commands]
     text = "\n".join(
-        map(printable, [f"{layout.name} is restored to {layout.data}", *(f"next: {one}" for one in lines)])
+        map(printable, [f"{layout.name} is restored to {layout.data}", *(f"next: {line}" for line in lines)])
     )
     console.output().one({"restored": layout.name, "data": str(layout.data), "next": lines}, lambda: text)
     _mention_folders(commands)

@@ -89,7 +89,8 @@ def _join(name: str, layout: Layout, file: FilePath) -> None:
 
 def found(layout: Layout, *, admits_plain: bool = False) -> None:
     """Found a secured cluster. With `admits_plain`, programs without a key still get in. Raises CliError."""
-    name, folder = layout.name, admin_folder()
+    name = layout.name
+    folder = admin_folder()
     if is_admin():
         admin = load_admin()
         if set(admin.trust.names(NODE)) - {name}:  # otherwise this house starts over, or its founding was interrupted

@@ -48,7 +48,9 @@ def installed_programs(installation: Installation, layout: Layout) -> Iterator[I
 def _uses_this_host(unit: InstalledUnit, layout: Layout) -> bool:
     given = unit.options().get("node", [])
     addresses = [parse_address(text) for text in ([given] if isinstance(given, str) else given)]
-    return not addresses or any(one.is_loopback or one.host.partition(".")[0] == layout.name for one in addresses)
+    return not addresses or any(
+        address.is_loopback or address.host.partition(".")[0] == layout.name for address in addresses
+    )
 
 
 def _node_options(file: FilePath, layout: Layout) -> dict[str, Any]:

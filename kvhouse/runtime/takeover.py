@@ -81,7 +81,8 @@ class Takeover:
 
     def announce(self) -> dict[str, str]:
         """Say what the house takes over, and return the text that its files then have."""
-        name, texts = self.layout.name, read_texts(self._folder)
+        name = self.layout.name
+        texts = read_texts(self._folder)
         house = compile_house(merge(texts))
         if name not in house.hosts and len(house.hosts) > 1:
             raise self._lacks_host()
@@ -97,17 +98,22 @@ class Takeover:
         for key, options in additions.items():
             complain(f"in the house's file, {name} gets {key}: {flow_text(options)}")
         if not founding.has_key(self.layout):
-            complain("the cluster is secured: MQTT clients keep their logins, but the node's port then needs one too")
+            complain(
+                "the cluster will be secured: MQTT clients keep their logins, but the node's port then needs one too"
+            )
         return with_host(texts, old_name, name, additions) if additions or old_name != name else texts
 
     def _addition(self, program: InstalledProgram, house: House, host_name: str) -> dict[str, Any]:
         """Return a program's line under the host, unless the files say it all. Their own options win."""
-        host, options = house.hosts[host_name], normalised(program.options)
+        host = house.hosts[host_name]
+        options = normalised(program.options)
         if program.key in SERVERS:
-            item, is_known = host.servers.get(program.key), True
+            item = host.servers.get(program.key)
+            is_known = True
         else:
             root = agent_path(program.key, registry.known())
-            item, is_known = host.agents.get(root), root in host.agents
+            item = host.agents.get(root)
+            is_known = root in host.agents
         written = (item and item.value) or {}
         in_files = normalised(written)
         if program.key == NODE:
@@ -146,10 +152,13 @@ class Takeover:
             founding.found(self.layout, admits_plain=start)
 
     async def _check(self, house: House) -> None:
-        name, places = self.layout.name, self.layout.places
+        name = self.layout.name
+        places = self.layout.places
         async with session_on(self.layout) as link:
             tree = await read_tree(link, house.entries)
-            members = {str(one.path[-1]) for top in ("@.nodes", "@.partial") for one in await link.client.children(top)}
+            members = {
+                str(child.path[-1]) for top in ("@.nodes", "@.partial") for child in await link.client.children(top)
+            }
             advice = await without_key_advice(link.client)
         others = members - {name}
         if others and not founding.has_key(self.layout):

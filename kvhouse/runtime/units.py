@@ -161,7 +161,9 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True, re
 
 def stop(places: Places, *, uninstall: bool) -> int:
     """Stop all services of the house: the steward first, then the rules, and the node last. Raises CliError."""
-    files = sorted(places.house_units(), key=lambda file: [not file.name.startswith(one) for one in (STEWARD, _RULES)])
+    files = sorted(
+        places.house_units(), key=lambda file: [not file.name.startswith(prefix) for prefix in (STEWARD, _RULES)]
+    )
     if not files:
         raise CliError(f"no house is installed in {places.units}; for system services, use sudo", Exit.NOT_FOUND)
     service.check_writable(InstallPlan([(file, "") for file in files], []), places, ("up",))

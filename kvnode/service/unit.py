@@ -185,7 +185,8 @@ class AgentUnit:
             *_device_lines(self.devices, self.groups),
             *(f"BindReadOnlyPaths={folder}:{place}" for folder, place in self.mounts),
         )
-        is_first, inner = self.kind == FIRST_TO_STOP, _agent_slice(FIRST_TO_STOP, user=self.user)
+        is_first = self.kind == FIRST_TO_STOP
+        inner = _agent_slice(FIRST_TO_STOP, user=self.user)
         order = () if is_first else (f"Before={inner}",)
         lines = (
             *_watchdog_lines(PROGRAM_WATCHDOG_S),

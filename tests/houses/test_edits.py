@@ -27,6 +27,8 @@ def scenario(story: Story, bus: str, hosts: list[str]) -> str:
     """On one host, the agent has only the story's rules. On two, it has another, and is not beside the devices."""
     rules = story.rules if len(hosts) == 1 else story.rules | {"bystander": BYSTANDER}
     lines = [f"hosts {' '.join(hosts)}", f"device bus {bus} on pi", *wires_of(story), "turn home.temp 23"]
+    if bus == "modbus":
+        lines.append("run 3 s")  # until the next poll
     if "notify" in story.writes:
         lines += ["device phone notify on pi", "inbox home.notify on phone {errors: false}"]
     lines += ["entry @.about.home.week {kind: week}", "entry agent.rules.house {zone: UTC}"]

@@ -293,8 +293,7 @@ def test_each_disk_is_replaced_with_a_backup_and_without(hosts: dict[str, Host],
 def test_a_house_takes_over_all_three(hosts: dict[str, Host]) -> None:
     password = re.search(r"Password +(\S+)", set_up(hosts)["kv hass setup"])[1]
     attic, cellar, shed = hosts.values()
-    typed(attic, "kv init house")
-    attic("sed -i 's/^  house:/  cellar:\\n  shed: {lead: false}\\n  attic:/' house/house.yaml")
+    attic("mkdir house; echo 'hosts: {attic: {}, cellar: {}, shed: {lead: false}}' > house/house.yaml")
     for host, following in ((attic, cellar), (cellar, shed), (shed, attic)):
         typed(host, "kv up house --install" + " --compact" * (host is attic))
         check_cluster(hosts, password)

@@ -66,7 +66,9 @@ class Acl:
     def has_share_of(self, user: str, levels: tuple[str, ...]) -> bool:
         """Return True if a user may read or write some topic of a filter."""
         for _, allowed in (*self._own.get(user, ()), *self._patterns_for(user, "any")):
-            sample = [allowed[at] if one in ("+", "#") and at < len(allowed) else one for at, one in enumerate(levels)]
+            sample = [
+                allowed[at] if level in ("+", "#") and at < len(allowed) else level for at, level in enumerate(levels)
+            ]
             topic = "/".join("any" if level in ("+", "#") else level for level in sample)
             if any(self.may_as_any_client(user, topic, write=write) for write in (True, False)):
                 return True

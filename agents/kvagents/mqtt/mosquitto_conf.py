@@ -142,11 +142,11 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
 
 def _leave_out_weakened(found: Imported, listeners: list[Listener]) -> None:
     """Remove the listeners and bridges that would be less protected here."""
-    for portless in [one for one in listeners if not one.port.isdecimal() or one.port == "0"]:
+    for portless in [listener for listener in listeners if not listener.port.isdecimal() or listener.port == "0"]:
         listeners.remove(portless)
         why = "Unix sockets are not supported" if portless.port == "0" else "that is not a port"
         found.not_taken.append((0, f"listener {portless.port}", why))
-    for weakened in [one for one in listeners if one.unmet()]:
+    for weakened in [listener for listener in listeners if listener.unmet()]:
         listeners.remove(weakened)
         found.not_taken.append((0, f"listener {weakened.port}", f"it needs {', '.join(weakened.unmet())}"))
     for name in [name for name, entry in found.bridges.items() if _PSK in entry]:
@@ -166,7 +166,7 @@ def _local_listeners(found: Imported, security: Security) -> list[Listener]:
 def _take_listeners(found: Imported, listeners: list[Listener]) -> None:
     """Add the options for addresses and logins, and note each listener that they do not reproduce."""
     shared = shared_security(listeners)
-    found.not_taken += dict.fromkeys((0, f"listener {one.port}", why) for one, why in differences(listeners))
+    found.not_taken += dict.fromkeys((0, f"listener {listener.port}", why) for listener, why in differences(listeners))
     found.serve = listener_options(listeners) + found.serve
     if shared.password_file:
         found.serve += ["--users", shared.password_file]
@@ -175,7 +175,7 @@ def _take_listeners(found: Imported, listeners: list[Listener]) -> None:
         found.acl_files.append(shared.acl_file)
     if shared.allow_anonymous and shared.password_file:
         found.serve.append("--allow-anonymous")
-    elif shared.allow_anonymous and all(one.is_local for one in listeners):
+    elif shared.allow_anonymous and all(listener.is_local for listener in listeners):
         found.not_taken.append((0, "allow_anonymous", "on loopback, only a secured cluster needs --insecure for it"))
     elif shared.allow_anonymous:
         found.serve.append("--insecure")

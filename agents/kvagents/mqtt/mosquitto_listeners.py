@@ -69,46 +69,50 @@ class Listener:
 
 
 def _has_twin(listener: Listener, listeners: Sequence[Listener], host: str) -> bool:
-    return any((one.port, one.option, one.host) == (listener.port, listener.option, host) for one in listeners)
+    return any((other.port, other.option, other.host) == (listener.port, listener.option, host) for other in listeners)
 
 
 def _shared_files(listeners: Sequence[Listener]) -> dict[str, str]:
-    return max((one.files for one in listeners), key=lambda files: ("cafile" in files, bool(files)), default={})
+    return max(
+        (listener.files for listener in listeners), key=lambda files: ("cafile" in files, bool(files)), default={}
+    )
 
 
 def shared_security(listeners: Sequence[Listener]) -> Security:
     """Return the one set of logins for all listeners. In doubt, it admits fewer clients."""
-    all_settings = [one.security for one in listeners]
-    by_password = [one.security for one in listeners if not one.names_by_certificate]
+    all_settings = [listener.security for listener in listeners]
+    by_password = [listener.security for listener in listeners if not listener.names_by_certificate]
     return Security(
-        next((one.password_file for one in all_settings if one.password_file), ""),
-        next((one.acl_file for one in all_settings if one.acl_file), ""),
-        bool(by_password) and all(one.allow_anonymous for one in by_password),
+        next((security.password_file for security in all_settings if security.password_file), ""),
+        next((security.acl_file for security in all_settings if security.acl_file), ""),
+        bool(by_password) and all(security.allow_anonymous for security in by_password),
     )
 
 
 def listener_options(listeners: Sequence[Listener]) -> list[str]:
     """Return the options of ``kv mqtt serve`` for the addresses and certificates."""
     words = []
-    for one in listeners:
-        if not (one.host == _ALL_OF_IPV4 and _has_twin(one, listeners, _ALL)):
-            words += [one.option, join_host(one.host, int(one.port))]
+    for listener in listeners:
+        if not (listener.host == _ALL_OF_IPV4 and _has_twin(listener, listeners, _ALL)):
+            words += [listener.option, join_host(listener.host, int(listener.port))]
     return words + [word for key, file in _shared_files(listeners).items() for word in (f"--{key}", file)]
 
 
 def differences(listeners: Sequence[Listener]) -> Iterator[tuple[Listener, str]]:
     """Yield each listener at which this broker would admit other clients, with the reason."""
-    shared, files = shared_security(listeners), _shared_files(listeners)
-    for one in listeners:
-        is_only_ipv6 = one.address == _ALL or (not one.address and one.domain == "ipv6")
-        if is_only_ipv6 and not _has_twin(one, listeners, _ALL_OF_IPV4):
-            yield one, "it has only IPv6, and this broker would add IPv4"
-        elif why := _of_certificates(one, files) or _of_logins(one, shared):
-            yield one, why
+    shared = shared_security(listeners)
+    files = _shared_files(listeners)
+    for listener in listeners:
+        is_only_ipv6 = listener.address == _ALL or (not listener.address and listener.domain == "ipv6")
+        if is_only_ipv6 and not _has_twin(listener, listeners, _ALL_OF_IPV4):
+            yield listener, "it has only IPv6, and this broker would add IPv4"
+        elif why := _of_certificates(listener, files) or _of_logins(listener, shared):
+            yield listener, why
 
 
 def _of_certificates(listener: Listener, shared: dict[str, str]) -> str | None:
-    own, security = listener.files, listener.security
+    own = listener.files
+    security = listener.security
     if own and "cafile" in shared and "cafile" not in own:
         return "its clients would need a certificate, because require_certificate applies to all TLS listeners here"
     if own and own != shared:

@@ -38,7 +38,8 @@ async def see_carried_out(kv: Client, written: Iterable[Path]) -> None:
     paths = {path for path in written if path[:1] != ("@",)}
     if not paths:
         return
-    points, dots = await load_points_below(kv, ROOT), {}
+    points = await load_points_below(kv, ROOT)
+    dots = {}
     for point, source in points.sources.items():
         if source.set in paths and (command := await visible(kv, source.set)) is not None:
             dots[point] = command.dot

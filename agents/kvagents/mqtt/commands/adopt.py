@@ -239,6 +239,12 @@ def _shown(row: ProposedEntry) -> tuple[tuple[str, ...], dict[str, Any]]:
     return (str(row.path), text), {"path": str(row.path), "entry": row.entry, "problem": row.note or None}
 
 
+def _adoption_state(row: Mapping[str, Any]) -> str:
+    if "refused" in row:
+        return f"refused: {row['refused']}"
+    return "yes" if row["adopted"] else "no"
+
+
 @command("discovered", examples=("kv mqtt discovered",))
 @click.option("--all", is_flag=True, help="Include adopted devices.")
 @parameters(_PREFIX)
@@ -249,7 +255,7 @@ def _shown(row: ProposedEntry) -> tuple[tuple[str, ...], dict[str, Any]]:
         "MODEL": lambda row: row["model"] or "",
         "ENTITIES": lambda row: len(row["entities"]),
         "ID": "id",
-        "ADOPTED": lambda row: f"refused: {row['refused']}" if "refused" in row else "yes" if row["adopted"] else "no",
+        "ADOPTED": _adoption_state,
     },
     empty="no new device has announced itself",
 )

@@ -103,7 +103,8 @@ class OwnLogins:
                     tasks.start_soon(self._write_changes, kv, name or node, writing)
 
     async def _write_changes(self, kv: Client, name: str, scope: anyio.CancelScope) -> None:
-        path, written = LOGIN_POLICIES / (name,), None
+        path = LOGIN_POLICIES / (name,)
+        written = None
         with scope:
             while written is None or self._readers:
                 policy = self.policy
