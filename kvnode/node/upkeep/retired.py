@@ -33,6 +33,8 @@ def tell_when_retired(driver: Driver, join: Callable[[], None]) -> None:
                     driver.report(KIND, name, f"this node was retired: {_AT_ITSELF}")
                 else:
                     comes_back(f"was retired by {by or 'another node'}")
+            elif change.key == own_record and _retired_by(change.siblings):
+                join()  # it has a new store, and wrote its record before it heard that the old one was retired
 
     def comes_back(what: str) -> None:
         driver.report(
