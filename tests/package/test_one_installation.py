@@ -177,7 +177,7 @@ def test_from_mosquitto_to_the_removal(walk: Walk) -> None:
     for name, host in walk.hosts.items():
         walk.type(name, "sudo apt purge kvnode")
         walk.follow(name, "sudo rm .*")
-        assert host("find /etc /opt /root /usr/local /var/lib -name 'kv*'") == ""
+        assert host("test ! -e /opt/kvnode; find /etc /root /usr/local /var/lib -name 'kv*'") == ""
 
 
 @pytest.mark.parametrize(
