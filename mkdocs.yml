@@ -56,6 +56,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - Maintain:
           - Check a cluster: how-to/check-a-cluster.md
           - Back up and restore: how-to/back-up.md
+          - Replace a dead disk: how-to/replace-a-disk.md
           - Recover a damaged store: how-to/recover-a-store.md
           - Upgrade and downgrade: how-to/upgrade.md
       - Explanation:
@@ -113,7 +114,6 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - How-to:
           - Run a house from one folder: how-to/house.md
           - Add a host to a house: how-to/add-a-host.md
-          - Replace a dead disk: how-to/replace-a-disk.md
           - Run a trial: how-to/trial.md
           - Reach it from outside: how-to/from-outside.md
           - Manage a Modbus inverter: how-to/energy-modbus.md

@@ -179,6 +179,8 @@ REVIEWED = {
     ("Watch", "batch_ms"): "harmless: changes come at once",
     ("Watch", "strict"): "harmless: the contexts of a user who is not an operator are empty, as before",
     ("Events", "back_ms"): "harmless: only new events come, as before",
+    ("Tree", "shares"): "harmless: such a node always lists the shares of a counter",
+    ("Watch", "had_peers"): "harmless: no standing comes, so the watch follows the node as before",
     ("Tree", "keys"): "harmless: values come that nobody asked for",
     ("Watch", "keys"): "harmless: values come that nobody asked for",
 }

@@ -55,7 +55,7 @@ export const isSame = (rule, other) => JSON.stringify(rule, sorted) === JSON.str
 /** Return the second rule of a thermostat, for a heater that was switched on by hand. Any other rule has none. */
 export function limitOf({ use, until, enabled, do: actions }) {
   if (!use?.temp || !use.heater || !/^temp >=? [-\d.]+( ?°[CF])?$/.test(until) || actions?.heater !== true) return undefined;
-  return { use: { temp: use.temp, heater: use.heater }, while: `heater and ${until}`, for: AGAIN, repeat: AGAIN, do: { heater: false }, enabled };
+  return { use: { temp: use.temp, heater: use.heater }, while: ["heater", until].join(" and "), for: AGAIN, repeat: AGAIN, do: { heater: false }, enabled };
 }
 
 /** Return the recipe that makes exactly this rule, with the values of its blanks, or undefined. */

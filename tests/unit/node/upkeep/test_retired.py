@@ -104,3 +104,22 @@ def test_a_new_node_and_one_whose_store_lost_its_record_were_never_retired() -> 
     del store.rows[Path.parse("@.nodes.C").key]
     net.start("C", store=store, doubts=("a record is missing",), member=False)
     assert not Told("C", net["C"]).reports
+
+
+def test_a_retired_node_with_a_new_store_settles_its_record() -> None:
+    net = Net("A", "B", "C")  # C stays away, so that the retirement is remembered
+    for name in "BC":
+        net.link("A", name)
+    net.run()
+    net.cut("A", "C")
+    net.crash("B")
+    assert net["A"].retire("B", net.now) is None
+    net.start("B")
+    net.link("A", "B")
+    net.run()
+    assert len(net.at("B", RECORD)) == 2
+    told = Told("B")
+    told.change(RECORD, net.at("B", RECORD))
+    assert (told.joined, told.reports) == (1, [])
+    net["B"].identity.announce((), net.now)
+    assert len(net.at("B", RECORD)) == 1
