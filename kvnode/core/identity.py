@@ -111,7 +111,9 @@ class Identity:
         self._addresses = addresses
         records = self._records()
         is_contested = self._where.key in self._state.undecided
-        if self._state.view is None and (is_contested or len(records) != 1 or records[0].get("addresses") != list(addresses)):
+        if self._state.view is None and (
+            is_contested or len(records) != 1 or records[0].get("addresses") != list(addresses)
+        ):
             self.refresh(set(), now)
 
     def retire(self, name: str, now: Now) -> None:

@@ -16,6 +16,7 @@ import anyio
 
 from kvagents.framework import (
     AWAY,
+    OUT_OF_REACH,
     READS,
     WRITES,
     AgentKind,
@@ -33,7 +34,6 @@ from kvagents.framework import (
     checker_for,
     plan_bindings,
 )
-from kvagents.framework.supervision.retry import OUT_OF_REACH
 from kvagents.framework.toolbox.binding_state import BindingState, binding_state
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.framework.toolbox.inbox import ANSWER, INBOX, Question, answer_path, asks, is_answer

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
-from kvagents.framework.supervision.retry import OUT_OF_REACH
+from kvagents.framework import OUT_OF_REACH
 from kvagents.notify.language import Language
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

@@ -188,14 +188,16 @@ def test_saving_an_old_thermostat_mends_it_and_its_second_rule_follows_it(tab, w
         expect(page.get_by_role("article", name="barn.warm_limit")).to_contain_text(f"{goal}.3")
     assert web.read("agent.rules.barn.warm")["repeat"] == "10 min"
     web.write({"agent.rules.barn.warm": old | {"while": "temp < 69.5 °F", "until": "temp > 70.5 °F"}})
-    with page.expect_navigation():
-        web.write({"@.locale": "en-US"})
-    edit.click()
-    page.get_by_label("Target temperature").fill("68")
-    button(page, "Save").click()
-    web.wait_for("agent.rules.barn.warm_limit", limit | {"use": use, "while": "heater and temp > 68.5 °F"})
-    with page.expect_navigation():
+    web.write({"@.locale": "en-US"})
+    try:
+        page.reload()
+        edit.click()
+        page.get_by_label("Target temperature").fill("68")
+        button(page, "Save").click()
+        web.wait_for("agent.rules.barn.warm_limit", limit | {"use": use, "while": "heater and temp > 68.5 °F"})
+    finally:
         web.ask("POST", "batch", {"writes": [{"path": "@.locale", "delete": True}]})
+    expect(page.get_by_role("article", name="barn.warm_limit")).to_contain_text("68.5")
     edit.click()
     button(page, "Delete").click()
     button(page.get_by_role("dialog"), "Delete").click()

@@ -4,15 +4,12 @@
 class RTC:
     """Two bytes that survive a reset: an ESP32's RTC memory or, as `mem32`, a Pico's scratch register."""
 
-    def __init__(self) -> None:
-        self.file = open("retained", "r+b", 0)  # noqa: SIM115  # open for the life of the board
-
     def memory(self, data: bytes = b"") -> bytes:
         """Store `data`, or return what is stored."""
-        self.file.seek(0)
-        if not data:
-            return self.file.read(2)
-        self.file.write(data)
+        with open("retained", "r+b", 0) as file:
+            if not data:
+                return file.read(2)
+            file.write(data)
         return data
 
     def __getitem__(self, address: int) -> int:

@@ -6,7 +6,7 @@ import { html, ifDefined, nothing } from "./vendor/lit.js";
 import { keypadFor, numberOf, t } from "./words.js";
 
 /**
- * @typedef {{type?: string | string[], description?: string, default?: any, enum?: any[], minimum?: number, maximum?: number,
+ * @typedef {{type?: string | string[], description?: string, default?: any, enum?: any[], minimum?: number, exclusiveMinimum?: number, maximum?: number,
  *   "x-expected"?: string, "x-secret"?: boolean}} Property
  * @typedef {{values: Record<string, any>, inherited: Record<string, any>, wrong: Record<string, string>}} State
  *   `values` holds the entry's own attributes.
