@@ -167,7 +167,7 @@ def test_a_rule_is_made_from_a_recipe_after_a_replay(tab, web):
     assert (saved["linger"], saved["rank"]) == ("2.5 min", 1)
 
 
-def test_saving_an_old_thermostat_mends_it_and_its_second_rule_follows_it(tab, web):
+def test_saving_an_old_thermostat_mends_it_and_its_second_rule_follows_it(chromium, tab, web):
     use = {"temp": "home.barn.temp", "heater": "home.lamp.light.switch"}
     old = {
         "use": use,
@@ -188,15 +188,17 @@ def test_saving_an_old_thermostat_mends_it_and_its_second_rule_follows_it(tab, w
         expect(page.get_by_role("article", name="barn.warm_limit")).to_contain_text(f"{goal}.3")
     assert web.read("agent.rules.barn.warm")["repeat"] == "10 min"
     web.write({"agent.rules.barn.warm": old | {"while": "temp < 69.5 °F", "until": "temp > 70.5 °F"}})
+    web.write({"agent.rules.barn.warm_limit": limit | {"use": use, "while": "heater and temp > 70.5 °F"}})
     web.write({"@.locale": "en-US"})
     try:
-        page.reload()
-        edit.click()
-        page.get_by_label("Target temperature").fill("68")
-        button(page, "Save").click()
-        web.wait_for("agent.rules.barn.warm_limit", limit | {"use": use, "while": "heater and temp > 68.5 °F"})
+        with new_tab(chromium, web.url) as american:  # a browser remembers the household's locale
+            other = american.open("#/rules/barn")
+            other.get_by_role("button", name="Edit barn.warm", exact=True).click()
+            other.get_by_label("Target temperature").fill("68")
+            button(other, "Save").click()
+            web.wait_for("agent.rules.barn.warm_limit", limit | {"use": use, "while": "heater and temp > 68.5 °F"})
     finally:
-        web.ask("POST", "batch", {"writes": [{"path": "@.locale", "delete": True}]})
+        assert web.ask("POST", "batch", {"writes": [{"path": "@.locale", "delete": True}]}).status == 200
     expect(page.get_by_role("article", name="barn.warm_limit")).to_contain_text("68.5")
     edit.click()
     button(page, "Delete").click()
