@@ -25,8 +25,11 @@ def with_host(texts: Mapping[str, str], old_name: str, name: str, programs: Mapp
 
 
 def _edits(text: str, item: Item, name: str, programs: Mapping[str, Any]) -> list[Edit]:
-    place = (item.where.line, item.where.key)
-    section, key, node = next(one for one in items_in(text) if (one[1].start_mark.line + 1, one[1].value) == place)
+    section, key, node = next(
+        (section, key, node)
+        for section, key, node in items_in(text)
+        if key.start_mark.line + 1 == item.where.line and key.value == item.where.key
+    )
     edits = [] if key.value == name else [(key.start_mark.index, key.end_mark.index, flow_text(name))]
     if item.value or section.flow_style:
         return [*edits, *sorted(value_edits(text, section, key, node, item.value, {**(item.value or {}), **programs}))]

@@ -83,7 +83,7 @@ class WatchState:
         self._stamps = Stamps()
         self._has_snapshot = False
         self._lag: Lag | None = None
-        """What the node has last said. It takes effect with the next pass."""
+        """The node's latest report. It takes effect with the next pass."""
         self._guard: Guard | None = None
         self._guarded_lag: Lag | None = None
         self._accepts_older = False

@@ -1,4 +1,4 @@
-"""Who a login at an MQTT broker is. The broker, adoption and ``kv mqtt login`` all ask here. Pure.
+"""Identify MQTT logins for the broker, adoption and ``kv mqtt login``. Pure.
 
 A login is either the broker's *own*, as from mosquitto's password file, or a user of the cluster. An own login is
 limited only by the ACL. It has nothing to do with a user of the same name, who cannot log in at that broker.

@@ -163,9 +163,9 @@ def check_clock(host: Host) -> None:
     (host.root / "opt/ask.py").write_text(ASK_KERNEL)
     for unit in host("cd /etc/systemd/system; ls kv*.service").split():
         kept = f"grep -vE '^(ExecStart|Type|Watchdog|Restart|State|Runtime|User)' /etc/systemd/system/{unit}"
-        run = r"[Service]\nType=oneshot\nExecStart=/usr/bin/python3 /opt/ask.py\nStandardOutput=truncate:/root/said\n"
+        run = r"[Service]\nType=oneshot\nExecStart=/usr/bin/python3 /opt/ask.py\nStandardOutput=truncate:/run/said\n"
         host(f"({kept}; printf '{run}') > /etc/systemd/system/ask.service; systemctl daemon-reload")
-        assert host("systemctl start ask; cat said").split() == ["reads", "harmless"], unit
+        assert host("systemctl start ask; cat /run/said").split() == ["reads", "harmless"], unit
 
 
 def check_doctor(shed: Host) -> None:

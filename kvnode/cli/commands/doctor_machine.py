@@ -58,7 +58,9 @@ def _outdated_units() -> Iterator[HostFinding]:
 
 
 def _nodes_beside_a_house() -> Iterator[HostFinding]:
-    for installation in (one for one in Installation.all() if one.is_house):
+    for installation in Installation.all():
+        if not installation.is_house:
+            continue
         for unit in (unit for unit in installation.outside_house if unit.node):
             what = f"the node {unit.node} is installed beside the house, which does not have its data or its logins"
             remove = typed(installation.places, "node", "uninstall", unit.node)

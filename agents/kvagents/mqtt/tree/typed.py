@@ -236,7 +236,7 @@ class TypedValues:
     def news(self) -> tuple[list[tuple[Message, bool]], list[Message]]:
         """Return the changed messages below ``$kv/``, and the values of the groups that may have changed.
 
-        Each of the former comes with True if its value is no longer withheld.
+        Each changed message has a flag, which is True if its value was withheld until now.
         """
         for path in self._due:
             self.groups.touch(path)
