@@ -102,6 +102,21 @@ def test_a_simulated_device_runs_as_a_program(kind: str):
     assert subprocess.run(command, check=True, capture_output=True, timeout=60).stdout.startswith(b"usage: ")
 
 
+@pytest.mark.parametrize(
+    ("words", "code", "text"),
+    [
+        ("onewire --help", 0, "--sensors"),
+        ("akumuli --port x", 2, "kv agent simulate akumuli: error: argument --port"),
+        ("rules", 2, "no simulator for 'rules'; choose one of akumuli, dbus, ems, gpio"),
+    ],
+)
+def test_kv_passes_the_arguments_to_a_simulator(words: str, code: int, text: str):
+    command = [sys.executable, "-m", "kvnode", "agent", "simulate", *words.split()]
+    done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
+    assert done.returncode == code
+    assert text in done.stdout + done.stderr
+
+
 @pytest.mark.parametrize("kind", WITH_DEVICE)
 def test_a_command_finds_the_devices_that_there_are(kind: str):
     (entry,) = (entry for entry in installed(COMMANDS) if entry.name == kind)

@@ -34,7 +34,7 @@ def test_an_older_node_finds_the_module_by_which_it_checks_an_upgrade() -> None:
 def test_a_program_runs_under_its_old_name() -> None:
     command = [sys.executable, "-m", "kvagents.onewire.simulator", "--help"]
     told = subprocess.run(command, check=True, capture_output=True, text=True, timeout=60).stdout
-    assert told.startswith("usage: python -m kvagents.onewire.simulated")
+    assert told.startswith("usage: kv agent simulate onewire")
 
 
 @pytest.mark.parametrize("module", sorted({new for several in moved.MODULES.values() for new in several}))

@@ -104,7 +104,7 @@ async def _serve(bus: str) -> None:
 
 def main() -> None:
     """Serve until interrupted."""
-    parser = argparse.ArgumentParser(prog="python -m kvagents.dbus.simulated", description=__doc__)
+    parser = argparse.ArgumentParser(prog="kv agent simulate dbus", description=__doc__)
     parser.add_argument("--port", type=int, default=27596, help="port on 127.0.0.1 (default: %(default)s)")
     try:
         anyio.run(_serve, f"tcp:host=127.0.0.1,port={parser.parse_args().port}")

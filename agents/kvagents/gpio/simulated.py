@@ -1,4 +1,4 @@
-"""``python -m kvagents.gpio.simulated --port 21617``: a GPIO chip without hardware.
+"""``kv agent simulate gpio --port 21617``: a GPIO chip without hardware.
 
 Its relay closes the line ``contact``, and ``meter`` gives two pulses a second. Agents and commands reach it as the chip
 ``sim:HOST:PORT``. As on a Raspberry Pi, every line starts as an input that is weakly pulled down, and an output keeps

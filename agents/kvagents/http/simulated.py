@@ -175,7 +175,7 @@ class Services:
 
 def main() -> None:
     """Serve until interrupted."""
-    parser = argparse.ArgumentParser(prog="python -m kvagents.http.simulated", description=__doc__)
+    parser = argparse.ArgumentParser(prog="kv agent simulate http", description=__doc__)
     parser.add_argument("--port", type=int, default=27595, help="port on 127.0.0.1 (default: %(default)s)")
     try:
         server = LocalServer(Services(), parser.parse_args().port)

@@ -1,6 +1,6 @@
 """A simulated KNX installation behind a gateway, for tests and for trying the agent without hardware.
 
-``python -m kvagents.knx.simulated`` provides ten lamps, switched at 1/0/1 to 1/0/10 with states from 1/1/1 up, and
+``kv agent simulate knx`` provides ten lamps, switched at 1/0/1 to 1/0/10 with states from 1/1/1 up, and
 a thermometer at 4/0/1 that sends a new value every ten seconds.
 """
 

@@ -1,4 +1,4 @@
-"""``python -m kvagents.modbus.simulated --port 1502``: a meter with a relay, without hardware. Its values drift."""
+"""``kv agent simulate modbus --port 1502``: a meter with a relay, without hardware. Its values drift."""
 
 from __future__ import annotations
 

@@ -26,6 +26,7 @@ from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.new import new
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.cli.run_options import Kinds, params_of
+from kvagents.framework.cli.simulate import simulate
 from kvagents.framework.cli.take import take
 from kvagents.framework.planning.config import Config
 from kvagents.framework.running import registry
@@ -76,6 +77,7 @@ agent: Final = AgentGroup(
         install,
         uninstall,
         new,
+        simulate,
         take,
     ],
 )

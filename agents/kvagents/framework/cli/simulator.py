@@ -1,4 +1,4 @@
-"""The command line of a simulated device, such as ``python -m kvagents.gpio.simulated``."""
+"""The command line of a simulated device, such as ``kv agent simulate gpio``."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from kvagents.framework.supervision.supervise import first_error
 
 def simulator_parser(kind: str, description: str | None, port: int, port_help: str = "TCP port") -> ArgumentParser:
     """Return a parser with ``--host`` and ``--port``."""
-    parser = ArgumentParser(prog=f"python -m kvagents.{kind}.simulated", description=description)
+    parser = ArgumentParser(prog=f"kv agent simulate {kind}", description=description)
     parser.add_argument("--host", default="127.0.0.1", help="address to listen on (default: %(default)s)")
     parser.add_argument("--port", type=int, default=port, help=f"{port_help} (default: %(default)s)")
     return parser

@@ -1,4 +1,4 @@
-"""``python -m kvagents.onewire.simulated --port 4304``: an owserver without hardware, whose temperatures drift."""
+"""``kv agent simulate onewire --port 4304``: an owserver without hardware, whose temperatures drift."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from kvagents.satellite.simulated import SimulatedBoard
 
 def main() -> None:
     """Run until interrupted."""
-    parser = argparse.ArgumentParser(prog="python -m kvagents.satellite.simulated", description=__doc__)
+    parser = argparse.ArgumentParser(prog="kv agent simulate satellite", description=__doc__)
     parser.add_argument("port", type=Path, help="where its serial port appears, such as ./ttySIM")
     parser.add_argument("--name", help="start with the firmware installed under this name, such as house.attic")
     parser.add_argument("--micropython", action="store_true", help="run on micropython instead of this Python")

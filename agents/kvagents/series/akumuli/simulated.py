@@ -97,7 +97,7 @@ class SimulatedAkumuli(ThreadingTCPServer):
 
 def main() -> None:
     """Serve until interrupted."""
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog="kv agent simulate akumuli", description=__doc__)
     parser.add_argument("--port", type=int, default=8282, help="for writes (default: 8282)")
     parser.add_argument("--http-port", type=int, default=8181, help="for queries (default: 8181)")
     args = parser.parse_args()

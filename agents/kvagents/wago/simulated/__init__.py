@@ -1,1 +1,1 @@
-"""A WAGO controller without hardware: ``python -m kvagents.wago.simulated``."""
+"""A WAGO controller without hardware: ``kv agent simulate wago``."""

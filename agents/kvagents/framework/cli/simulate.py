@@ -1,0 +1,56 @@
+"""``kv agent simulate``: run the simulated device of a kind of agent."""
+
+from __future__ import annotations
+
+import runpy
+import sys
+from functools import partial
+from importlib.util import find_spec
+from typing import Final
+
+import asyncclick as click
+
+from kvagents.framework.cli.console import command, load_kind
+from kvagents.framework.running import registry
+from kvnode.data.system.after_loop import AfterLoop
+
+_SHARED: Final = {"ems": "kvagents.energy.simulated"}
+"""Simulators that serve several kinds, and so do not lie beside one agent."""
+
+
+def simulator_of(kind: str) -> str | None:
+    """Return the name of the module ``simulated`` beside a kind's agent, or None if there is none."""
+    entry = registry.known().get(kind)
+    if entry is None or "." not in entry.module:
+        return None
+    module = _SHARED.get(kind, f"{entry.module.rpartition('.')[0]}.simulated")
+    try:
+        return module if find_spec(module) else None
+    except ImportError:
+        return None
+
+
+async def _simulate(ctx: click.Context, kind: str, arguments: tuple[str, ...]) -> AfterLoop:
+    module = simulator_of(kind)
+    if module is None:
+        kinds = ", ".join(filter(simulator_of, registry.known()))
+        raise click.UsageError(f"there is no simulator for {kind!r}; choose one of {kinds}, or use kv up --simulate")
+    load_kind(kind)  # explains a missing library
+    return AfterLoop(partial(_run, module, [f"kv agent simulate {kind}", *arguments]))
+
+
+def _run(module: str, argv: list[str]) -> int:
+    sys.argv = argv
+    runpy.run_module(module, run_name="__main__")
+    return 0
+
+
+simulate: Final = command(
+    "simulate",
+    _simulate,
+    help="Run a simulated device, to try an agent without hardware.\n\n"
+    "It runs until interrupted. The ARGUMENTS depend on the KIND: --help after KIND lists them.",
+    examples=("kv agent simulate onewire --port 4304 --sensors 3", "kv agent simulate knx --help"),
+    params=(click.Argument(["kind"]), click.Argument(["arguments"], nargs=-1, type=click.UNPROCESSED)),
+)
+simulate.allow_interspersed_args = False  # options after KIND belong to the simulator
