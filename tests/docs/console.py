@@ -1,7 +1,7 @@
 """Runs the ``console`` blocks of a Markdown page as a reader would type them, and compares what is printed.
 
-A block holds commands after ``$ `` (a trailing backslash continues the line) and, below each, what it prints. In
-the expected output ``...`` stands for any text within a line, and alone on a line for any number of lines. A block
+A block holds commands after ``$ `` (continued as in a shell) and, below each, what it prints.
+output.py says what may differ; ``<!-- varies: 21.5 4140 -->`` before a block adds words, such as readings. A block
 titled ``terminal 2`` is typed into a second terminal. A program that stays in the foreground (``kv node run``, ``kv
 watch``, an agent) holds its terminal until a line ``^C``; a block without a command shows what it prints meanwhile.
 A command that ends in `` &`` runs in the background until ``kill %1``, or the end of the page. A block of another
@@ -9,7 +9,7 @@ language whose title is a file name, such as ``yaml title="house.yaml"``, is wri
 A command may fail only if the page shows the error: a first line that begins with ``kv: `` or ``error: ``.
 
 The ports of nodes, the web server and simulators are replaced by free ones, and ``[::]`` by loopback.
-The comment ``<!-- with a node -->`` starts a node. Home and working folder are new.
+The comment ``<!-- with a node -->`` starts a node. The home and working folder is new, and shown as ``/home/you``.
 Commands of make are dry runs: this is part of ``make test``, and tests/cli/test_demo.py runs the demo.
 """
 
@@ -21,16 +21,20 @@ import shlex
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 from itertools import count
 from pathlib import Path
 from typing import Final
 
 from kvnode.testing.processes import free_port
+from tests.docs.output import PAGE_PORTS, beginning, matches, tidy
+from tests.docs.sources import ROOT
 
+KV: Final = (sys.executable, "-m", "tests.docs.kv")
 WAIT_S: Final = 40.0
 """Timeout for a command to exit or an expected line to appear."""
 RETRY_S: Final = 0.2
@@ -41,7 +45,7 @@ READS: Final = re.compile(
 """Commands that are retried: nodes and agents that have just started need a moment."""
 FOREGROUND: Final = re.compile(
     r"^(env )?(\S+=\S+ )*"
-    r"(kv (up|node run|watch(?!.* --snapshot)|event watch|agent run|web(?= -|$))|python -m kvagents)\b"
+    r"(kv (up|node run|watch(?!.* --snapshot)|event watch|agent (run|simulate)|web(?= -|$))|python -m kvagents)\b"
 )
 
 _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *$")
@@ -51,7 +55,8 @@ _PLAIN: Final = re.compile(r"\w+( +([\w@%+=:,./-]+|'[^']*'))*( +#.*)?")
 _EXPORT: Final = re.compile(r"export (\w+)=(.*)")
 _KILL: Final = re.compile(r"kill( %\d)+")
 _KNX_PORT: Final = "23671"
-_PORT: Final = re.compile(r"\b(275(80|9\d)|21502|21617|21883|21995|23671)\b")
+_PORT: Final = re.compile(rf"\b{PAGE_PORTS}\b")
+_VARIES: Final = re.compile(r" *<!-- varies: (.*) -->")
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,11 +67,23 @@ class Step:
     terminal: str
     command: str
     expected: tuple[str, ...]
+    varying: tuple[str, ...] = ()
+
+    @property
+    def starts_a_program(self) -> bool:
+        """True if the command keeps running, in the background or in its terminal."""
+        return self.command.endswith(" &") or FOREGROUND.match(unwrapped(self.command)) is not None
+
+
+def unwrapped(text: str) -> str:
+    """Join the lines that end in a backslash with the next."""
+    return re.sub(r" +\\\n *", " ", text)
 
 
 def steps_of(page: Path, *, without_a_house: bool = False) -> list[Step]:
     """The steps of a page, in order. On an agent's page, the section "Without a house" is a session of its own."""
     is_in_section = False
+    varying: tuple[str, ...] = ()
     steps: list[Step] = []
     lines = iter(enumerate(page.read_text(encoding="utf-8").splitlines(), start=1))
     for start, line in lines:
@@ -75,9 +92,10 @@ def steps_of(page: Path, *, without_a_house: bool = False) -> list[Step]:
         if is_in_section != without_a_house:
             continue
         if line == "<!-- with a node -->":
-            steps.append(
-                Step(start, "", "kv node run --name attic --data ./attic &", ("...", "kvnode attic ready ..."))
-            )
+            ready = "kvnode attic ready on 127.0.0.1:27590"
+            steps.append(Step(start, "", "kv node run --name attic --data ./attic &", (ready,)))
+        if comment := _VARIES.fullmatch(line):
+            varying = tuple(comment[1].split())
         fence = _FENCE.match(line) or _FILE.match(line)
         if fence is None:
             continue
@@ -89,7 +107,8 @@ def steps_of(page: Path, *, without_a_house: bool = False) -> list[Step]:
         if fence.re is _FILE:
             steps.append(Step(start, "editor", _saving(fence["title"], [text for _, text in block]), ()))
         else:
-            steps += _steps_of_block(block, fence["title"] or "")
+            steps += _steps_of_block(block, fence["title"] or "", varying)
+            varying = ()
     return steps
 
 
@@ -98,7 +117,7 @@ def _saving(name: str, lines: list[str]) -> str:
     return "\n".join([f"mkdir -p {Path(name).parent} && cat > {name} <<'END-OF-FILE'", *lines, "END-OF-FILE"])
 
 
-def _steps_of_block(block: list[tuple[int, str]], terminal: str) -> list[Step]:
+def _steps_of_block(block: list[tuple[int, str]], terminal: str, varying: tuple[str, ...]) -> list[Step]:
     steps: list[Step] = []
     command, number, expected = "", block[0][0] if block else 0, list[str]()
     goes_on = False
@@ -107,40 +126,23 @@ def _steps_of_block(block: list[tuple[int, str]], terminal: str) -> list[Step]:
             command += "\n" + line.removeprefix("> ")
         elif line.startswith("$ ") or line == "^C":
             if command or expected:
-                steps.append(Step(number, terminal, command, tuple(expected)))
+                steps.append(Step(number, terminal, command, tuple(expected), varying))
             command, number, expected = line.removeprefix("$ "), at, []
         else:
             expected.append(line)
             continue
-        goes_on = command.endswith("\\")
+        goes_on = command.endswith(("\\", "|")) or _has_open_quote(command)
     if command or expected:
-        steps.append(Step(number, terminal, command, tuple(expected)))
+        steps.append(Step(number, terminal, command, tuple(expected), varying))
     return steps
 
 
-def matches(expected: tuple[str, ...], printed: str) -> bool:
-    """Whether the whole of `printed` is as the page says."""
-    return re.fullmatch(_pattern(expected), _tidy(printed)) is not None
-
-
-def begins(expected: tuple[str, ...], printed: str) -> bool:
-    """Whether `printed` begins as the page says."""
-    return re.match(_pattern(expected), _tidy(printed)) is not None
-
-
-def _pattern(expected: tuple[str, ...]) -> str:
-    out = ""
-    for line in expected:
-        if line.strip() == "...":
-            out += r"(?:.*\n)*?"
-        else:
-            out += ".*?".join(map(re.escape, line.rstrip().split("..."))) + r"\n"
-    return out
-
-
-def _tidy(text: str) -> str:
-    lines = [line.rstrip() for line in text.splitlines()]
-    return "".join(f"{line}\n" for line in lines)
+def _has_open_quote(command: str) -> bool:
+    try:
+        shlex.split(command, comments=True)
+    except ValueError:
+        return True
+    return False
 
 
 class Foreground:
@@ -173,16 +175,19 @@ class Foreground:
             self._has_ended = True
             self._changed.notify_all()
 
-    def expect(self, expected: tuple[str, ...]) -> str | None:
-        """Wait until it has printed this; None if it did, else what it printed in place of it."""
+    def expect(self, beginning_of: Callable[[str], str | None], wait_s: float) -> tuple[bool, str]:
+        """Wait until the output has the expected beginning, and consume that. Else return False, and all output."""
         with self._changed:
-            self._changed.wait_for(lambda: self._has_ended or begins(expected, self._unseen), WAIT_S)
-            if not begins(expected, self._unseen):
-                return self._unseen
-            match = re.match(_pattern(expected), _tidy(self._unseen))
-            assert match is not None
-            self._unseen = self._unseen[match.end() :]
-        return None
+            self._changed.wait_for(lambda: self._has_ended or beginning_of(self._unseen) is not None, wait_s)
+            printed = self._unseen
+            start = beginning_of(printed)
+            if start is None:
+                self._unseen = ""
+                return False, printed
+            lines = tidy(printed).splitlines(keepends=True)
+            length = start.count("\n")
+            self._unseen = "".join(lines[length:])
+            return True, "".join(lines[:length])
 
     def find(self, pattern: str) -> str:
         """Wait until the output matches, and return the pattern's first group."""
@@ -219,57 +224,69 @@ class Foreground:
 
 @dataclass(slots=True)
 class Session:
-    """The terminals of one page. In PATH go first ``.local/bin`` below `home`, then `bin`; commands of make run in
-    `checkout`, others in `home`. Plain commands of the `programs` run without a shell, so that they can be forked.
-    """
+    """The terminals of one page. Plain commands of kv run without a shell, so that they can be forked."""
 
     page: Path
     home: Path
-    bin: Path
-    checkout: Path
-    programs: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    wait_s: float = WAIT_S
+    printed: str = ""
+    """The output of the last step, with the page's ports and home folder."""
     running: dict[str, Foreground] = field(default_factory=dict)
     ports: dict[str, str] = field(default_factory=dict)
     exported: dict[str, str] = field(default_factory=dict)
 
+    def __post_init__(self) -> None:
+        kv = self.home / ".local/bin/kv"
+        kv.parent.mkdir(parents=True)
+        kv.write_text(f'#!/bin/sh\nexec {shlex.join(KV)} "$@"\n', encoding="utf-8")
+        kv.chmod(0o755)
+
     def run(self, step: Step) -> str | None:
         """Run one step. Return a description of the mismatch, or None if it behaves as documented."""
-        expected = tuple(self._with_ports(line) for line in step.expected)
+        step = replace(step, expected=tuple(line.replace("[::]", "127.0.0.1") for line in step.expected))
+        self.printed = ""
         program = self.running.get(step.terminal)
         if step.command == "^C":
-            return self._interrupt(step.terminal, expected)
+            return self._interrupt(step)
         if not step.command:
-            if program is None:
-                return "no program runs in this terminal"
-            printed = program.expect(expected)
-            return None if printed is None else f"expected in the end:\n{_text(expected)}\nprinted:\n{printed}"
+            return "no program runs in this terminal" if program is None else self._expect(program, step)
         if program is not None:
             return "the program before still runs in this terminal: end it by ^C"
-        command = self._with_ports(step.command)
+        command = self._with_ports(step.command if step.terminal == "editor" else unwrapped(step.command))
         if export := _EXPORT.fullmatch(command):
             words = ["bash", "-ec", f'value={export[2]}; printf %s "$value"']
             self.exported[export[1]] = subprocess.check_output(words, cwd=self.home, env=self._env(), text=True)
             return None
         if _KILL.fullmatch(command):
             return self._kill(command.split()[1:])
-        is_job = command.endswith(" &")
-        if is_job or FOREGROUND.match(command):
+        if step.starts_a_program:
+            is_job = command.endswith(" &")
             name = next(f"%{n}" for n in count(1) if f"%{n}" not in self.running) if is_job else step.terminal
             command = command.removesuffix(" &")
             program = self.running[name] = Foreground(self._words(command) or command, self.home, self._env())
-            printed = program.expect(expected)
-            return None if printed is None else f"expected:\n{_text(expected)}\nprinted:\n{printed}"
-        return self._once(command, expected)
+            return self._expect(program, step)
+        return self._once(command, step)
 
     def close(self) -> None:
         """Kill the programs that are still running."""
         for program in self.running.values():
             program.kill()
 
+    def _expect(self, program: Foreground, step: Step) -> str | None:
+        def beginning_of(printed: str) -> str | None:
+            return beginning(step.expected, self._as_on_page(printed), step.varying)
+
+        has_matched, printed = program.expect(beginning_of, self.wait_s)
+        self.printed = self._as_on_page(printed)
+        return None if has_matched else self._mismatch(step)
+
+    def _mismatch(self, step: Step) -> str:
+        return "\n".join(["expected:", *step.expected, "printed:", self.printed])
+
     def _words(self, command: str) -> list[str] | None:
         name, _, rest = command.partition(" ")
-        if name in self.programs and _PLAIN.fullmatch(command):
-            return [*self.programs[name], *shlex.split(rest, comments=True)]
+        if name == "kv" and _PLAIN.fullmatch(command):
+            return [*KV, *shlex.split(rest, comments=True)]
         return None
 
     def _kill(self, jobs: list[str]) -> str | None:
@@ -281,16 +298,16 @@ class Session:
                 return f"exit code {code} of {job}:\n{printed}"
         return None
 
-    def _once(self, command: str, expected: tuple[str, ...]) -> str | None:
-        deadline = time.monotonic() + (WAIT_S if READS.match(command) else 0)
-        wrong = self._try(command, expected)
+    def _once(self, command: str, step: Step) -> str | None:
+        deadline = time.monotonic() + (self.wait_s if READS.match(command) else 0)
+        wrong = self._try(command, step)
         while wrong is not None and time.monotonic() < deadline:
             time.sleep(RETRY_S)
-            wrong = self._try(command, expected)
+            wrong = self._try(command, step)
         return wrong
 
-    def _try(self, command: str, expected: tuple[str, ...]) -> str | None:
-        cwd = self.checkout if command.startswith("make ") else self.home
+    def _try(self, command: str, step: Step) -> str | None:
+        cwd = ROOT if command.startswith("make ") else self.home
         done = subprocess.run(
             self._words(command) or ["bash", "-c", re.sub("^make ", "make --dry-run ", command)],
             cwd=cwd,
@@ -302,23 +319,25 @@ class Session:
             timeout=WAIT_S * 2,
             check=False,
         )
-        may_fail = bool(expected) and expected[0].startswith(("kv: ", "error: ", "Error: "))
+        self.printed = self._as_on_page(done.stdout)
+        may_fail = bool(step.expected) and step.expected[0].startswith(("kv: ", "error: ", "Error: "))
         if done.returncode and not may_fail:
             return f"exit code {done.returncode}:\n{done.stdout}"
-        if expected and not matches(expected, done.stdout):
-            return f"expected:\n{_text(expected)}\nprinted:\n{done.stdout}"
+        if step.expected and not matches(step.expected, self.printed, step.varying):
+            return self._mismatch(step)
         return None
 
-    def _interrupt(self, terminal: str, expected: tuple[str, ...]) -> str | None:
-        program = self.running.pop(terminal, None)
+    def _interrupt(self, step: Step) -> str | None:
+        program = self.running.pop(step.terminal, None)
         if program is None:
             return "no program runs in this terminal"
         code, printed = program.interrupt()
         if code:
             return f"exit code {code} after ^C:\n{printed}"
-        if expected and not matches(("...", *expected), printed):
-            return f"expected after ^C:\n{_text(expected)}\nprinted:\n{printed}"
-        return None
+        if not step.expected:
+            return None
+        self.printed = self._as_on_page(printed)
+        return None if matches(("...", *step.expected), self.printed, step.varying) else self._mismatch(step)
 
     def _env(self) -> dict[str, str]:
         keep = {key: value for key, value in os.environ.items() if not key.startswith(("KV", "PYTEST", "XDG_"))}
@@ -328,7 +347,9 @@ class Session:
             "XDG_RUNTIME_DIR": str(self.home),
             # The default for nodes without --listen.
             "KVNODE_LISTEN": f"127.0.0.1:{self._port('27590')}",
-            "PATH": os.pathsep.join([str(self.home / ".local/bin"), str(self.bin), os.environ["PATH"]]),
+            "PATH": os.pathsep.join(
+                [str(self.home / ".local/bin"), str(Path(sys.executable).parent), os.environ["PATH"]]
+            ),
             "COLUMNS": "100",
             "NO_COLOR": "1",
             "PYTHONUNBUFFERED": "1",
@@ -336,6 +357,11 @@ class Session:
 
     def _with_ports(self, text: str) -> str:
         return _PORT.sub(lambda match: self._port(match[0]), text).replace("[::]", "127.0.0.1")
+
+    def _as_on_page(self, printed: str) -> str:
+        written = {actual: port for port, actual in self.ports.items()}
+        printed = printed.replace(str(self.home), "/home/you")
+        return re.sub(r"\b\d{5}\b", lambda number: written.get(number[0], number[0]), printed)
 
     def _port(self, written: str) -> str:
         if written not in self.ports:
@@ -348,7 +374,3 @@ def free_udp_port() -> int:
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         probe.bind(("127.0.0.1", 0))
         return probe.getsockname()[1]
-
-
-def _text(lines: tuple[str, ...]) -> str:
-    return "".join(f"{line}\n" for line in lines)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import shlex
-import sys
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,9 +13,8 @@ import pytest
 
 from kvagents.framework.running.survey import survey
 from kvnode.core.path import Path as TreePath
-from tests.docs.console import Session, Step, steps_of
+from tests.docs.console import Session, Step, steps_of, unwrapped
 
-KV = (sys.executable, "-m", "tests.docs.kv")
 ROOT = Path(__file__).parents[2]
 PAGES = sorted(
     str(page.relative_to(ROOT)) for page in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")] if steps_of(page)
@@ -65,7 +63,7 @@ KINDS = sorted(page.stem for page in (ROOT / "docs/agents").glob("*.md") if page
 @pytest.mark.parametrize("kind", KINDS)
 def test_each_agent_shows_valid_entries_for_use_without_a_house(kind: str) -> None:
     steps = steps_of(ROOT / f"docs/agents/{kind}.md", without_a_house=True)
-    writes = [shlex.split(step.command)[2:] for step in steps if step.command.startswith("kv set ")]
+    writes = [shlex.split(unwrapped(step.command))[2:] for step in steps if step.command.startswith("kv set ")]
     assert writes
     assert survey({TreePath.parse(path): json.loads(value) for path, value in writes}).problems == []
 
@@ -78,11 +76,7 @@ def test_without_a_house(kind: str, home: Path) -> None:
 
 
 def run_steps(name: str, steps: list[Step], home: Path) -> None:
-    kv = home / ".local/bin/kv"
-    kv.parent.mkdir(parents=True)
-    kv.write_text(f'#!/bin/sh\nexec {shlex.join(KV)} "$@"\n', encoding="utf-8")
-    kv.chmod(0o755)
-    session = Session(ROOT / name, home, Path(sys.executable).parent, ROOT, {"kv": KV, "python": [sys.executable]})
+    session = Session(ROOT / name, home)
     try:
         for step in steps:
             wrong = session.run(step)

@@ -20,7 +20,7 @@ from tests.docs.unrun import UNRUN, commands_of, to_run
 from tests.docs.walk import Host, Walk
 
 STAYS = re.compile(
-    r"kv (up|watch|agent run|web --listen|mqtt serve|knx monitor|gpio watch|wago watch)\b|curl .*-N |python -m kvagents"
+    r"kv (up|watch|agent (run|simulate)|web --listen|mqtt serve|knx monitor|gpio watch|wago watch)\b|curl .*-N "
 )
 """Commands that run until they are stopped."""
 SILENT = re.compile(r"kv (knx monitor|(\w+ )?watch)")
@@ -57,11 +57,11 @@ def new_board(walk: Walk, host: Host) -> None:
     host.env["KV_WIFI_PASSWORD"] = "long-enough-password"
 
 
-GPIO = "python -m kvagents.gpio.simulated --port {port}"
+GPIO = "kv agent simulate gpio --port {port}"
 LAMP = """kv set agent.gpio.house.lamp '{"line": 2, "mode": "write", "state": "%s", "src": true}'"""
 GPIO_AGENT = "kv agent run gpio house --chip sim:127.0.0.1:{port}"
-KNX = "python -m kvagents.knx.simulated --port {udp}"
-ONEWIRE = "python -m kvagents.onewire.simulated --port {other}"
+KNX = "kv agent simulate knx --port {udp}"
+ONEWIRE = "kv agent simulate onewire --port {other}"
 NEIGHBOUR = {"name": "eth0", "chassis": [{"name": [{"value": "switch"}]}], "port": [{"id": [{"value": "p4"}]}]}
 CHANNELS = {
     "": {"port": "ttyATTIC", "dest": "home.attic"},
@@ -132,7 +132,7 @@ SETTINGS = {
     "agents/pid": Setting(),
     "agents/satellite": Setting(
         (
-            "python -m kvagents.satellite.simulated ttyATTIC --name house.attic",
+            "kv agent simulate satellite ttyATTIC --name house.attic",
             *(f"kv set agent.satellite.house.attic{name} '{json.dumps(entry)}'" for name, entry in CHANNELS.items()),
             "kv agent run satellite house",
         ),
@@ -143,7 +143,7 @@ SETTINGS = {
         prepare=new_board,
         patient=("kv satellite push",),
     ),
-    "agents/wago": Setting(("python -m kvagents.wago.simulated --port {port}",), {"wago.lan": "127.0.0.1:{port}"}),
+    "agents/wago": Setting(("kv agent simulate wago --port {port}",), {"wago.lan": "127.0.0.1:{port}"}),
     "agents/web": Setting(SECURE, {"[::]:27580": "127.0.0.1:{port}", "/var/lib/kvagents/": ""}),
     "explanation/who-decides": Setting((GPIO, GPIO_AGENT, LAMP % "home.bath.heater", "kv wait home.bath.heater")),
     "how-to/real-hardware": Setting(

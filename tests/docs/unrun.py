@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from tests.docs.console import unwrapped
 from tests.docs.test_files import PAGES, blocks
 
 SERVICES: Final = "installs system services; tests/package does so in containers, with arguments of its own"
@@ -37,8 +38,8 @@ UNRUN: Final = {
     "how-to/house": {
         "kv up house --install": SERVICES,
         "docker build --target house --tag kvnode-house .": IMAGE,
-        "docker run --detach --name house --restart unless-stopped --stop-timeout 60 --network host \\\n"
-        '  --user "$(stat -c %u:%g house)" --volume ./house:/house:ro --volume kvnode:/var/lib/house'
+        "docker run --detach --name house --restart unless-stopped --stop-timeout 60 --network host"
+        ' --user "$(stat -c %u:%g house)" --volume ./house:/house:ro --volume kvnode:/var/lib/house'
         " kvnode-house": IMAGE,
     },
     "how-to/replace-mosquitto": {
@@ -86,7 +87,7 @@ def commands_of(page: str) -> list[str]:
     """The commands in blocks without a title, less prompts, ``sudo`` and comments. Indented lines continue one."""
     found = []
     for language in ("sh", ""):
-        for block in blocks(PAGES[f"docs/{page}.md"], language, titled=False):
+        for block in blocks(unwrapped(PAGES[f"docs/{page}.md"]), language, titled=False):
             found += _PROMPT.findall(block) or re.findall(r"(?m)^[^#\s].*(?:\n(?:  |done\b).*)*", block)
     return [re.sub(r"^sudo (-u \w+ )?| +# [^'\"]*$", "", command) for command in found]
 

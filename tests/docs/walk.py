@@ -16,7 +16,7 @@ from pathlib import Path
 
 from kvnode.testing.processes import NodeProcess, environment, free_port
 from kvnode.testing.torture.network import Place
-from tests.docs.console import RETRY_S, Foreground
+from tests.docs.console import RETRY_S, Foreground, unwrapped
 from tests.docs.sources import ROOT
 from tests.docs.unrun import to_run
 
@@ -49,7 +49,7 @@ class Walk(ExitStack):
 
     def adapt(self, command: str) -> str:
         """Check that the command is on the page, and fill in its placeholders."""
-        assert " ".join(command.split()) in " ".join(self.text.split()), f"not on the page: {command}"
+        assert " ".join(command.split()) in " ".join(unwrapped(self.text).split()), f"not on the page: {command}"
         self._typed.add(command)
         return re.sub("|".join(map(re.escape, self.actual)) or "(?!)", lambda found: self.actual[found[0]], command)
 
