@@ -35,6 +35,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - Overview: index.md
       - Install: install.md
       - Concepts: concepts.md
+      - Glossary: reference/glossary.md
       - Move from Home Assistant, evcc or Node-RED: how-to/move-from-home-assistant.md
   - The store:
       - Tutorial: store-tutorial.md
