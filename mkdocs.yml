@@ -83,6 +83,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Architecture: internals/architecture.md
           - Replication rules: internals/rules.md
           - Trust: internals/trust.md
+          - Testing: internals/testing.md
           - Debug a seed: internals/debug-a-seed.md
   - The agents:
       - Overview: agents/index.md
