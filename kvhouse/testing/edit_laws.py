@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from itertools import pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from .editing import BAND
 from .journal import RESTORE, Journal, Version
@@ -17,12 +17,22 @@ from .laws import REACTION_S, ROUNDING_S
 from .wiring import Channel, Move
 
 
+class _Wish(NamedTuple):
+    """A value that a rule has for an output. A door's is withheld if an edit has caused it."""
+
+    time: float
+    value: Any
+    is_withheld: bool
+
+
 class _Model:
-    """One rule through all its versions. `expected` has the changes of each output."""
+    """One rule through all its versions."""
 
     def __init__(self, journal: Journal, versions: list[Version]) -> None:
         self._channels: Final = journal.channels
         self.expected: Final[dict[str, list[Move]]] = {version.output: [] for version in versions}
+        """The changes of each output."""
+        self.wanted: Final[dict[str, list[_Wish]]] = {path: [] for path in self.expected}
         self._values: Final = {path: journal.channels[path].moves[0].value for path in self.expected}
         self._rule = versions[0]
         self._is_active = False
@@ -81,16 +91,16 @@ class _Model:
 
     def _set(self, value: Any, time: float, *, by_edit: bool) -> None:
         path = self._rule.output
-        if by_edit and self._channels[path].role == "door":
-            return
-        if value != self._values[path]:
+        is_withheld = by_edit and self._channels[path].role == "door"
+        self.wanted[path].append(_Wish(time, value, is_withheld))
+        if value != self._values[path] and not is_withheld:
             self._values[path] = value
             self.expected[path].append(Move(time, value, "agent"))
 
 
 def edits_take_effect(journal: Journal) -> Iterator[str]:
     """The outputs of an edited rule follow its present text, and one that it has dropped is not left on."""
-    for output, expected in _expectations(journal):
+    for output, expected, _ in _expectations(journal):
         for move in expected:
             if not any(_answers(journal, change, move) for change in _changes(output)):
                 yield f"{output.path} was not set to {move.value} at {move.time:.1f} s"
@@ -98,16 +108,49 @@ def edits_take_effect(journal: Journal) -> Iterator[str]:
 
 def edits_change_nothing_else(journal: Journal) -> Iterator[str]:
     """An edit moves no door, undoes no manual change, and lets no output flicker."""
-    for output, expected in _expectations(journal):
+    for output, expected, wanted in _expectations(journal):
+        if output.role == "door":
+            yield from _extra_commands(journal, output, wanted)
         for change in _changes(output):
             if not any(_answers(journal, change, move) for move in expected):
                 yield f"{output.path} was set to {change.value} at {change.time:.1f} s, which no version asks for"
 
 
-LAWS: Final = (edits_take_effect, edits_change_nothing_else)
+def edits_blame_only_unmoved_doors(journal: Journal) -> Iterator[str]:
+    """An error names the door of an edited rule only while that door is not where the rule would have sent it."""
+    for door, _, wanted in _expectations(journal):
+        if door.role != "door":
+            continue
+        for look in journal.looks:
+            if _is_unmoved(door, wanted, look.time) or _is_unmoved(door, wanted, look.time - REACTION_S):
+                continue
+            for text in look.errors.values():
+                if door.path in text:
+                    yield f"{door.path} is where it belongs at {look.time:.1f} s, but an error says: {text}"
 
 
-def _expectations(journal: Journal) -> Iterator[tuple[Channel, list[Move]]]:
+LAWS: Final = (edits_take_effect, edits_change_nothing_else, edits_blame_only_unmoved_doors)
+
+
+def _is_unmoved(door: Channel, wanted: list[_Wish], time: float) -> bool:
+    earlier = [wish for wish in wanted if wish.time <= time]
+    if not earlier:
+        return False
+    return earlier[-1].is_withheld and earlier[-1].value != door.at(time)
+
+
+def _extra_commands(journal: Journal, door: Channel, wanted: list[_Wish]) -> Iterator[str]:
+    """Require a cause of its own for each write to a door, even for one that changes nothing."""
+    unused = [wish for wish in wanted if not wish.is_withheld]
+    for write in door.writes:
+        cause = next((wish for wish in unused if _answers(journal, write, wish)), None)
+        if cause is None:
+            yield f"{door.path} was set to {write.value} at {write.time:.1f} s without a cause"
+        else:
+            unused.remove(cause)
+
+
+def _expectations(journal: Journal) -> Iterator[tuple[Channel, list[Move], list[_Wish]]]:
     for source, versions in journal.versions.items():
         model = _Model(journal, versions)
         events: list[tuple[str, Version | Move]] = [(source, version) for version in versions]
@@ -123,7 +166,7 @@ def _expectations(journal: Journal) -> Iterator[tuple[Channel, list[Move]]]:
                 model.evaluate(event.time)
         model.advance(math.inf)
         for path, expected in model.expected.items():
-            yield journal.channels[path], expected
+            yield journal.channels[path], expected, model.wanted[path]
 
 
 def _changes(output: Channel) -> list[Move]:
@@ -132,7 +175,7 @@ def _changes(output: Channel) -> list[Move]:
     return [move for before, move in pairwise(moves) if move.cause == "agent" and move.value != before.value]
 
 
-def _answers(journal: Journal, change: Move, due: Move) -> bool:
+def _answers(journal: Journal, change: Move, due: Move | _Wish) -> bool:
     restarts = [fault.end for fault in journal.faults if fault.begin - REACTION_S <= due.time <= fault.end]
     latest = max([due.time, *restarts]) + REACTION_S
     return change.value == due.value and due.time - ROUNDING_S <= change.time <= latest

@@ -158,6 +158,11 @@ class Journal:
         """Return True for an output of an edited rule, which has laws of its own."""
         return any(version.output == output for versions in self.versions.values() for version in versions)
 
+    def names_edited_door(self, error: str) -> bool:
+        """Return True for an error about the door of an edited rule, which those laws judge too."""
+        doors = [path for path, channel in self.channels.items() if channel.role == "door"]
+        return any(door in error and self.is_edited(door) for door in doors)
+
     def note_owner(self, path: str, now: float, *, is_held_back: bool) -> None:
         """Begin or end the time in which a trial has an output."""
         trials = self.trials.setdefault(path, [])

@@ -151,8 +151,8 @@ def errors_tell(journal: Journal) -> Iterator[str]:
 
 def _has_unmoved_door(journal: Journal, error: str) -> bool:
     """Return True if an error names a door whose rule is active, and was held, outranked or hindered by a fault."""
-    if any(journal.is_edited(door.path) and door.path in error for door in _channels(journal, "door")):
-        return True  # an edit moves no door
+    if journal.names_edited_door(error):
+        return True
     rules = [(door, sensor) for _, door, sensor in _rules(journal, "closes", "pulses", "sets") if door.path in error]
     for door, sensor in rules:
         if sensor.value:

@@ -46,14 +46,13 @@ def sound_is_quiet(journal: Journal) -> Iterator[str]:
     for _, door, sensor in _rules(journal, "closes", "pulses", "sets"):
         if door.role in ("door", "pulse"):
             mistakes += _held_back_at(journal, door, sensor)
-    for versions in journal.versions.values():
-        mistakes += [edit.time for edit in versions[1:] if journal.channels[edit.output].role == "door"]
     for _, output, source in _rules(journal, "copies"):
         mistakes += [move.time for move in source.moves[1:] if not _is_allowed(output, move.value)]
     for look in journal.looks:
         if look.time < min(mistakes, default=journal.end):
             for text in (*look.errors.values(), *look.findings):
-                yield f"{look.host} reports a problem in a sound house at {look.time:.1f} s: {text}"
+                if not journal.names_edited_door(text):
+                    yield f"{look.host} reports a problem in a sound house at {look.time:.1f} s: {text}"
 
 
 LAWS: Final = (wrong_is_reported, sound_is_quiet)

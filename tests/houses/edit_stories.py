@@ -228,6 +228,16 @@ STORIES = {
         [OPEN, edit({"while": "open", "do": {"plug": True}}), error("not_moved")],
         {"gate.position": [0], "plug": [True]},
     ),
+    "a dropped door that has not moved needs no error": Story(
+        {"a": CAR | {"else": {"home.gate.position": 100}}},
+        [
+            edit(CAR | {"while": "temp > 10", "else": {"home.gate.position": 100}}),
+            error("not_moved"),
+            edit({"while": "temp > 10", "do": {"plug": True}}),
+            QUIET,
+        ],
+        {"gate.position": [], "plug": [True]},
+    ),
     "a delay keeps its beginning": Story(
         {"a": WATER},
         [GO, "run 60 s", edit(water("2 min")), "expect real home.plug = true", "run 40 s"],

@@ -65,6 +65,8 @@ def _across_edit(running: Running, facts: Facts, now: datetime, *, has_same_shap
         if path not in kept:
             setting.is_dropped = True
             state.finish.pop(setting.command, None)
+            if state.has_withheld(path) and facts[path].value != setting.value:
+                setting.is_temporary = False  # the door has not moved, so nobody has to move it back
         elif path in rule.borrowed and not setting.is_borrowed and setting.end is not None:
             state.earlier[path] = setting.end
 

@@ -78,7 +78,7 @@ def _unfinished(state: State, *, goes_on: bool, is_deleted: bool) -> Iterable[tu
         is_held = want is not None and want.is_hold and setting.command != path
         is_on_trial = setting.command.is_below(TRIED)
         ends_with_hold = is_held and (is_deleted or goes_on)
-        if is_on_trial or ends_with_hold:
+        if is_on_trial or ends_with_hold or state.has_withheld(path):
             continue
         gets_its_end = goes_on or setting.command in state.finish or setting.value == setting.end
         if setting.end is not None and gets_its_end:
