@@ -16,6 +16,7 @@ from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
 from kvnode.data.text.value_text import parse_json
 from kvnode.model.sources import Source
+from tests.agents.rules.house import ROOT, House
 from tests.cli.fake import FakeClient, reading
 
 Kv = Callable[..., Any]
@@ -137,3 +138,13 @@ def test_an_ignored_attribute_does_not_prevent_an_import(kv: Kv, fake: FakeClien
     assert done.code == 0
     assert "alarms.rank: is not inherited" in done.err
     assert fake.entries[Path.parse("agent.rules.house.hall")].value == HALL
+
+
+def test_an_import_names_what_it_leaves_on(kv: Kv, house: FakeClient, tmp_path: FilePath):
+    hall = HALL | {"in": "home"}
+    state = House({"hall": hall}, motion=True, lamp=False).engine.state(ROOT / "hall")
+    house.put(reading("agent.rules.house.hall", hall), reading("@.rules.house.hall", state.value()))
+    file = tmp_path / "rules.yaml"
+    file.write_text(f"hall: {hall | {'enabled': False}}")
+    assert "home.lamp stays on" in kv("rules", "import", str(file), "--dry-run").err
+    assert "home.lamp stays on" in kv("rules", "import", str(file)).err

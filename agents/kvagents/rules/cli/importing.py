@@ -204,6 +204,22 @@ def _leftovers(old: Mapping[Path, Any], new: Mapping[Path, Any]) -> list[str]:
     return sorted(str(path[-1]) for path, stem in stems.items() if path.parent / (stem,) in old.keys() & new.keys())
 
 
+async def _warn_of_consequences(client: Client, written: Mapping[Path, Any]) -> None:
+    """Name what the replaced rules leave on, and the other entries that they affect."""
+    from kvagents.framework.running.consequences import affected_by
+    from kvagents.framework.running.edits import Edit
+
+    with suppress(Refused):  # the user may have rights only for the rules
+        for affected in await affected_by(client, Edit(written)):
+            click.echo(f"warning: {affected}", err=True)
+
+
+async def _write(client: Client, entries: Mapping[Path, Any], timeout_s: float) -> None:
+    if len(entries) > BATCH:
+        raise click.ClickException(f"nothing was written: one import can change at most {BATCH} entries")
+    await client.batch([Put(path, value) for path, value in entries.items()], timeout=timeout_s)
+
+
 @command(
     "import",
     examples=(
@@ -267,12 +283,12 @@ async def import_(console: Console, file: str, name: str, dry_run: bool, prints:
                 f"warning: if an earlier import wrote {', '.join(leftovers)}, delete them, or they act too", err=True
             )
         changed = [path for path in new if old.get(path, ABSENT) != after[path]]
-        if not (problems or dry_run or prints or options["into"]):
-            writes = [Put(path, value) for path, value in needs.values.items()]
-            writes += [Put(path, after[path]) for path in changed]
-            if len(writes) > BATCH:
-                raise click.ClickException(f"nothing was written: one import can change at most {BATCH} entries")
-            await session.client.batch(writes, timeout=console.timeout_s)
+        if not (problems or prints or options["into"]):
+            written = needs.values | {path: after[path] for path in changed}
+            if old.keys() & written:
+                await _warn_of_consequences(session.client, written)
+            if not dry_run:
+                await _write(session.client, written, console.timeout_s)
     if problems:
         found = [(str(one.path), f"{one.key}: {one.message}" if one.key else one.message) for one in problems]
         console.show(("RULE", "PROBLEM"), [(cells, {"path": cells[0], "message": cells[1]}) for cells in found])
