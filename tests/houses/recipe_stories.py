@@ -84,8 +84,10 @@ def scenario(file: str, rule: str) -> str:
 def on_bus(text: str, bus: str) -> str:
     """Move a scenario's wires to one device, and wire the plain values that it checks. Messages go to a phone."""
     wires = {}
+    computed = re.findall(r'"compute": \{"(\w+)"', text)
     for path, value in re.findall(r"expect (home\S+) = (true|false|\d+)$", text, re.MULTILINE):
-        wires[path] = f"{'setpoint' if value.isdigit() else 'relay'} {path} on bus"
+        if path.rpartition(".")[2] not in computed:
+            wires[path] = f"{'setpoint' if value.isdigit() else 'relay'} {path} on bus"
     lines = []
     for line in map(str.strip, text.splitlines()):
         if wire := re.fullmatch(r"(\w+) (home\S+) on \w+( \{.*)?", line):
@@ -100,10 +102,20 @@ def on_bus(text: str, bus: str) -> str:
 
 
 def twin_houses(bus: str) -> dict[str, Story]:
-    """The cookbook's scenarios as stories. Those in different rooms share a house, which saves most of the time."""
-    stories = {
-        Path(file).stem: Story.parse(on_bus(scenario(file, rule), bus)) for file, rule in PLAYED if "/" not in file
-    }
+    """The cookbook's scenarios as stories, and on MQTT those of the other pages too."""
+    recipes = {}
+    examples = {}
+    for file, rule in PLAYED:
+        stories = examples if "/" in file else recipes
+        stories[file.removesuffix(".txt")] = Story.parse(on_bus(scenario(file, rule), bus))
+    houses = _packed(recipes, bus)
+    if bus == "mqtt":
+        houses |= _packed(examples, bus)
+    return houses
+
+
+def _packed(stories: dict[str, Story], bus: str) -> dict[str, Story]:
+    """Let the stories of different rooms share a house, which saves most of the time."""
     houses: dict[str, Story] = {}
     for name in sorted(stories, key=lambda name: (not _date(stories[name]), -_length_s(stories[name]))):
         story = stories[name]
