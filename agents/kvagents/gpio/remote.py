@@ -20,6 +20,7 @@ from kvnode.data.text.host_port import split_host
 MAX_LINE: Final = 1 << 20
 CONNECT_S: Final = 5.0
 RELEASE_S: Final = 1.0
+"""The time limit for releasing a line, so that a silent simulator cannot hold up a stop."""
 BROKEN: Final = (anyio.BrokenResourceError, anyio.ClosedResourceError, anyio.EndOfStream, anyio.IncompleteRead)
 
 

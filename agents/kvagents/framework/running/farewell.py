@@ -18,6 +18,7 @@ log: Final = logging.getLogger(__name__)
 FAREWELL_S: Final = 2.0
 """Time limit of the last write: the node may be gone too."""
 OUTCOMES_S: Final = 1.0
+"""The wait for the outcomes of the last commands. It must fit into the time of the farewell."""
 
 
 async def say_goodbye(

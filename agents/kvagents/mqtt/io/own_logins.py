@@ -25,6 +25,7 @@ from .logins import Logins, PasswordFile
 log: Final = logging.getLogger(__name__)
 
 POLL_S: Final = 2.0
+"""The files are read again this often, since nothing tells the broker of an edit. A new login works that soon."""
 
 
 class OwnLogins:
