@@ -74,7 +74,8 @@ async def init(
     elif not only_schema:
         starter = (files("kvhouse") / "starter.yaml").read_text(encoding="utf-8")
         if any(unit.name == "kvagent-series-house.service" for unit in Installation.of_this_host().outside_house):
-            starter = starter.replace("  series:", "  # series:")  # the installed one keeps its settings
+            # The installed agent keeps its settings.
+            starter = starter.replace("  series:", "  # series:").replace("    pattern:", "  #   pattern:")
         texts = {"house.yaml": starter.replace("ZONE", zone or _local_zone())}
         lines = [f"next: {_how_to_start(folder)}"]
     written = [str(file) for file in _write(folder, texts, private)]

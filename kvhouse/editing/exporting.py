@@ -19,7 +19,7 @@ from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import to_data
 from kvnode.data.text.yaml_text import located_nodes
-from kvnode.data.text.yamlout import to_flow
+from kvnode.data.text.yamlout import block_value, to_block, to_flow
 from kvnode.model.about import ABOUT
 from kvnode.model.locale import LOCALE
 
@@ -34,7 +34,7 @@ def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: Hou
     for path in sorted(entries, key=lambda path: path.key):
         value = entries[path]
         if path == LOCALE:
-            lines.append(f"{IN_LOCALE}: {_flow(value)}")
+            lines.append(_block({IN_LOCALE: value}))
         elif path.is_below(HOUSE_RULES) and path != HOUSE_RULES and isinstance(value, dict):
             sections["rules"][str(Path(path[3:]))] = value
         elif path[0] == "agent" and len(path) > 2 and isinstance(value, dict):
@@ -44,7 +44,8 @@ def new_file(entries: Mapping[Path, Any], values: Mapping[Path, Any], house: Hou
         else:
             sections["entries"][str(path)] = value
     for name, items in sections.items():
-        lines += [f"{name}:", *(f"  {_flow(key)}: {_flow(item)}" for key, item in items.items())] if items else []
+        if items:
+            lines += [f"{name}:", _block(items, 2)]
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -58,8 +59,8 @@ def sole_host(name: str, record: Mapping[str, Any]) -> str:
             host[server] = own
     host |= {agent.replace("/", "."): options for agent, options in applied.agents.items()}
     lines = [f"address: {applied.address}"] if applied.address else []
-    lines += [] if applied.backup is True else [f"backup: {_flow(applied.backup)}"]
-    return "".join(f"{line}\n" for line in (*lines, "hosts:", f"  {_flow(name)}: {_flow(host)}"))
+    lines += [] if applied.backup is True else [_block({"backup": applied.backup})]
+    return "".join(f"{line}\n" for line in (*lines, "hosts:", _block({name: host}, 2)))
 
 
 def _is_label(path: Path, value: Any) -> bool:
@@ -70,6 +71,15 @@ def _is_label(path: Path, value: Any) -> bool:
 
 def _flow(value: Any) -> str:
     return to_flow(to_data(value))
+
+
+def _block(items: Mapping[str, Any], indent: int = 0) -> str:
+    return to_block({key: to_data(value) for key, value in items.items()}, indent)
+
+
+def with_line_ends_of(text: str, addition: str) -> str:
+    """Give an addition the line ends of the text that it goes into."""
+    return addition.replace("\n", "\r\n") if "\r\n" in text else addition
 
 
 def written_back(house: House, texts: Mapping[str, str], edits: Mapping[Path, Any]) -> dict[str, str]:
@@ -143,7 +153,11 @@ def value_edits(text: str, parent: Any, key: Any, node: Any, before: Any, after:
     elif _is_own_map(node, key) and isinstance(after, dict) and after.keys() & before:
         yield from _map_edits(text, node, before, after)
     else:
-        yield text.index(":", key.end_mark.index) + 1, _end(text, key, node), f" {_flow(after)}"
+        if parent.flow_style:
+            written = f" {_flow(after)}"
+        else:
+            written = block_value(to_data(after), key.start_mark.column + 2, column=key.end_mark.column + 1)
+        yield text.index(":", key.end_mark.index) + 1, _end(text, key, node), with_line_ends_of(text, written)
 
 
 def _map_edits(text: str, node: Any, before: Mapping[str, Any], after: Mapping[str, Any]) -> Iterator[Edit]:
@@ -154,11 +168,13 @@ def _map_edits(text: str, node: Any, before: Mapping[str, Any], after: Mapping[s
         else:
             yield from value_edits(text, node, key, item, before[key.value], after.get(key.value, ABSENT))
         end, has_kept = _end(text, key, item), has_kept or key.value in after
-    separator = ", "
-    if not node.flow_style:
-        separator = ("\r\n" if "\r\n" in text else "\n") + " " * node.value[0][0].start_mark.column
+    added = {name: value for name, value in after.items() if name not in before}
+    if node.flow_style:
+        yield end, end, "".join(f", {_flow(name)}: {_flow(value)}" for name, value in added.items())
+    elif added:
         end = _line_end(text, end)
-    yield end, end, "".join(f"{separator}{_flow(name)}: {_flow(after[name])}" for name in after if name not in before)
+        indent = node.value[0][0].start_mark.column
+        yield end, end, with_line_ends_of(text, f"\n{_block(added, indent)}")
 
 
 def _is_own_map(node: Any, key: Any) -> bool:

@@ -6,9 +6,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from kvagents.framework.cli.into import flow_text
-from kvhouse.editing.exporting import value_edits
+from kvhouse.editing.exporting import value_edits, with_line_ends_of
 from kvhouse.editing.renaming import Edit, edited, items_in
 from kvhouse.files.folder import Item, merge
+from kvnode.data.text.value_text import to_data
+from kvnode.data.text.yamlout import to_block
 
 
 def with_host(texts: Mapping[str, str], old_name: str, name: str, programs: Mapping[str, Any]) -> dict[str, str]:
@@ -19,7 +21,7 @@ def with_host(texts: Mapping[str, str], old_name: str, name: str, programs: Mapp
         has_section = any(line.startswith(("hosts", "{", "...")) for line in texts[file].splitlines())
         section = f"hosts:\n  {flow_text(name)}:{_lines(programs, 4)}\n"
         addition = ("\n---\n" if has_section else "\n") + section
-        return {**texts, file: texts[file] + _with_line_ends_of(texts[file], addition)}
+        return {**texts, file: texts[file] + with_line_ends_of(texts[file], addition)}
     text = texts[item.where.file]
     return {**texts, item.where.file: edited(text, _edits(text, item, name, programs))}
 
@@ -35,14 +37,10 @@ def _edits(text: str, item: Item, name: str, programs: Mapping[str, Any]) -> lis
         return [*edits, *sorted(value_edits(text, section, key, node, item.value, {**(item.value or {}), **programs}))]
     if programs:
         start = text.index(":", key.end_mark.index) + 1
-        lines = _with_line_ends_of(text, _lines(programs, key.start_mark.column + 2))
+        lines = with_line_ends_of(text, _lines(programs, key.start_mark.column + 2))
         edits.append((start, max(start, node.end_mark.index), lines))
     return edits
 
 
 def _lines(programs: Mapping[str, Any], indent: int) -> str:
-    return "".join(f"\n{' ' * indent}{flow_text(key)}: {flow_text(options)}" for key, options in programs.items())
-
-
-def _with_line_ends_of(text: str, addition: str) -> str:
-    return addition.replace("\n", "\r\n") if "\r\n" in text else addition
+    return f"\n{to_block(to_data(dict(programs)), indent)}" if programs else ""

@@ -180,9 +180,12 @@ def _entity_file(heading: str, entities: list[Entity]) -> File:
         for part in (part for part in entity.parts if not part.is_write_only):
             about = entity.about if part.name == STATE else {}
             own = dict(sorted((part.own | about).items(), key=lambda item: item[0] == "set"))
-            file.add("values", str(entity.path_of(part)), own | {part.agent: part.binding}, entity.id)
-        if entity.section == "mqtt" and len(entity.parts) > 1:
-            file.share(entity.id, entity.parts[0].binding["entity"], len(entity.parts))
+            key = str(entity.path_of(part))
+            value = own | {part.agent: part.binding}
+            if entity.section == "mqtt" and len(entity.parts) > 1:
+                file.add_sharing(key, value, entity.id, shared={"entity": entity.parts[0].binding["entity"]})
+            else:
+                file.add("values", key, value, entity.id)
     for entity in entities:
         for part in (part for part in entity.parts if part.is_write_only):
             path, root = entity.path_of(part), "knx.house" if part.agent == "knx" else part.agent

@@ -1,14 +1,13 @@
-"""Lays out a house file as people write it: a line for each value, and a paragraph for each rule. Pure."""
+"""Lays out a house file as people write it: one key to a line, and a paragraph for each rule. Pure."""
 
 from __future__ import annotations
 
 import re
+import textwrap
 from collections.abc import Hashable, Mapping
 from typing import Any, Final
 
-from kvnode.data.text.yamlout import to_flow
-
-WIDTH: Final = 120
+from kvnode.data.text.yamlout import WIDTH, to_block
 
 
 class File:
@@ -16,60 +15,52 @@ class File:
 
     def __init__(self, heading: str) -> None:
         self.owners: Final[dict[int, Hashable]] = {}
-        self._lines = [f"# {heading}"]
+        self._lines = _comment(heading, 0)
         self._section = ""
+        self._anchored = ""
+        """The owner of the last anchor."""
 
     def text(self) -> str:
         """Return the content."""
         return "\n".join(self._lines) + "\n"
 
     def add_setting(self, key: str, value: Any, comment: str = "") -> None:
-        """Add a line outside any section. It must come before the sections."""
-        self._lines += ["", f"{key}: {to_flow(value)}" + (f"  # {comment}" if comment else "")]
+        """Add a key outside any section. It must come before the sections."""
+        self._lines += ["", *_comment(comment, 0), *to_block({key: value}).splitlines()]
 
     def add(self, section: str, key: str, value: Any, owner: Hashable = None, comment: str = "") -> None:
-        """Add an item in one line. Items must come section by section."""
-        self._append(section, [f"  {to_flow(key)}: {to_flow(value)}"], owner, comment)
+        """Add an item. Items must come section by section."""
+        self._append(section, to_block({key: value}, 2).splitlines(), owner, comment)
 
     def add_rule(self, name: str, rule: Mapping[str, Any], owner: Hashable, comment: str) -> None:
-        """Add a rule, with a line for each key."""
+        """Add a rule, as a paragraph of its own."""
         if self._section == "rules":
             self._lines.append("")
-        lines = [f"  {to_flow(name)}:", *_block(dict(rule), 4)]
-        self._append("rules", lines, owner, comment)
+        self.add("rules", name, dict(rule), owner, comment)
 
-    def share(self, name: str, value: Any, count: int) -> None:
-        """Give a map that the last `count` lines repeat an anchor in the first, and refer to it in the others."""
-        text, anchor = to_flow(value), re.sub(r"[^A-Za-z0-9_]", "_", name)
-        first, *others = self._lines[-count:]
-        aliased = [line.replace(text, f"*{anchor}") for line in others]
-        self._lines[-count:] = [first.replace(text, f"&{anchor} {text}"), *aliased]
+    def add_sharing(self, key: str, value: Any, owner: str, shared: Mapping[str, Any]) -> None:
+        """Add a value whose binding has the one attribute in `shared`, as the owner's other values have.
+
+        The first gives the attribute an anchor, and the others refer to it.
+        """
+        anchor = re.sub(r"[^A-Za-z0-9_]", "_", owner)
+        attribute = to_block(shared, 6)
+        head, _, body = attribute.partition(":")
+        short = f"{head}: *{anchor}" if owner == self._anchored else f"{head}: &{anchor}{body}"
+        self._anchored = owner
+        self._append("values", to_block({key: value}, 2).replace(attribute, short).splitlines(), owner, "")
 
     def _append(self, section: str, lines: list[str], owner: Hashable, comment: str) -> None:
         if section != self._section:
             self._section = section
             self._lines += ["", f"{section}:"]
-        if comment:
-            self._lines.append("  # " + "".join(one if one.isprintable() else " " for one in comment))
+        self._lines += _comment(comment, 2)
         self.owners.update(dict.fromkeys(range(len(self._lines) + 1, len(self._lines) + len(lines) + 1), owner))
         self._lines += lines
 
 
-def _block(value: dict[str, Any] | list[Any], indent: int) -> list[str]:
-    """Write a line for each item, and a block of its own for a list or a map that is too long for one."""
-    lines = []
-    items = (
-        [(f"{to_flow(key)}:", item) for key, item in value.items()]
-        if isinstance(value, dict)
-        else [("-", item) for item in value]
-    )
-    for head, item in items:
-        line = f"{' ' * indent}{head} {to_flow(item)}"
-        if len(line) <= WIDTH or not isinstance(item, (dict, list)) or not item:
-            lines.append(line)
-        elif head == "-":
-            first, *others = _block(item, indent + 2)
-            lines += [f"{' ' * indent}- {first.lstrip()}", *others]
-        else:
-            lines += [f"{' ' * indent}{head}", *_block(item, indent + 2)]
-    return lines
+def _comment(text: str, indent: int) -> list[str]:
+    start = f"{' ' * indent}# "
+    printable = "".join(letter if letter.isprintable() else " " for letter in text)
+    lines = textwrap.wrap(printable, WIDTH - len(start), break_long_words=False, break_on_hyphens=False)
+    return [start + line for line in lines]

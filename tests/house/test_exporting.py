@@ -94,6 +94,6 @@ def test_new_entries_are_written_in_the_sections_that_people_use() -> None:
         P("@.about.home.plug"): {"name": "Washer", "area": "Cellar"},
     }
     text = new_file(entries, {}, house_of("zone: UTC"))
-    assert "rules:\n  porch: {while: motion, do: {lamp: true}}\n" in text
-    assert "values:\n  home.plug: {name: Washer, area: Cellar}\n" in text
+    assert "rules:\n  porch:\n    while: motion\n    do:\n      lamp: true\n" in text
+    assert "values:\n  home.plug:\n    name: Washer\n    area: Cellar\n" in text
     assert house_of(text).entries == entries

@@ -129,7 +129,7 @@ def test_a_knx_house_needs_nothing_of_home_assistant(tmp_path):
     ]
     found = imported(tmp_path, BUS + devices + automations({"triggers": triggers, "actions": actions}))
     assert (found.outcome.counts()["now"], found.command, found.left) == (1, None, [])
-    assert 'events: {"5/1/*": true}, sends: [5/2/1]' in found.texts["house.yaml"]
+    assert 'events:\n      "5/1/*": true\n    sends: [5/2/1]' in found.texts["house.yaml"]
     values = values_of(found, "knx.yaml")
     assert values["home.binary_sensor.bell"]["knx"]["reset_after"] == 2
     assert values["home.cover.blind.position"]["knx"]["travel"] == {"down": 30, "up": 25, "stop": "3/0/2"}

@@ -128,7 +128,7 @@ def test_entities_are_values_and_automations_use_them(tmp_path: Path) -> None:
     assert list(values_of(found, "unconnected.yaml")) == ["home.light.hue"]
     assert list(values_of(found, "helpers.yaml")) == ["home.input_boolean.away", "home.scene.dark"]
     assert [line.split(": ")[:2][-1][:10] for line in found.left] == ["lock.door"]
-    assert "{hass: {allow: [shell_command.backup]}}" in found.texts["house.yaml"]
+    assert "    hass:\n      allow: [shell_command.backup]\n" in found.texts["house.yaml"]
     assert not any("sesame" in text for text in found.texts.values())
 
 

@@ -205,7 +205,7 @@ def test_an_interrupted_takeover_keeps_the_clients_and_can_be_finished(walk: Wal
 
 def test_the_house_comes_first(walk: Walk) -> None:
     walk.type("attic", "kv init house")
-    walk.shell("attic", """sed -i 's/# broker: .*/broker: {listen: "127.0.0.1:1884"}/' house/house.yaml""")
+    walk.shell("attic", """sed -i 's/# broker:.*/broker: {listen: "127.0.0.1:1884"}/' house/house.yaml""")
     walk.type("attic", "sudo kv up house --install")
     for _ in range(2):
         walk.type("attic", "sudo kv hass setup --from /etc/mosquitto/mosquitto.conf")

@@ -1,15 +1,33 @@
-# A home with PV and a battery. schedule plans two days against hourly prices, and ems follows the plan.
+# A home with PV and a battery. schedule plans two days against hourly prices,
+# and ems follows the plan.
 agents:
-  schedule.home: {place: [50.1, 8.7], buy: home.tariff.buy, sell: home.tariff.sell, clearness: home.forecast.clearness}
-  ems.home: {dest: home.energy, zone: Europe/Berlin}
-  ems.home.grid: {type: grid, at: home.grid, import_max: 17000, feed_max: 10000}
-  ems.home.roof: {type: pv, at: home.pv, peak: 10000}
-  ems.home.battery: {type: battery, at: home.battery, capacity: 10, inverter_max: 10000}
+  schedule.home:
+    place: [50.1, 8.7]
+    buy: home.tariff.buy
+    sell: home.tariff.sell
+    clearness: home.forecast.clearness
+  ems.home:
+    dest: home.energy
+    zone: Europe/Berlin
+  ems.home.grid:
+    type: grid
+    at: home.grid
+    import_max: 17000
+    feed_max: 10000
+  ems.home.roof:
+    type: pv
+    at: home.pv
+    peak: 10000
+  ems.home.battery:
+    type: battery
+    at: home.battery
+    capacity: 10
+    inverter_max: 10000
 values:  # the simulator writes these
   home.tariff.buy: {}
   home.tariff.sell: {}
   home.forecast.clearness: {}
-# $ python -m kvagents.energy.simulated home &
+# $ kv agent simulate ems home &
 # $ kv wait home.energy.plan
 # $ kv ems plan home
 # $ kv ems mode home charge

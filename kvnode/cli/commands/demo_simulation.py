@@ -1,7 +1,8 @@
 """The demo of an agent: ``kv up --simulate`` on the ``demo.yaml`` of its package.
 
 Each comment of the form ``# $ kv ...`` in that file is a command that the demo then runs, and
-``# $ python -m MODULE ... &`` starts a simulator for the rest of the demo. Both are given ``--node``.
+``# $ kv agent simulate KIND ... &`` starts a simulator for the rest of the demo, as does
+``# $ python -m MODULE ... &``. All are given ``--node``.
 """
 
 from __future__ import annotations
@@ -55,6 +56,9 @@ async def _run(stage: Stage, line: str, node: str) -> None:
         case ["python", "-m", module, *words, "&"]:
             data = str(stage.folder / module)
             await stage.run(module, [sys.executable, "-m", module, *words, "--node", node, "--data", data])
+        case ["kv", "agent", "simulate", kind, *words, "&"]:
+            data = str(stage.folder / kind)
+            await stage.run(kind, [*KV, "agent", "simulate", kind, *words, "--node", node, "--data", data])
         case ["kv", *words]:
             done = await anyio.run_process([*KV, "--node", node, *words], check=False)
             if done.returncode:

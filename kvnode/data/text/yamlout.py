@@ -8,10 +8,13 @@ from __future__ import annotations
 import json
 import math
 import re
+from collections.abc import Mapping
 from typing import Any, Final
 
+WIDTH: Final = 80
+"""The columns of a file that people edit."""
 _PLAIN: Final = re.compile(r"[A-Za-z][A-Za-z0-9_/]*(?:[ .~-][A-Za-z0-9_/]+)*")
-_WORDS: Final = re.compile(r"[A-Za-z](?:[\w./() <>=!+*-]*[\w)])?|[0-9]+ ?[a-z]{1,3}|[0-9]+(?:/[0-9]+)+")
+_WORDS: Final = re.compile(r"[A-Za-z](?:[\w./() <>=!+*-]*[\w)])?|(?!0x)[0-9]+ ?[a-z]{1,3}|[0-9]+(?:/[0-9]+)+")
 """Text that may stand unquoted in a line that people edit, such as a condition, a duration or a group address."""
 _RESERVED: Final = frozenset({"null", "true", "false", "yes", "no", "on", "off", "y", "n", "nan", "inf"})
 _UNPRINTABLE: Final = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
@@ -34,6 +37,32 @@ def to_flow(value: Any) -> str:
         return f"[{', '.join(map(to_flow, value))}]"
     is_words = isinstance(value, str) and _WORDS.fullmatch(value) and value.lower() not in _RESERVED
     return str(value) if is_words else _scalar(value)
+
+
+def to_block(items: Mapping[str, Any], indent: int = 0) -> str:
+    """Format a map for a file that people edit: one key to a line, without a final newline.
+
+    A list of scalars stays on its key's line if it fits. Text is never folded, so that a search finds it.
+    """
+    lines = []
+    for key, value in items.items():
+        head = f"{' ' * indent}{to_flow(str(key))}:"
+        lines.append(head + block_value(value, indent + 2, column=len(head)))
+    return "\n".join(lines)
+
+
+def block_value(value: Any, indent: int, column: int) -> str:
+    """Format what follows a colon or a dash that ends at `column`: the rest of the line, or lines at `indent`."""
+    if isinstance(value, dict) and value:
+        return f"\n{to_block(value, indent)}"
+    inline = f" {to_flow(value)}"
+    if not isinstance(value, list) or not value:
+        return inline
+    is_flat = not any(isinstance(item, dict | list) for item in value)
+    if is_flat and column + len(inline) <= WIDTH:
+        return inline
+    items = [block_value(item, indent + 2, column=indent + 1).lstrip() for item in value]
+    return "".join(f"\n{' ' * indent}- {item}" for item in items)
 
 
 def item_of_list(value: Any, indent: int = 0) -> str:

@@ -26,12 +26,12 @@ def test_a_week_and_a_scene_are_exported(real_house):
         house.kv("set", "web.energy", '{"meter": "home.mains.power", "price": 0.32}')
         house.kv("export", ".")
         file = house.folder / "exported-1.yaml"
-        assert "web.energy: {meter: home.mains.power, price: 0.32}" in file.read_text()
+        assert "web.energy:\n    meter: home.mains.power\n    price: 0.32\n" in file.read_text()
         house.kv("delete", "home.weeks.den_goal")
         house.apply()
         assert house.kv("export", ".", code=None) == "nothing to export"
         assert "no changes" in house.kv("plan", ".")
-        assert "home.weeks.den_goal: {kind: week" in file.read_text()
+        assert "home.weeks.den_goal:\n    kind: week" in file.read_text()
         house.until("home.weeks.den_goal", "mon 06:00 20")
         house.kv("set", "home.den.lamp", "off")
         house.kv("set", scene["path"], "true")

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 import yaml
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
-from kvnode.data.text.yamlout import to_yaml
+from kvnode.data.text.yamlout import to_block, to_yaml
 
 _text = st.text(st.characters(exclude_categories=["Cs"]))
 _data = st.recursive(
@@ -36,6 +36,18 @@ def test_both_versions_read_it_back(data: object) -> None:
 def test_what_could_be_mistaken_is_quoted(text: str) -> None:
     assert to_yaml(text).startswith('"')
     assert _read_both(to_yaml(text)) == (text, text)
+
+
+@given(st.dictionaries(_text, _data, min_size=1, max_size=2))
+@example({"0xab": [["0xf", {"on": []}]]})
+def test_both_versions_read_a_file_for_people_back(data: dict[str, Any]) -> None:
+    assert _read_both(to_block(data)) == (data, data)
+
+
+def test_a_file_for_people_has_one_key_to_a_line_and_only_short_lists_inline() -> None:
+    long = "x" * 40
+    text = to_block({"a": {"do": [{"b": "5 min", "c": {}}], "short": [1, 2], "long": [long, long]}})
+    assert text == f"a:\n  do:\n    - b: 5 min\n      c: {{}}\n  short: [1, 2]\n  long:\n    - {long}\n    - {long}"
 
 
 def test_block_style() -> None:

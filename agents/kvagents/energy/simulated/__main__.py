@@ -1,4 +1,4 @@
-"""``python -m kvagents.energy.simulated NAME --node ADDRESS``: the simulated home in real time."""
+"""``kv agent simulate ems NAME --node ADDRESS``: the simulated home in real time."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""The plant in a live tree, as an agent. It is not registered: ``python -m kvagents.energy.simulated`` runs it."""
+"""The plant in a live tree, as an agent. It is not registered: ``kv agent simulate ems`` runs it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The interface for demos. ``kv demo --NAME`` runs the entry point NAME of the group ``kvnode.demos``.
 
 Usually it names a package, whose ``demo.yaml`` is a house file for ``kv up --simulate``. Each comment of the form
-``# $ kv ...`` in that file is a command that the demo runs, and ``# $ python -m MODULE ... &`` starts a simulator.
+``# $ kv ...`` in that file is a command that the demo runs, and ``# $ kv agent simulate ... &`` starts a simulator.
 
 A demo that needs more, such as a power cut, is a coroutine function that receives a stage and narrates its steps
 there. However the demo ends, everything it started is stopped and its folder is removed::

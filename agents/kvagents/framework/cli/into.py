@@ -13,7 +13,7 @@ from kvagents.framework.cli.console import Console
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
 from kvnode.data.text.value_text import to_data
-from kvnode.data.text.yamlout import to_flow
+from kvnode.data.text.yamlout import to_block, to_flow
 
 INTO: Final = click.Option(
     ["--into"],
@@ -29,10 +29,10 @@ def flow_text(value: Any) -> str:
 
 
 def section_text(name: str, items: Mapping[Path, Any]) -> str:
-    """Return a section of a house file with one line per item, or nothing if there are no items."""
+    """Return a section of a house file, or nothing if there are no items."""
     paths = sorted(items, key=lambda path: path.key)
-    lines = [f"  {flow_text(str(path))}: {flow_text(items[path])}\n" for path in paths]
-    return f"{name}:\n{''.join(lines)}" if lines else ""
+    section = {str(path): to_data(items[path]) for path in paths}
+    return f"{to_block({name: section})}\n" if section else ""
 
 
 def _write_new(folder: FilePath, stem: str, text: str) -> FilePath:
@@ -59,7 +59,7 @@ def write_into(console: Console, folder: FilePath, stem: str, entries: Mapping[P
 def write_devices(
     console: Console, folder: FilePath, stem: str, values: Mapping[Path, Any], entries: Mapping[Path, Any]
 ) -> None:
-    """Like :func:`write_into`, with one line of `values` for each device."""
+    """Like :func:`write_into`, with one item of `values` for each device."""
     if text := section_text("values", values) + section_text("entries", entries):
         file = _write_new(folder, stem, text)
         _say_written(console, file, counted(len(values), "device"), len(values) + len(entries))

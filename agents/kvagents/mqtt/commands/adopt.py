@@ -202,7 +202,7 @@ async def adopt(
 def _write_file(
     console: Console, folder: FilePath, agent: str, rows: list[ProposedEntry], known: Mapping[Path, Any], prefix: str
 ) -> None:
-    """Write one line for each device. The agent makes the entries of its points."""
+    """Write one value for each device. The agent makes the entries of its points."""
     from kvagents.mqtt.adoption.gateways import is_address
 
     entries = {row.path: row.entry for row in rows if row.entry and row.path not in known}

@@ -1,4 +1,4 @@
-"""``python -m kvagents.energy.heat.simulated NAME --node ADDRESS``: the example plant in real time, in December."""
+"""``kv agent simulate heat NAME --node ADDRESS``: the example plant in real time, in December."""
 
 import sys
 
