@@ -13,6 +13,7 @@ theme:
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
       toggle: { icon: material/weather-sunny, name: light }
+extra_css: [site.css]
 plugins: [search]
 hooks: [docs/navigation.py]
 markdown_extensions:

@@ -31,6 +31,7 @@ from kvnode.node.config.load import flag_of, leaves
 FRAMEWORK: Final = "agent"
 """The only plug-in command on this page. Agents have reference pages of their own; see docs/make_agents.py."""
 TARGET: Final = Path(__file__).parent / "reference" / "cli.md"
+WIDTH: Final = 80
 PLAIN_USAGES: Final = ("", "COMMAND [ARGS]...", "[COMMAND] [ARGS]...")
 """A usage line without arguments would only repeat the heading."""
 PLAIN_VALUES: Final = ("DIR", "FILE", "GROUP", "HOST", "LABEL", "N", "NAME", "NODE", "PATH", "SECONDS", "URL")
@@ -41,7 +42,7 @@ HEAD: Final = """\
 
 <!-- Written by docs/generate_cli.py from the commands themselves: change those. -->
 
-`kv` talks to one node, on this machine or another. `python -m kvnode` is equivalent. Agent commands, such as
+`kv` talks to one node, on this machine or another. Agent commands, such as
 `kv onewire`, are on the reference page of [each agent](../agents/index.md). `kv help COMMAND` prints one command with
 all its options and examples. The usage lines here show only the arguments.
 
@@ -179,7 +180,7 @@ async def _general(ctx: click.Context, explained: Explained) -> str:
         inspect.cleandoc(ctx.command.help or ""),
         details.replace(kind, "KIND"),
         *_option_blocks(rows, _link(ctx), explained),
-        "\n".join(["```sh", *_examples(ctx, ""), "```"]),
+        _shell_block(_examples(ctx, "")),
     ]
     return "\n\n".join(blocks) + "\n\n"
 
@@ -270,7 +271,7 @@ def _section(ctx: click.Context, rows: list[Row], explained: Explained, subcomma
     else:
         blocks += [help_text, *_option_blocks(rows, _link(ctx), explained)]
         if examples := _examples(ctx, subcommands):
-            blocks.append("\n".join(["```sh", *examples, "```"]))
+            blocks.append(_shell_block(examples))
     return "\n\n".join(blocks) + "\n\n"
 
 
@@ -313,6 +314,24 @@ def _examples(ctx: click.Context, subcommands: str) -> list[str]:
     if len(examples) == 1 and re.fullmatch(rf"{ctx.command_path} [\w.]+", shown.pop()):
         return []
     return examples
+
+
+def _shell_block(commands: list[str]) -> str:
+    return "\n".join(["```sh", *map(_wrapped, commands), "```"])
+
+
+def _wrapped(command: str) -> str:
+    """Wrap a long command with backslashes. Quoted text stays whole, and an option stays with its value."""
+    if len(command) <= WIDTH:
+        return command
+    first, *parts = re.findall(r"""(?:--[\w-]+ (?![-|])|\| )?(?:'[^']*'|"[^"]*"|\S)+""", command)
+    lines = [first]
+    for part in parts:
+        if len(f"{lines[-1]} {part} \\") <= WIDTH:
+            lines[-1] += f" {part}"
+        else:
+            lines.append(f"  {part}")
+    return " \\\n".join(lines)
 
 
 def _without_flags(ctx: click.Context, example: str) -> str:

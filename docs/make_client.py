@@ -33,7 +33,7 @@ SECTIONS = {
 }
 NAMES = " ".join(SECTIONS.values()).split()
 INTERNAL = {"FollowStream.request", "FollowStream.broken"}
-WIDTH = 88
+WIDTH = 80
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 
 
