@@ -94,7 +94,8 @@ def test_zigbee_devices_in_the_files_through_a_restart_a_rename_and_their_remova
             window.sense(False)
             wait_for(lambda: "Remote" in house.kv("mqtt", "discovered"), "the announcements")
             house.kv("mqtt", "adopt", "house", "#", "home", "--device", "Bath", "--device", "Remote", "--into", ".")
-            assert len((house.folder / "mqtt-house.yaml").read_text().splitlines()) == 3
+            written = yaml.safe_load((house.folder / "mqtt-house.yaml").read_text())
+            assert {section: len(items) for section, items in written.items()} == {"values": 2}
             house.apply()
             house.until("home.bath.door", False)
             quality_is(house, "home.bath.door", "fresh")

@@ -151,8 +151,8 @@ def test_an_import_into_the_folder_of_a_house(tmp_path: FilePath, kv, fake):
     file.write_text("Lamp;1/0/1;DPST-1-1\n")
     assert kv("knx", "import", str(file), "house", "--into", str(tmp_path), "--dest", "home").code == 0
     written = (tmp_path / "knx-house.yaml").read_text()
-    assert "agent.knx.house.lamp: {address: 1/0/1" in written
-    assert '"@.about.home.lamp": {name: Lamp}' in written
+    assert "agent.knx.house.lamp:\n    address: 1/0/1\n" in written
+    assert '"@.about.home.lamp":\n    name: Lamp\n' in written
     assert not fake.entries
 
 
