@@ -233,7 +233,8 @@ class Session:
     """The output of the last step, with the page's ports and home folder."""
     running: dict[str, Foreground] = field(default_factory=dict)
     ports: dict[str, str] = field(default_factory=dict)
-    exported: dict[str, str] = field(default_factory=dict)
+    exported: dict[str, dict[str, str]] = field(default_factory=dict)
+    """The variables of each terminal."""
 
     def __post_init__(self) -> None:
         kv = self.home / ".local/bin/kv"
@@ -255,7 +256,8 @@ class Session:
         command = self._with_ports(step.command if step.terminal == "editor" else unwrapped(step.command))
         if export := _EXPORT.fullmatch(command):
             words = ["bash", "-ec", f'value={export[2]}; printf %s "$value"']
-            self.exported[export[1]] = subprocess.check_output(words, cwd=self.home, env=self._env(), text=True)
+            value = subprocess.check_output(words, cwd=self.home, env=self._env(step.terminal), text=True)
+            self.exported.setdefault(step.terminal, {})[export[1]] = value
             return None
         if _KILL.fullmatch(command):
             return self._kill(command.split()[1:])
@@ -263,7 +265,9 @@ class Session:
             is_job = command.endswith(" &")
             name = next(f"%{n}" for n in count(1) if f"%{n}" not in self.running) if is_job else step.terminal
             command = command.removesuffix(" &")
-            program = self.running[name] = Foreground(self._words(command) or command, self.home, self._env())
+            program = self.running[name] = Foreground(
+                self._words(command) or command, self.home, self._env(step.terminal)
+            )
             return self._expect(program, step)
         return self._once(command, step)
 
@@ -311,7 +315,7 @@ class Session:
         done = subprocess.run(
             self._words(command) or ["bash", "-c", re.sub("^make ", "make --dry-run ", command)],
             cwd=cwd,
-            env=self._env(),
+            env=self._env(step.terminal),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -339,12 +343,12 @@ class Session:
         self.printed = self._as_on_page(printed)
         return None if matches(("...", *step.expected), self.printed, step.varying) else self._mismatch(step)
 
-    def _env(self) -> dict[str, str]:
+    def _env(self, terminal: str) -> dict[str, str]:
         keep = {key: value for key, value in os.environ.items() if not key.startswith(("KV", "PYTEST", "XDG_"))}
         return keep | {
-            **self.exported,
             "HOME": str(self.home),
             "XDG_RUNTIME_DIR": str(self.home),
+            **self.exported.get(terminal, {}),
             # The default for nodes without --listen.
             "KVNODE_LISTEN": f"127.0.0.1:{self._port('27590')}",
             "PATH": os.pathsep.join(
