@@ -234,7 +234,7 @@ def vectors() -> str:
         a.feed(welcome := b.output(0), 0)
         a.send(1, b"hello")
         frames = {"hello": hello, "welcome": welcome, "data 0": a.output(0), "data 1": a.output(0)}
-        lines += [f"{label:6} {name:7} {unescape(frame.strip(END)).hex()}" for name, frame in frames.items()]
+        lines += [f"{label} {name}\n  {unescape(frame.strip(END)).hex()}" for name, frame in frames.items()]
     return "\n".join(lines)
 
 
