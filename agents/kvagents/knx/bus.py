@@ -1,6 +1,6 @@
 """A KNX bus connection. It wraps xknx's connections, which need asyncio and start their own tasks.
 
-Outgoing telegrams wait in our own queue, commands first: reading a thousand states occupies the bus for most of a
+Outgoing telegrams wait in our own queue, commands first: reading a thousand states occupies the bus for a
 minute, and a lamp must not wait for that.
 """
 
@@ -40,9 +40,11 @@ from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 from kvagents.knx.gateways import explain
 from kvagents.knx.keys import load_keys, sender_address
+from kvagents.knx.read_schedule import LineBudget, NextRead, ReadSchedule
 from kvagents.knx.unreadable import Unreadable
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.model.hosts import SILENCE_S
+from kvnode.model.needs import Need
 
 START_S: Final = 10.0
 STOP_S: Final = 3.0
@@ -96,15 +98,6 @@ class _Job:
     is_abandoned: bool = field(compare=False, default=False)
 
 
-@dataclass(order=True, slots=True)
-class _Poll:
-    due: float
-    number: int
-    address: int = field(compare=False)
-    again_s: Callable[[Failed | None], float | None] | None = field(compare=False)
-    """None once it has been ended."""
-
-
 class KnxConnection:
     """An open bus, see :func:`connected`."""
 
@@ -115,8 +108,8 @@ class KnxConnection:
         self._jobs: Final[list[_Job]] = []
         self._count = 0
         self._queued = anyio.Event()
-        self._polls: Final[list[_Poll]] = []
-        self._ended_polls = 0
+        self._budget: Final = LineBudget(bus.rate)
+        self._polls: Final = ReadSchedule()
         self._polls_changed = anyio.Event()
         self._awake_at = math.inf
         self._is_outdated = False
@@ -156,8 +149,7 @@ class KnxConnection:
     @property
     def waiting(self) -> int:
         """The number of queued telegrams."""
-        now = anyio.current_time()
-        return len(self._jobs) + sum(poll.due <= now and poll.again_s is not None for poll in self._polls)
+        return len(self._jobs) + self._polls.count_due(anyio.current_time())
 
     def on(self, address: int | None, hear: Hear) -> Callable[[], None]:
         """Call `hear` for each telegram to a group address, and return a function that unsubscribes.
@@ -190,47 +182,45 @@ class KnxConnection:
         await self._send(address, GroupValueRead(), Urgency.READ)
 
     def keep_reading(
-        self, address: int, again_s: Callable[[Failed | None], float | None], first_s: float | None = 0.0
+        self, address: int, again_s: NextRead, first_s: float | None = 0.0, *, need: Callable[[], Need] | None = None
     ) -> Callable[[], None]:
         """Request the value at an address after `first_s`, and return a function that ends this.
 
         After each request, `again_s` gets its error or None. It returns the time until the next, or None to stop.
+        `need` ranks a first request that is due at once.
         """
         if first_s is None:
             return lambda: None
-        self._count += 1
-        poll = _Poll(anyio.current_time() + first_s, self._count, address, again_s)
-        heapq.heappush(self._polls, poll)
-        self._polls_changed.set()
-        return partial(self._end_poll, poll)
+        poll = self._polls.add(address, anyio.current_time() + first_s, again_s, None if first_s else need)
+        if poll.due == self._polls.next_due:
+            self._polls_changed.set()
+        return partial(self._polls.end, poll)
 
-    def _end_poll(self, poll: _Poll) -> None:
-        poll.again_s = None
-        self._ended_polls += 1
-        if 2 * self._ended_polls > len(self._polls):
-            self._polls[:] = sorted(one for one in self._polls if one.again_s is not None)
-            self._ended_polls = 0
+    def reorder_reads(self) -> None:
+        """Rank the waiting requests again, after a change of their needs."""
+        self._polls.reorder()
 
     async def _poll_all(self) -> None:
         """Queue one read request at a time, so that thousands of waiting ones take little memory."""
         while True:
-            due = self._polls[0].due if self._polls else math.inf
+            due = max(self._polls.next_due, self._budget.next_read_at)
             if due > anyio.current_time():
                 self._polls_changed = anyio.Event()
                 with anyio.CancelScope(deadline=due):
                     await self._polls_changed.wait()
                 continue
-            poll, error = heapq.heappop(self._polls), None
+            poll = self._polls.pop()
+            error = None
             try:
                 if poll.again_s is not None:
+                    self._budget.begin_read(anyio.current_time())
                     await self.read(poll.address)
             except Lost:
                 raise
             except Failed as failure:
                 error = failure
             if poll.again_s is not None and (pause_s := poll.again_s(error)) is not None:
-                poll.due = anyio.current_time() + pause_s
-                heapq.heappush(self._polls, poll)
+                self._polls.repeat(poll, anyio.current_time() + pause_s)
 
     async def _send(self, address: int, payload: Any, urgency: Urgency) -> None:
         self._count += 1
@@ -267,6 +257,7 @@ class KnxConnection:
             if job.is_abandoned:
                 continue
             began = anyio.current_time()
+            self._budget.count_telegram(began)
             try:
                 await self._xknx.cemi_handler.send_telegram(job.telegram)
                 self._hear(job.telegram, str(self._xknx.current_address), is_own=True)
@@ -277,8 +268,7 @@ class KnxConnection:
                 raise job.error from None
             finally:
                 job.sent.set()
-            if self._bus.rate:
-                await anyio.sleep_until(began + 1 / self._bus.rate)
+            await anyio.sleep_until(began + self._budget.slot_s)
 
     async def _check_tunnel(self) -> None:
         """Ask the gateway whether it still knows of this tunnel. TCP needs it too: a pulled cable is silent."""
@@ -306,6 +296,7 @@ class KnxConnection:
 
     def take(self, telegram: Telegram) -> None:
         """Handle an incoming telegram."""
+        self._budget.count_telegram(anyio.current_time())
         if not self.is_outdated():
             self._hear(telegram, str(telegram.source_address))
 

@@ -37,7 +37,8 @@ from kvnode.model.kinds import device_types, kind
 from kvnode.model.sources import PartOf
 
 DEFAULT_PORT: Final = 3671
-DEFAULT_RATE: Final = 25
+DEFAULT_RATE: Final = 32
+"""A line carries about 40 telegrams a second. This leaves a fifth of it free."""
 DEFAULT_READ_S: Final = 3600.0
 HINT: Final = '{"host": "gateway.lan"}, and below it {"address": "1/2/3", "dpt": "9.001", "dest": "home.kitchen.temp"}'
 

@@ -18,6 +18,8 @@ from kvagents.knx.listening import Effect
 from kvagents.knx.running_points import points_on
 from kvagents.knx.state_reader import StateReader
 from kvnode.client import Change
+from kvnode.model.holds import Decision
+from kvnode.model.needs import Need
 
 ANSWER_S: Final = 3.0
 """How long to wait for an actuator to report its new state."""
@@ -71,13 +73,31 @@ class ServedPoint:
                 ends.append(self._link.subscribe(point.output.src, self._hear_tree, config=point.path))
         if point.input is not None and point.read_s is not None:
             answers = None if point.input.is_event else running.answers
-            self._reader = StateReader(point, self._link, self._bus, point.state_address, answers)
+            self._reader = StateReader(point, self._link, self._bus, point.state_address, answers, need=self._need)
             ends.append(self._reader.end)
         return self._end
 
     def _end(self) -> None:
         for end in self._ends:
             end()
+
+    def _need(self) -> Need:
+        """Return how urgently the point's state is needed after connecting."""
+        point = self._point
+        if self._is_held():
+            return Need.HOLD
+        if point.input is None:
+            return Need.NONE
+        return points_on(self._bus, point.bus).needs.of(point.input.dest)
+
+    def _is_held(self) -> bool:
+        if self._point.output is None:
+            return False
+        _, record = self._link.outputs.entry(self._point.output.src)
+        decision = Decision.from_record(record)
+        if decision is None:
+            return False
+        return decision.hold is not None or decision.safety is not None
 
     async def run(self) -> None:
         """Serve the address until cancelled."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 from weakref import WeakKeyDictionary
 
 from kvagents.framework import Link, WatchItem
@@ -17,6 +17,7 @@ from kvagents.knx.unreadable import Unreadable
 from kvnode.client import Change
 from kvnode.core.path import Path
 from kvnode.model.about import ABOUT, About
+from kvnode.model.needs import NEEDS, Needs
 
 
 class Runner(Protocol):
@@ -36,6 +37,8 @@ class RunningPoints:
     def __init__(self, bus: Bus, unreadable: Unreadable) -> None:
         self._key_errors: Final = KeyErrors(unreadable)
         self.answers: Final = Answers(bus)
+        self.needs = Needs()
+        self._need_entries: Final[dict[Path, Any]] = {}
         self._runners: Final[dict[Path, Runner]] = {}
         self._groups: Final[dict[Path, tuple[Path, ...]]] = {}
         self._listeners: dict[int, list[Listener]] | None = None
@@ -47,9 +50,11 @@ class RunningPoints:
         if not self._runners:
             config = runner.point.bus_path / "tree"
             self._groups.clear()
+            self._need_entries.clear()
             self._ends.append(connection.on(None, self._hear))
             self._ends.append(link.subscribe(ABOUT, self._take_about, config=config, below=True))
             self._ends.append(link.subscribe(self.answers.place, self.answers.load, config=config, below=True))
+            self._ends.append(link.subscribe(NEEDS, partial(self._on_needs, connection), config=config, below=True))
         self._runners[runner.point.path] = runner
         self._key_errors.add(runner.point, link)
         self._listeners = None
@@ -61,6 +66,12 @@ class RunningPoints:
         self._listeners = None
         while self._ends and not self._runners:
             self._ends.pop()()
+
+    def _on_needs(self, connection: KnxConnection, item: WatchItem) -> None:
+        if isinstance(item, Change):
+            self._need_entries[item.path] = item.value
+            self.needs = Needs(self._need_entries.values())
+            connection.reorder_reads()
 
     def _take_about(self, item: WatchItem) -> None:
         if not isinstance(item, Change):

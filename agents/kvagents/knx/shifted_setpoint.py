@@ -45,7 +45,9 @@ class ShiftedSetpoint(ServedPoint):
     def begin(self) -> Callable[[], None]:
         """Follow the shift too."""
         self._ends.append(self._bus.on(self._shift.state_address, self._hear_shift))
-        reader = StateReader(self._point, self._link, self._bus, self._shift.state_address, answers=None)
+        reader = StateReader(
+            self._point, self._link, self._bus, self._shift.state_address, answers=None, need=self._need
+        )
         self._ends.append(reader.end)
         return super().begin()
 

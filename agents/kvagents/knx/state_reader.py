@@ -15,6 +15,7 @@ from kvagents.knx.answers import Answers
 from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import address_text
+from kvnode.model.needs import Need
 
 ANSWER_S: Final = 2.0
 TRIES: Final = 3
@@ -29,7 +30,15 @@ class StateReader:
         *("_end_poll", "_failures", "_is_known_alive", "_unanswered", "is_lost"),
     )
 
-    def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection, address: int, answers: Answers | None) -> None:
+    def __init__(
+        self,
+        point: KnxPoint,
+        link: Link,
+        bus: KnxConnection,
+        address: int,
+        answers: Answers | None,
+        need: Callable[[], Need],
+    ) -> None:
         self._point: Final = point
         self._link: Final = link
         self._bus: Final = bus
@@ -40,7 +49,7 @@ class StateReader:
         self._is_known_alive = False
         """True from a telegram that has ended a loss until the next answer."""
         self.is_lost = False
-        self._end_poll: Callable[[], None] | None = bus.keep_reading(address, self._next_read_s)
+        self._end_poll: Callable[[], None] | None = bus.keep_reading(address, self._next_read_s, need=need)
 
     def end(self) -> None:
         """Stop reading."""
