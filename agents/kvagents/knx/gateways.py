@@ -19,6 +19,7 @@ from kvagents.knx.config import DEFAULT_PORT, Bus
 from kvagents.knx.keys import mistake
 
 FIND_S: Final = 3
+"""A search is a multicast with no last answer, so it always takes this long. This is xknx's default."""
 _FULL: Final = (
     ErrorCode.E_NO_MORE_CONNECTIONS,
     ErrorCode.E_NO_MORE_UNIQUE_CONNECTIONS,
