@@ -28,7 +28,7 @@ ANSWER_S: Final = 0.005
 TICKS: Final = os.sysconf("SC_CLK_TCK")
 
 
-async def meter(port: int) -> None:
+async def meter(port: int, host: str = "127.0.0.1") -> None:
     """1000 holding registers. Register 999 counts requests; the others change each second."""
     from pymodbus.server import ModbusTcpServer
     from pymodbus.simulator import DataType, SimData, SimDevice
@@ -48,7 +48,7 @@ async def meter(port: int) -> None:
                 kept[998 - start] = int(time.time() * 1000) % 60_000
 
     device = SimDevice(1, simdata=[SimData(0, values=[0] * 1000, datatype=DataType.REGISTERS)], action=act)
-    await ModbusTcpServer(device, address=("127.0.0.1", port)).serve_forever()
+    await ModbusTcpServer(device, address=(host, port)).serve_forever()
 
 
 def cpu_s(pid: int) -> float:
