@@ -5,4 +5,5 @@
 * :mod:`.installation`: kvnode on Home Assistant's Python
 * :mod:`.usage`: CPU time, disk writes and memory of processes
 * :mod:`.measure`: the phases of a run
+* :mod:`.hotel`: the start of a large building, with a command of its own
 """

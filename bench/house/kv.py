@@ -31,6 +31,13 @@ def mqtt_values(job: Job) -> dict[str, Any]:
     return values
 
 
+def host_environment(folder: Path, host: str) -> dict[str, str]:
+    """Return settings that keep a host apart from this checkout, and from a node that the machine already has."""
+    home = folder / host
+    places = dict.fromkeys(("HOME", "XDG_STATE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"), str(home))
+    return {"PATH": os.environ["PATH"], "KV_NODE": f"unix:{home}/kvnode/{host}.sock", **places}
+
+
 class Kv(System):
     """One host, run by the installation that `python` belongs to."""
 
@@ -104,17 +111,12 @@ class Kv(System):
 
     def _up(self, host: str, *options: str) -> None:
         command = [*self._command, "up", "house", "--host", host, *self.options, *options]
-        self.run(command, self._environment(host))
-
-    def _environment(self, host: str) -> dict[str, str]:
-        """Return settings that keep a host apart from this checkout, and from a node that the machine already has."""
-        home = self.folder / host
-        places = dict.fromkeys(("HOME", "XDG_STATE_HOME", "XDG_CONFIG_HOME", "XDG_RUNTIME_DIR"), str(home))
-        return {"PATH": os.environ["PATH"], "KV_NODE": f"unix:{home}/kvnode/{host}.sock", **places}
+        self.run(command, host_environment(self.folder, host))
 
     def _kv(self, *words: str) -> str:
         command = [*self._command, *words, "--timeout", "60"]
-        return subprocess.check_output(command, env=self._environment(self.hosts[0]), cwd=self.folder, text=True)
+        environment = host_environment(self.folder, self.hosts[0])
+        return subprocess.check_output(command, env=environment, cwd=self.folder, text=True)
 
 
 class Compact(Kv):

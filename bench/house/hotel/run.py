@@ -1,0 +1,185 @@
+"""One run: a system goes through some events, in a network that has only loopback."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import anyio
+from anyio.to_thread import run_sync
+
+from bench.house.hotel.controllers import DEVICES, GATEWAY_PORT, METERS_PORT, Controller, HassHotel, KvHotel
+from bench.house.hotel.line import Guests, Line
+from bench.house.hotel.results import Case, Recovery, Upkeep, record
+from bench.modbus import meter
+from tests.agents.hass.proof.network import only_loopback
+
+EVENTS: Final = ("boot", "commands", "return", "takeover")
+"""In the order in which they happen. After the last, only one host is left."""
+OUTAGE_S: Final = 15.0
+"""The agent notices the loss of its gateway within 12 seconds."""
+TAIL_S: Final = 5.0
+"""Both systems put off some writes for this long, so the CPU time of these seconds counts too."""
+WARM_UP_S: Final = 300.0
+"""The limit for a start that is not measured."""
+
+
+@dataclass(frozen=True)
+class Order:
+    """The parameters of a run. `python` belongs to an installation of kvnode, and is None for Home Assistant."""
+
+    case: Case
+    python: str | None
+    events: Sequence[str]
+    limit_s: float
+    folder: Path
+
+
+def carry_out(order: Order) -> None:
+    """Run the events, and record their figures. A case is set up by its first run, and keeps its files."""
+    home = order.folder / str(order.case)
+    if not (home / "ready").exists():
+        shutil.rmtree(home, ignore_errors=True)
+        home.mkdir()
+    rooms = order.case.rooms
+    controller = HassHotel(rooms, home) if order.python is None else KvHotel(rooms, home, order.python)
+    with only_loopback(), closing(controller):
+        subprocess.run(["ip", "address", "add", f"{DEVICES}/24", "dev", "lo"], check=True)
+        anyio.run(_with_devices, order, controller, backend_options={"use_uvloop": True})
+
+
+async def _with_devices(order: Order, controller: Controller) -> None:
+    line = Line(order.case.rooms)
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(line.serve, DEVICES, GATEWAY_PORT)
+        tasks.start_soon(meter, METERS_PORT, DEVICES)
+        await _Run(order, controller, line).run()
+        tasks.cancel_scope.cancel()
+
+
+class _Run:
+    def __init__(self, order: Order, controller: Controller, line: Line) -> None:
+        self._order: Final = order
+        self._controller: Final = controller
+        self._line: Final = line
+        self._is_settled = False
+
+    async def run(self) -> None:
+        controller = self._controller
+        if not (controller.folder / "ready").exists():
+            await run_sync(controller.set_up)
+            await self._warm_up()
+            await run_sync(controller.stop)
+            (controller.folder / "ready").touch()
+            self._line.reset_counts()
+            self._is_settled = False
+        events = sorted(self._order.events, key=EVENTS.index)
+        if events and "boot" not in events:
+            controller.start()
+        steps = {"boot": self._boot, "commands": self._commands, "return": self._return, "takeover": self._takeover}
+        for event in events:
+            if event != "boot" and not self._is_settled:
+                await self._warm_up()
+            await steps[event]()
+        await run_sync(controller.stop)
+
+    async def _boot(self) -> None:
+        self._controller.limit(self._order.case.share)
+        self._controller.start()
+        await self._measure("boot", cpu_before={})
+
+    async def _commands(self) -> None:
+        assert isinstance(self._controller, KvHotel)
+        seconds = await run_sync(self._controller.time_commands)
+        figures = {f"kv {command}, CPU s": cpu_s for command, cpu_s in seconds.items()}
+        record(self._order.folder, Upkeep(self._order.case, figures))
+        self._is_settled = False
+
+    async def _return(self) -> None:
+        self._controller.limit(self._order.case.share)
+        self._line.power_off()
+        await anyio.sleep(OUTAGE_S)
+        self._line.is_powered = True
+        await self._measure("return", self._controller.cpu_s())
+
+    async def _takeover(self) -> None:
+        lead = await run_sync(self._controller.lead)
+        await run_sync(self._controller.kill, lead)
+        self._controller.limit(self._order.case.share)
+        await self._measure("takeover", self._controller.cpu_s())
+
+    async def _warm_up(self) -> None:
+        """Let the system settle as quickly as it can."""
+        with anyio.fail_after(WARM_UP_S):
+            await _until(lambda: bool(self._line.read_times))
+            await anyio.sleep(TAIL_S)  # a point that has yet to start would miss its answer
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(self._line.hurry)
+                await self._settle(Guests(self._line, self._order.case.rooms))
+        self._is_settled = True
+
+    async def _settle(self, guests: Guests) -> float:
+        """Wait until all states are read, and a later guest has got light. Returns that time, `TAIL_S` later."""
+        await _until(lambda: bool(self._line.read_times))
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(guests.run)
+            await _until(lambda: not self._line.unread)
+            read_at = time.perf_counter()
+            await _until(lambda: guests.has_got_light(entered_after=read_at))
+            settled_at = time.perf_counter()
+            guests.keep_coming = False
+            await anyio.sleep(TAIL_S)
+            tasks.cancel_scope.cancel()
+        return settled_at
+
+    async def _measure(self, event: str, cpu_before: Mapping[str, Mapping[str, float]]) -> None:
+        line = self._line
+        order = self._order
+        line.reset_counts()
+        guests = Guests(line, order.case.rooms)
+        began_at = time.perf_counter()
+        settled_at = began_at + order.limit_s
+        with anyio.move_on_after(order.limit_s) as limit:
+            settled_at = await self._settle(guests)
+        self._is_settled = not limit.cancelled_caught
+
+        cpu_after = self._controller.cpu_s()
+        reads = line.read_times.copy()
+        reading_until = reads[-1] if self._is_settled else settled_at
+        waits_s = guests.waits_s(entered_before=reading_until)
+        connections = line.connections
+        self._controller.limit(1.0)
+        lead = await run_sync(self._controller.lead)
+        before = cpu_before.get(lead, {})
+        result = Recovery(
+            case=order.case,
+            event=event,
+            is_settled=self._is_settled,
+            seconds=settled_at - began_at,
+            first_read_s=reads[0] - began_at if reads else None,
+            cpu_s={name: seconds - before.get(name, 0) for name, seconds in cpu_after[lead].items()},
+            waits_s=waits_s,
+            in_the_dark=guests.count_in_the_dark(entered_before=reading_until),
+            telegrams_per_s=_rate_during(reads, line.telegram_times),
+            connections=connections,
+        )
+        record(order.folder, result)
+        record(order.folder, Upkeep(order.case, {f"memory after {event}, MB": self._controller.memory_mb(lead)}))
+
+
+def _rate_during(reads: Sequence[float], telegrams: Sequence[float]) -> float | None:
+    """Return the telegrams per second between the first read and the last."""
+    if len(reads) < 2:
+        return None
+    return sum(reads[0] <= at <= reads[-1] for at in telegrams) / (reads[-1] - reads[0])
+
+
+async def _until(condition: Callable[[], bool]) -> None:
+    while not condition():  # no latency is taken from this
+        await anyio.sleep(0.05)
