@@ -20,7 +20,11 @@ settings from the kind.
 Give the kind in the binding of the agent that writes the value:
 
 ```yaml
-agent.onewire.house.attic: {server: roof.lan, device: "28.67452301EF00", kind: temperature, dest: home.attic.temp}
+agent.onewire.house.attic:
+  server: roof.lan
+  device: "28.67452301EF00"
+  kind: temperature
+  dest: home.attic.temp
 ```
 
 The agent publishes it in `@.sources.home.attic.temp`. To set or correct a kind without touching the agent, override it

@@ -29,7 +29,7 @@ reported at once, with their location:
 
 ```text
 node.yaml:3: lisen: expected a known key; did you mean listen?
-KVNODE_LOG_LEVEL: log.level: expected debug, info, warning or error, found 'loud'
+KVNODE_LOG_LEVEL: log.level: expected debug, info, warning or error, found 'all'
 ```
 
 An unknown key in the file is an error. An unknown variable `KVNODE_...` is ignored,

@@ -84,7 +84,7 @@ def test_a_deleted_helper_is_announced_and_stays_missing_until_it_is_back(kv: Kv
     kv("apply", "--yes")
     assert "the rule “Alarm” will lose Armed" in kv("move", "home.armed", "home.elsewhere").err
     assert "the rule “Alarm” will lose Armed" in kv("delete", "@.about.home.armed").err
-    assert "home.armed: {missing: true}" in exported(kv)
+    assert "home.armed:\n    missing: true\n" in exported(kv)
     assert "home.armed" not in kv("get", "@.house", "--format", "json").json["provided"]
     kv("set", "@.about.home.armed", {"kind": "switch"})
     assert "missing" not in exported(kv)

@@ -1,4 +1,4 @@
-"""The house in a live tree, as an agent. It is not registered: ``python -m`` runs this package."""
+"""The house in a live tree, as an agent. It is not registered: ``kv agent simulate heat`` runs it."""
 
 from __future__ import annotations
 
