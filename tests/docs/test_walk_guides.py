@@ -201,8 +201,7 @@ def test_heating(open_page: Callable[[str], Walk]) -> None:
     host.type("kv apply house", "--yes")
     host.until(f"{walk.adapt('kv heat test house boiler')} && echo succeeded || sleep 5", "(?m)^succeeded$")
     host.type("kv heat status house")
-    program = ", ".join(room.splitlines())
-    (host.home / "house/plant.yaml").write_text(plant.replace("at: flat.radiators", f"at: flat.radiators, {program}"))
+    (host.home / "house/plant.yaml").write_text(plant + textwrap.indent(room, "    "))  # the circuit comes last
     (host.home / "house/room.yaml").write_text("values: {flat.living.temp: {kind: temperature, initial: 19}}\n")
     host.type("kv apply house", "--yes")
     host.type("kv heat set house auto")

@@ -51,9 +51,9 @@ def test_it_is_read_commanded_and_made_safe(real_house: RealHouse, box, tmp_path
     (tmp_path / "valves-1.dist-info/entry_points.txt").write_text("[kvnode.agents]\nvalves = valves:Valves\n")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     house, port = real_house, box.server_address[1]
-    house.write(HOUSE.replace("channel: 3, ", ""))
+    house.write(HOUSE.replace("      channel: 3\n", ""))
     assert "channel: this attribute is required" in house.kv("plan", ".", code=2)
-    house.write(HOUSE.replace("box.lan, interval: 10", f"127.0.0.1, port: {port}, interval: 0.2"))
+    house.write(HOUSE.replace("box.lan", f"127.0.0.1\n    port: {port}").replace("interval: 10", "interval: 0.2"))
     house.write(SECRETS.replace("box.lan", "unused.lan: stray, 127.0.0.1"), "secrets.yaml")
     (house.folder / "secrets.yaml").chmod(0o600)
     assert "secrets.yaml: line 1: valves: expected a map" in house.kv("plan", ".", code=2)

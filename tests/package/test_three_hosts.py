@@ -24,7 +24,8 @@ from tests.package.podman import Podman, eventually
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800), pytest.mark.needs("podman", "runc", "script", "unshare")]
 
 PAGE = (ROOT / "docs/how-to/three-hosts.md").read_text(encoding="utf-8")
-STEPS = re.findall(r"(?m)^(\w+)\$ sudo (.*)\n((?:(?!\w+\$ |```).*\n)*)", PAGE)
+UNWRAPPED = re.sub(r"\\\n +", "", PAGE)
+STEPS = re.findall(r"(?m)^(\w+)\$ sudo (.*)\n((?:(?!\w+\$ |```).*\n)*)", UNWRAPPED)
 """The host, the command and the shown output of each step."""
 ADDRESSES = {"attic": "10.78.0.11", "cellar": "10.78.0.12"}
 SENSOR = "home.shed.28:.67452301EF00"

@@ -50,8 +50,12 @@ def read_lamp(config: Config, path: Path) -> Lamp | None:
     attributes, where = config.inherited(path), config.above(path, "box")
     if "lamp" not in attributes or where is None:
         return None
-    box = Connection(where, attributes["box"])
-    return Lamp(box, attributes["lamp"], read_input(config, path, speaks=True), read_output(config, path))
+    return Lamp(
+        box=Connection(where, attributes["box"]),
+        number=attributes["lamp"],
+        input=read_input(config, path, speaks=True),
+        output=read_output(config, path),
+    )
 
 
 class Dimmer(AgentKind[Lamp]):
@@ -70,9 +74,8 @@ class Dimmer(AgentKind[Lamp]):
 
     def plan(self, config: Config) -> Plan[Lamp]:
         """Turn the configuration into bindings."""
-        return plan_bindings(
-            config, self._checker, read_lamp, '{"box": "dimmer.lan:7000", "lamp": 1, "dest": "home.lamp"}'
-        )
+        example = '{"box": "dimmer.lan:7000", "lamp": 1, "dest": "home.lamp"}'
+        return plan_bindings(config, self._checker, read_lamp, example)
 
     def bus(self, spec: Lamp) -> Path:
         """Identify the box, so that only one agent drives it."""
@@ -83,7 +86,11 @@ class Dimmer(AgentKind[Lamp]):
         """Return the connection, which all lamps of a box share."""
         return spec.box
 
-    def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Box]:
+    def open_with(
+        self,
+        connection: Connection,
+        machine: Machine,
+    ) -> AbstractAsyncContextManager[Box]:
         """Connect to the box."""
         address = str(connection.spec)
         return Box.at(address, machine.secret(address).get("pin"))
@@ -93,7 +100,8 @@ class Dimmer(AgentKind[Lamp]):
         box: Box = link.shared
         async with anyio.create_task_group() as tasks:
             if spec.output is not None:
-                tasks.start_soon(drive, link, spec.output, partial(box.set, spec.number))
+                set_level = partial(box.set, spec.number)
+                tasks.start_soon(drive, link, spec.output, set_level)
             if spec.input is not None:
                 with box.hearing(spec.number, Feed(link, spec.input).tell):
                     await anyio.sleep_forever()

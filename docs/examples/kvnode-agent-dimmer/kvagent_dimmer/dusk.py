@@ -49,12 +49,17 @@ class Dusk(AgentKind[Rule]):
 
             async def why(arguments: Mapping[str, Any]) -> AsyncIterator[Any]:
                 daylight = inputs.now()["daylight"]
-                yield {"daylight": daylight.value, "is": str(daylight.freshness), "limit": spec.limit}
+                yield {
+                    "daylight": daylight.value,
+                    "is": str(daylight.freshness),
+                    "limit": spec.limit,
+                }
 
             with link.answering("why", why):
                 while True:
                     daylight = inputs.now()["daylight"]
                     if daylight.is_fresh:
-                        await link.command({spec.lamp: 100 if daylight.value < spec.limit else 0}, ttl=LEASE_S)
+                        level = 100 if daylight.value < spec.limit else 0
+                        await link.command({spec.lamp: level}, ttl=LEASE_S)
                     with anyio.move_on_after(LEASE_S / 3):
                         await inputs.changed()
