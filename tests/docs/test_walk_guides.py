@@ -125,6 +125,8 @@ def test_add_a_host(open_page: Callable[[str], Walk]) -> None:
     cellar.run("kv cluster invite attic --file attic.invitation")
     card.spawn("kv up house --host attic --free-ports --invitation ../cellar/attic.invitation").find("( up: )")
     card.until("kv status", r"attic +standby[^$]*cellar +lead .* rules/house")
+    cellar.type("kv cluster lead attic --for 2h")
+    card.until("kv status", r"attic +lead .* rules/house")
 
 
 def test_back_up(open_page: Callable[[str], Walk]) -> None:
