@@ -19,13 +19,13 @@ import pytest
 
 from distribution.commands import ROOT, BuildError
 from kvnode.testing.cable import Cable
+from tests.docs.console import unwrapped
 from tests.package.podman import Podman, eventually
 
 pytestmark = [pytest.mark.proof, pytest.mark.timeout(1800), pytest.mark.needs("podman", "runc", "script", "unshare")]
 
 PAGE = (ROOT / "docs/how-to/three-hosts.md").read_text(encoding="utf-8")
-UNWRAPPED = re.sub(r"\\\n +", "", PAGE)
-STEPS = re.findall(r"(?m)^(\w+)\$ sudo (.*)\n((?:(?!\w+\$ |```).*\n)*)", UNWRAPPED)
+STEPS = re.findall(r"(?m)^(\w+)\$ sudo (.*)\n((?:(?!\w+\$ |```).*\n)*)", unwrapped(PAGE))
 """The host, the command and the shown output of each step."""
 ADDRESSES = {"attic": "10.78.0.11", "cellar": "10.78.0.12"}
 SENSOR = "home.shed.28:.67452301EF00"
@@ -141,7 +141,7 @@ def walk(hosts: dict[str, Host], pool: ThreadPoolExecutor) -> dict[str, str]:
                 shutil.move(hosts["attic"].root / "root/shed.invitation", host.root / "root")
             typed = f"{command.replace('6PJ6GB-VXF8WV-5TSWJ8', code)} 2>&1"
             printed[command] = eventually(host, typed) if command == "kv doctor" else host(typed)
-            assert shown.strip() in printed[command]
+            assert " ".join(shown.split()) in " ".join(printed[command].split())  # the page wraps long lines
             if waiting is not None:
                 printed[f"before {command}"], waiting = waiting.result(timeout=300), None
     return printed

@@ -14,7 +14,7 @@ async def demo(stage: Stage) -> None:
     stage.step("A node, a dimmer box without hardware, and the agent between them.")
     node = await stage.node("attic")
     port = stage.port()
-    await stage.run("box", [sys.executable, "-m", "kvagent_dimmer.box", str(port)])
+    await stage.run("box", [sys.executable, "-m", "kvagent_dimmer.simulated", str(port)])
     lamp = {"box": f"127.0.0.1:{port}", "lamp": 1, "dest": "home.lamp.is", "src": "home.lamp.set"}
     await node.client.set("agent.dimmer.demo", lamp)
     agent = ["agent", "run", "dimmer", "demo", "--node", node.address]

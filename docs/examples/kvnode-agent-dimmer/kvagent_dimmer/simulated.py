@@ -1,8 +1,10 @@
-"""A simulated dimmer box: ``python -m kvagent_dimmer.box [PORT]``."""
+"""A simulated dimmer box: ``kv agent simulate dimmer [PORT]``."""
 
 from __future__ import annotations
 
+import argparse
 import sys
+from contextlib import suppress
 
 import anyio
 from anyio.abc import Listener, SocketStream
@@ -65,4 +67,7 @@ async def main(port: int) -> None:
 
 
 if __name__ == "__main__":
-    anyio.run(main, int(sys.argv[1]) if len(sys.argv) > 1 else 7000)
+    parser = argparse.ArgumentParser(prog="kv agent simulate dimmer", description="Simulate a dimmer box.")
+    parser.add_argument("port", nargs="?", type=int, default=7000, help="the TCP port (default 7000)")
+    with suppress(KeyboardInterrupt):
+        anyio.run(main, parser.parse_args().port)
