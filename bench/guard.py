@@ -150,6 +150,9 @@ async def _counts() -> dict[str, float]:
                 found[name] = await _count(partial(operation, near, far))
             for name, work in HOUSE.items():
                 found[name] = await _count(partial(work, *clients))
+            replicated = KvStore(clients[0], KvPath.parse("bench"), ack="peer:1")
+            for name in ("put, one at a time", "put, in batches of 100"):
+                found[f"{name}, with peer:1"] = await _count(partial(OPERATIONS[name], replicated, far))
     return found
 
 

@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import heapq
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from typing import Final
 
+from kvnode.core.effects import Wrote
 from kvnode.core.replica import Replica
+from kvnode.core.ticks import Dot
 
 from . import acks
 from .errors import AckTimeout, NodeError, StoreUnavailable
@@ -116,7 +118,11 @@ class Waiting:
             return True
         if level is acks.DISK and len(write.wrote) == 1:  # fast path for the common case
             return self._replica.durable_here(write.wrote[0].dot)
-        return all(acks.missing(level, wrote.dot, self._replica) is None for wrote in reversed(write.wrote))
+        if write.wrote and acks.missing(level, write.wrote[-1].dot, self._replica) is not None:
+            return False
+        if len(write.wrote) <= 1:
+            return True
+        return all(acks.missing(level, first, self._replica, length) is None for first, length in _runs(write.wrote))
 
     def _all(self) -> Iterator[PendingWrite]:
         for _, group in self._on_disk:
@@ -141,3 +147,16 @@ class Waiting:
         if write.group.pop(write, self) is None:
             self._open -= 1
             self.changes -= len(write.wrote)
+
+
+def _runs(batch: Sequence[Wrote]) -> Iterator[tuple[Dot, int]]:
+    """Yield the first dot and the length of each run of consecutive dots. Most batches are a single run."""
+    first = batch[0].dot
+    length = 0
+    for wrote in batch:
+        if wrote.dot.inc != first.inc or wrote.dot.tick != first.tick + length:
+            yield first, length
+            first = wrote.dot
+            length = 0
+        length += 1
+    yield first, length

@@ -59,18 +59,18 @@ def parse_ack(text: str) -> AckLevel:
     raise ValueError(f"{text!r} is not an ack level; use lazy, memory, disk, peer:N (N from 1 to {MAX_PEERS}) or all")
 
 
-def missing(level: AckLevel, dot: Dot, replica: Replica) -> Set[str] | None:
-    """Return the members that have yet to acknowledge `dot`, or None if the level is reached.
+def missing(level: AckLevel, dot: Dot, replica: Replica, count: int = 1) -> Set[str] | None:
+    """Return the members that have yet to acknowledge `count` dots from `dot` on, or None if the level is reached.
 
     For ``peer:N``, these are all the members that still could.
     """
     if level.kind in ("lazy", "memory"):
         return None
-    own = set() if replica.durable_here(dot) else {replica.name}
+    own = {replica.name} if level.needs_disk and not replica.durable_here(dot, count) else set()
     if level.kind == "disk":
         return own or None
     others = replica.members() - {replica.name}
-    have = replica.ackers(dot) & others
+    have = replica.ackers(dot, count) & others
     if level.kind == "peer":
         return None if len(have) >= level.peers else others - have
     return (own | (others - have)) or None

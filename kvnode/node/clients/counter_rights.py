@@ -23,7 +23,7 @@ def may_write(totals: TotalsTree, rights: Rights, op: Op) -> bool:
 
     The first share makes a counter of the numbers at and below its parent, so it takes the right to write those too.
     """
-    if not _is_place_of_share(totals, op.path) and not counter_of_run_share(op.path):
+    if not counter_of_run_share(op.path) and not _is_stored_share(totals, op.path):
         return rights.may(op.path, WRITE)
     is_amount = op.value is None or number_in(op.value) is not None
     stays_share = is_amount and _is_place_of_share(totals, op.path)
@@ -59,6 +59,10 @@ def as_counter_op(totals: TotalsTree, op: Op) -> Op:
 def _is_place_of_share(totals: TotalsTree, path: Elements) -> bool:
     if counter_of_run_share(path) and not totals.stored_at(checked_path(path).key):
         return True
+    return _is_stored_share(totals, path)
+
+
+def _is_stored_share(totals: TotalsTree, path: Elements) -> bool:
     return totals.has_counters() and totals.is_share(checked_path(path).key)
 
 

@@ -71,7 +71,7 @@ def write_and_wait(net: Net, label: str, path: str) -> Dot:
     """As a writer does who waits for acknowledgements."""
     wrote = net[label].propose([Change(Path.parse(path), enc(1), "me")], net.now, prompt=True)
     assert isinstance(wrote, list)
-    net.run(2 * Limits().prompt_ack_delay_ms)
+    net.run(0)
     return wrote[0].dot
 
 
@@ -81,8 +81,18 @@ def test_where_a_writer_waits_they_come_at_once() -> None:
     assert net["A"].ackers(dot) == {"B", "C"}
     assert net["B"].ackers(dot) == set()  # nobody waits there
     dot = net.write("A", "x", 2)
-    net.run(2 * Limits().prompt_ack_delay_ms)
+    net.run(0)
     assert net["A"].ackers(dot) == set()
+
+
+def test_a_run_of_dots_is_held_only_if_its_last_dot_is() -> None:
+    net = linked("A", "B")
+    first = write_and_wait(net, "A", "x")
+    write_and_wait(net, "A", "y")
+    net.nodes["A"].stuck = net.nodes["B"].stuck = True
+    write_and_wait(net, "A", "z")
+    assert (net["A"].ackers(first, 2), net["A"].durable_here(first, 2)) == ({"B"}, True)
+    assert (net["A"].ackers(first, 3), net["A"].durable_here(first, 3)) == (set(), False)
 
 
 def test_that_a_writer_waits_is_relayed() -> None:
@@ -104,7 +114,7 @@ def test_a_writer_waits_until_the_disk_of_the_other_node_has_it() -> None:
     net.run(1_000)
     assert net["A"].ackers(dot) == set()
     net.sync_disk("B")
-    net.run(2 * Limits().prompt_ack_delay_ms)
+    net.run(0)
     assert net["A"].ackers(dot) == {"B"}
 
 
@@ -115,10 +125,10 @@ def test_what_is_no_news_is_acknowledged_at_once_too_if_a_writer_waits() -> None
     net.run()
     new = version("x", 1)
     stranger.send(Versions((new,), prompt=False))
-    net.run(2 * Limits().prompt_ack_delay_ms)
+    net.run(0)
     assert not acknowledged(stranger, new.dot)
     stranger.send(Versions((new,)))
-    net.run(2 * Limits().prompt_ack_delay_ms)
+    net.run(0)
     assert acknowledged(stranger, new.dot)
 
 

@@ -24,11 +24,13 @@ class Cluster:
     name: str = "a"
     held: dict[str, set[int]] = field(default_factory=lambda: {"a": set(), "b": set()})
 
-    def durable_here(self, dot: Dot) -> bool:
-        return dot.tick in self.held["a"]
+    def durable_here(self, dot: Dot, count: int = 1) -> bool:
+        return "a" in self.ackers(dot, count)
 
-    def ackers(self, dot: Dot) -> set[str]:
-        return {name for name, ticks in self.held.items() if dot.tick in ticks}
+    def ackers(self, dot: Dot, count: int = 1) -> set[str]:
+        if dot.inc != "a~1":
+            return set()
+        return {name for name, ticks in self.held.items() if ticks.issuperset(range(dot.tick, dot.tick + count))}
 
     def members(self) -> set[str]:
         return set(self.held)
@@ -76,6 +78,29 @@ def test_what_is_durable_already_does_not_wait() -> None:
     bench.made(0, bench.write(1), bench.write(1, 2))
     assert bench.log == [(1, "done")]
     assert len(bench.waiting) == 1
+
+
+@pytest.mark.parametrize("late", [2, 5, 6, 7, 9, 10])
+@pytest.mark.parametrize(("level", "node"), [(PEER, "b"), (acks.ALL, "a"), (acks.ALL, "b")])
+def test_a_batch_waits_for_each_of_its_dots_and_no_others(level: AckLevel, node: str, late: int) -> None:
+    ticks = (5, 6, 7, 2, 9, 10)  # an unchanged value keeps the dot of an earlier write
+    bench = Bench()
+    bench.cluster.held = {"a": set(ticks), "b": set(ticks)}
+    bench.cluster.held[node].remove(late)
+    bench.made(1, bench.write(*ticks, level=level))
+    assert bench.log == []
+    bench.cluster.held[node].add(late)
+    bench.waiting.look()
+    assert bench.log == [(5, "done")]
+
+
+def test_a_batch_waits_for_a_dot_of_another_incarnation_between_its_own() -> None:
+    bench = Bench()
+    bench.cluster.held["b"] = {1, 2, 3}
+    write = bench.write(1, 2, 3, level=PEER)
+    write.wrote[1] = Wrote(Dot("a~2", 2), 2, unchanged=True)
+    bench.made(1, write)
+    assert bench.log == []
 
 
 def test_others_are_waited_for_by_those_who_asked() -> None:

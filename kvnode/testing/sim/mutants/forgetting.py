@@ -59,9 +59,9 @@ def floor_of_those_heard(self: Acks, inc: Incarnation) -> Ticks:
 
 
 @bug("clone-acknowledges", Acks, "ackers", seeds(40, _CLONES))
-def ackers_with_clones(self: Acks, dot: Dot) -> set[str]:
+def ackers_with_clones(self: Acks, dot: Dot, count: int = 1) -> set[str]:
     """Acknowledgements count even if their sender has a running clone."""
-    return {name for name in self.others() if self._has(name, dot)}
+    return {name for name in self.others() if self._has(name, dot, count)}
 
 
 @bug("void-without-the-mark", GarbageCollector, "_agreed", trace("void-before-all-know.txt"))
