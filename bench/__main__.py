@@ -92,7 +92,7 @@ def _print(runs: Sequence[Results]) -> None:
     """The tables of one run, or of several as if they were one."""
     names = [name for name in (*SYSTEMS, BASELINE) if any(name in samples for run in runs for samples in run.rounds)]
     both = Results({}, [one for run in runs for one in run.rounds], [text for run in runs for text in run.failures])
-    parts = [*map(report.conditions, runs), report.values(both, names), report.cpu(both, names)]
+    parts = [*map(report.conditions, runs), report.tables(both, names)]
     print("\n\n".join([*parts, *(f"failed: {text}" for text in both.failures)]))
 
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import re
+import subprocess
 import tempfile
 import time
 from abc import ABC, abstractmethod
@@ -34,6 +36,7 @@ class Cluster(ABC):
     """Where an acknowledged write is, in a few words."""
     debian: ClassVar[tuple[str, str] | None] = None
     """The server's program and its Debian package, if there is one."""
+    version_option: ClassVar[str] = "--version"
     has_one_loop: ClassVar[bool] = False
     """True if the main thread of a server answers all clients."""
 
@@ -47,6 +50,13 @@ class Cluster(ABC):
         """The path of the server's program. Raises Missing."""
         assert cls.debian is not None
         return program(*cls.debian)
+
+    @classmethod
+    def version(cls) -> str:
+        """Ask the server's program for its version. Raises Missing."""
+        output = subprocess.run([cls.program(), cls.version_option], capture_output=True, text=True, check=False).stdout
+        match = re.search(r"\d+(\.\d+)+", output)
+        return match[0] if match else "unknown"
 
     @abstractmethod
     async def start(self) -> None:

@@ -85,7 +85,8 @@ async def compare(
     baseline: Baseline | None = None,
 ) -> Results:
     """Run them all. A system that fails in a stage is noted, and the rest goes on."""
-    results = Results(_conditions(sizes, rounds, seed))
+    versions = {system.name: system.version() for system in systems if system.debian is not None}
+    results = Results(_conditions(sizes, rounds, seed) | versions)
     rng = random.Random(seed)
     runners: dict[str, _Runner] = {system.name: partial(_stage, system, sizes) for system in systems}
     if baseline is not None:
@@ -120,7 +121,7 @@ def _conditions(sizes: Sizes, rounds: int, seed: int) -> dict[str, str]:
         "kvnode": software(),
         "machine": f"{os.cpu_count()} cores, {platform.system()} {platform.machine()}",
         "Python": platform.python_version(),
-        "connections": "loopback; TLS and rights for kvnode and kvnode-memory, plain TCP for the others",
+        "connections": "loopback; TLS and rights for kvnode, plain TCP for kvnode-plain and the other systems",
         "rounds": str(rounds),
         "seed": str(seed),
         "keys loaded": str(sizes.load),

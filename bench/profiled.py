@@ -80,7 +80,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.profiled", description="Where a node's time goes.")
     parser.add_argument("measure", choices=[one.name for one in (*FAST, *BULK)])
     parser.add_argument("--operations", type=int, default=10_000)
+    parser.add_argument("--ack", default=Profiled.ack, help="the ack level of the writes")
     options = parser.parse_args()
+    Profiled.ack = options.ack
     found = spent(uvloop.run(profile(options.measure, options.operations)))
     total = sum(own_s for _, own_s in found.values())
     layers: defaultdict[str, float] = defaultdict(float)

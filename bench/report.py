@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 import statistics
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
 
 from bench.compare import Results
 from bench.stages import ROWS, Row
+from kvnode.cli.benchmark.timing import Sample
+
+_PARTS: Final = {"client": slice(0, 1), "first node": slice(1, 2), "other nodes": slice(2, None)}
+"""The places of these processes in a sample's CPU times."""
 
 
 def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -20,63 +25,73 @@ def conditions(results: Results) -> str:
     return "\n".join(f"* {key}: {value}" for key, value in results.conditions.items())
 
 
+def tables(results: Results, systems: Sequence[str]) -> str:
+    """Render all tables of a run."""
+    return "\n\n".join(render(results, systems) for render in (values, ratios, cpu))
+
+
 def values(results: Results, systems: Sequence[str]) -> str:
-    """Medians, with the lowest and highest of the rounds, and how many times as good kvnode is."""
-    return table(
-        ("measure", *systems),
-        (
-            (_title(row), *(_cell(results, row, system) for system in systems))
-            for row in ROWS
-            if any(results.samples(system, row.name) for system in systems)
-        ),
-    )
+    """Tabulate the medians, with the lowest and highest of the rounds."""
+    rows = [(_title(row), *(_value_cell(results, row, system) for system in systems)) for row in ROWS]
+    return table(("measure", *systems), _measured(rows))
+
+
+def _measured(rows: Iterable[Sequence[str]]) -> list[Sequence[str]]:
+    return [row for row in rows if any(cell != "-" for cell in row[1:])]
 
 
 def _title(row: Row) -> str:
-    return f"{row.title}, {row.unit}" if row.unit not in ("/s", "yes") else row.title + (" per s" * (row.unit == "/s"))
+    return row.title + {"/s": " per s", "yes": ""}.get(row.unit, f", {row.unit}")
 
 
-def _cell(results: Results, row: Row, system: str) -> str:
-    found = [sample.value for sample in results.samples(system, row.name)]
-    if not found:
+def _value_cell(results: Results, row: Row, system: str) -> str:
+    measured = [sample.value for sample in results.samples(system, row.name)]
+    if measured and row.unit == "yes":
+        return "yes" if min(measured) else "no" if not max(measured) else "sometimes"
+    return _median_and_range(measured, number)
+
+
+def _median_and_range(figures: Sequence[float], show: Callable[[float], str]) -> str:
+    if not figures:
         return "-"
-    if row.unit == "yes":
-        return "yes" if min(found) else "no" if not max(found) else "sometimes"
-    text = number(statistics.median(found))
-    if len(found) > 1:
-        text += f" ({number(min(found))} to {number(max(found))})"
-    times = None if system == "kvnode" else ratio(results, row, "kvnode", system)
-    return text if times is None else f"{text}, {times:.2g}x"
+    median = show(statistics.median(figures))
+    return median if len(figures) == 1 else f"{median} ({show(min(figures))} to {show(max(figures))})"
 
 
-def ratio(results: Results, row: Row, system: str, rival: str) -> float | None:
-    """Return the median ratio to the rival within a round; above 1, `system` is better."""
-    found: list[float] = []
-    for one in results.rounds:
-        mine, other = one.get(system, {}).get(row.name), one.get(rival, {}).get(row.name)
-        if mine is not None and other is not None and mine.value > 0 and other.value > 0:
-            found.append(mine.value / other.value if row.more_is_better else other.value / mine.value)
-    return statistics.median(found) if found else None
+def ratios(results: Results, systems: Sequence[str]) -> str:
+    """Tabulate the first system's figures divided by those of each other system in the same round."""
+    first, *rivals = systems
+    rows = []
+    for row in ROWS:
+        if row.unit != "yes":
+            cells = [_median_and_range(_ratios(results, row, first, rival), "{:.2f}".format) for rival in rivals]
+            rows.append((_title(row), *cells))
+    return table((f"{first} divided by", *rivals), _measured(rows))
+
+
+def _ratios(results: Results, row: Row, system: str, rival: str) -> list[float]:
+    quotients = []
+    for samples in results.rounds:
+        own = samples.get(system, {}).get(row.name)
+        other = samples.get(rival, {}).get(row.name)
+        if own is not None and other is not None and other.value > 0:
+            quotients.append(own.value / other.value)
+    return quotients
 
 
 def cpu(results: Results, systems: Sequence[str]) -> str:
-    """CPU microseconds per operation: the client's, each server's, and the sum."""
+    """Tabulate the CPU time per operation of the client, the node that it talks to, and the other nodes together."""
     rows = []
     for row in ROWS:
-        cells = [_cpu_cell(results, system, row.name) for system in systems]
-        if any(cell != "-" for cell in cells):
-            rows.append((row.title, *cells))
-    return table(("CPU us per operation: client + servers = sum", *systems), rows)
+        for part, processes in _PARTS.items():
+            cells = [_cpu_cell(results.samples(system, row.name), processes) for system in systems]
+            rows.append((f"{row.title.removesuffix(', p50')}: {part}", *cells))
+    return table(("CPU per operation, µs", *systems), _measured(rows))
 
 
-def _cpu_cell(results: Results, system: str, measure: str) -> str:
-    samples = [sample for sample in results.samples(system, measure) if sample.cpu_us]
-    if not samples:
-        return "-"
-    names = list(samples[0].cpu_us)
-    medians = [statistics.median(s.cpu_us[name] for s in samples) for name in names]
-    servers = " ".join(number(value) for value in medians[1:])
-    return f"{number(medians[0])} + {servers} = {number(sum(medians))}"
+def _cpu_cell(samples: Sequence[Sample], processes: slice) -> str:
+    times = [sum(list(sample.cpu_us.values())[processes]) for sample in samples if sample.cpu_us]
+    return number(statistics.median(times)) if times else "-"
 
 
 def number(value: float) -> str:

@@ -13,6 +13,7 @@ import anyio
 
 from kvagents.framework.running.registry import load
 from kvagents.framework.running.run import serve
+from kvnode.cli.benchmark.timing import in_flight, median_ms
 from kvnode.client import Client, Put, connect
 from kvnode.testing.cable import Cable, Noise
 from kvnode.testing.processes import NodeProcess
@@ -21,6 +22,7 @@ from kvsat.wire.frames import DATA, HEADER, Splitter
 
 COPY_S = 15
 IDLE_S = 60
+CONFIRMED_WRITES = 48
 
 
 async def fill(kv: Client, count: int) -> None:
@@ -54,6 +56,24 @@ async def copy(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str:
     median, p95 = statistics.median(delays), statistics.quantiles(delays, n=20)[-1]
     share = f"{carried * 10 / seconds / baud:.0%} of the line, {entries / seconds:.0f} entries/s"
     return f"{share}; {len(delays)} live changes: median {median:.0f} ms, 95 % {p95:.0f} ms"
+
+
+async def confirmed(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str:
+    """Writes of a number with ``peer:1``, one at a time and then eight in flight."""
+    b.start()
+    results = []
+    async with connect(a.address) as near:
+
+        async def write(number: int) -> None:
+            await near.set(f"home.s{number}", number, ack="peer:1", timeout=30)
+
+        await in_flight(write, CONFIRMED_WRITES // 4, 1)  # the link's first exchanges are not counted
+        for width in (1, 8):
+            before = sum(map(len, cable.sent))
+            took = await in_flight(write, CONFIRMED_WRITES, width)
+            size = (sum(map(len, cable.sent)) - before) / CONFIRMED_WRITES
+            results.append(f"{width} in flight: median {median_ms(took):.1f} ms, {size:.0f} bytes per write")
+    return "; ".join(results)
 
 
 async def idle(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str:
@@ -119,7 +139,7 @@ async def resync(a: NodeProcess, b: NodeProcess, cable: Cable, baud: int) -> str
 
 
 def main() -> None:
-    measures = {measure.__name__: measure for measure in (copy, idle, agents, standby, resync)}
+    measures = {measure.__name__: measure for measure in (copy, confirmed, idle, agents, standby, resync)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=list(measures))
     parser.add_argument("--baud", type=int, default=115_200)

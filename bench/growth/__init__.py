@@ -2,6 +2,7 @@
 
     python -m bench.growth nodes       3 to 30 nodes in five shapes: real replicas on virtual time (some minutes)
     python -m bench.growth heal        3 to 20 nodes: one was cut off, both sides wrote (the same way)
+    python -m bench.growth confirmed   3 and 30 nodes: writes that wait for a peer (the same way)
     python -m bench.growth filtered    relays with filtered replicas, 10 to 1 000 nodes (the same way)
     python -m bench.growth keys        1 000 to 1 000 000 keys: real nodes
     python -m bench.growth watchers    1 to 1 000 watchers: a real node

@@ -38,6 +38,11 @@ def _heal(sizes: Sequence[int]) -> Iterator[Row]:
             yield asdict(measure.heal(name, shape, size))
 
 
+def _confirmed(sizes: Sequence[int]) -> Iterator[Row]:
+    for size in sizes:
+        yield from measure.confirmed(size)
+
+
 def _filtered(sizes: Sequence[int]) -> Iterator[Row]:
     for size in sizes:
         yield asdict(filtered.measure(size))
@@ -50,6 +55,7 @@ def _each(one: Callable[[int], Row]) -> Callable[[Sequence[int]], Iterator[Row]]
 DIMENSIONS: Final[dict[str, tuple[Callable[[Sequence[int]], Iterator[Row]], Sequence[int]]]] = {
     "nodes": (_nodes, NODES),
     "heal": (_heal, HEALED),
+    "confirmed": (_confirmed, (3, 30)),
     "filtered": (_filtered, FILTERED),
     "keys": (_each(keys.measure), keys.COUNTS),
     "watchers": (_each(watchers.measure), watchers.COUNTS),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -12,7 +13,7 @@ from kvnode.core.effects import Change
 from kvnode.core.path import Path
 
 from .mesh import Counted, Mesh, Node
-from .shapes import Shape
+from .shapes import Shape, full
 
 VALUE: Final = msgspec.msgpack.encode("x" * 100)
 SETTLE_MS: Final = 3_000
@@ -104,6 +105,24 @@ def measure(shape_name: str, shape: Shape, nodes: int, *, updates: int = 6, busy
     )
 
 
+def confirmed(nodes: int) -> Iterator[dict[str, float]]:
+    """Count the traffic of a write with ``peer:1`` in a full mesh, at several rates. Traffic at rest is included."""
+    mesh, _ = _started(full, nodes)
+    for gap_ms, count in ((100, 10), (10, 50), (1, 200)):
+        before = mesh.counted.copy()
+        for number in range(count):
+            write(mesh.nodes[0], f"k{number}", prompt=True)
+            mesh.run_for(gap_ms)
+        mesh.run_for(2 * mesh.limits.ack_delay_ms)
+        spent = mesh.counted.since(before)
+        yield {
+            "nodes": nodes,
+            "writes_per_s": 1_000 // gap_ms,
+            "messages_per_write": spent.frames.total() / count,
+            "bytes_per_write": spent.all_bytes / count,
+        }
+
+
 def _started(shape: Shape, nodes: int) -> tuple[Mesh, int]:
     """A cluster at rest, and the number of its links."""
     mesh = Mesh()
@@ -147,9 +166,9 @@ def _updates(mesh: Mesh, count: int, *, gap_ms: int) -> Counted:
     return mesh.counted.since(before)
 
 
-def write(node: Node, key: str) -> None:
+def write(node: Node, key: str, *, prompt: bool = False) -> None:
     """One write of 100 bytes."""
-    node.write([Change(Path(("bench", node.name, key)), VALUE)])
+    node.write([Change(Path(("bench", node.name, key)), VALUE)], prompt=prompt)
 
 
 def _both_write(mesh: Mesh, number: int) -> None:

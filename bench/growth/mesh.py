@@ -85,12 +85,12 @@ class Node:
             self._turn_at = self.mesh.time
             self.mesh.at(self.mesh.time, self._turn, late=True)
 
-    def write(self, changes: Sequence[Change]) -> None:
-        """Propose a batch."""
-        self.put_in(self._propose, changes)
+    def write(self, changes: Sequence[Change], *, prompt: bool = False) -> None:
+        """Propose a batch. With `prompt`, its writer waits for other nodes."""
+        self.put_in(self._propose, changes, prompt)
 
-    def _propose(self, changes: Sequence[Change], now: Now) -> None:
-        wrote = self.replica.propose(changes, now)
+    def _propose(self, changes: Sequence[Change], prompt: bool, now: Now) -> None:
+        wrote = self.replica.propose(changes, now, prompt=prompt)
         assert isinstance(wrote, list), wrote
         self.mesh.wrote.extend(wrote)
 

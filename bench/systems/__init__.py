@@ -13,6 +13,8 @@ __all__ = ["SYSTEMS", "Access", "Kv", "system"]
 
 SYSTEMS: Final = {
     "kvnode": "kv:KvDisk",
+    "kvnode-peer": "kv:KvPeer",
+    "kvnode-all": "kv:KvAll",
     "kvnode-plain": "kv:KvPlain",
     "kvnode-memory": "kv:KvMemory",
     "redis-everysec": "redis:RedisEverysec",

@@ -29,7 +29,7 @@ def _key(key: int) -> bytes:
 
 
 class EtcdStore:
-    """A client."""
+    """A client. Its reads are serializable: the node answers without asking the others, as kvnode does."""
 
     def __init__(self, client: Any) -> None:
         self._client = client
@@ -44,7 +44,7 @@ class EtcdStore:
             await self._client.transaction(compare=[], success=puts, failure=[])
 
     async def get(self, key: int) -> str:
-        return str((await self._client.get(_key(key))).value.decode())
+        return str((await self._client.get(_key(key), serializable=True)).value.decode())
 
     async def scan(self, count: int) -> int:
         return sum(1 for _ in await self._client.get_prefix(PREFIX))
@@ -106,7 +106,7 @@ class Etcd(Cluster):
     @asynccontextmanager
     async def probe(self, node: int) -> AsyncIterator[Probe]:
         async with _client(self._clients[node]) as client:
-            yield lambda: client.kvstub.Range(rpc.RangeRequest(key=_key(0), serializable=True))
+            yield lambda: client.get(_key(0), serializable=True)
 
     async def holds(self, node: int, count: int) -> bool:
         async with _client(self._clients[node], call_limit_s=1) as client:

@@ -97,8 +97,24 @@ class KvDisk(Kv):
     ack = "disk"
 
 
+class KvPeer(Kv):
+    """Acknowledged when another node has it on disk. As with etcd, the write then survives the loss of its node."""
+
+    name = "kvnode-peer"
+    durability = "on the disk of another node"
+    ack = "peer:1"
+
+
+class KvAll(Kv):
+    """Acknowledged when all nodes have it on disk."""
+
+    name = "kvnode-all"
+    durability = "on the disks of all three nodes"
+    ack = "all"
+
+
 class KvPlain(KvDisk):
-    """The same without TLS and rights, like the other systems."""
+    """The default level without TLS and rights, like the other systems."""
 
     name = "kvnode-plain"
     secured = False

@@ -106,6 +106,7 @@ class Mosquitto(Cluster):
     """Two brokers."""
 
     name = "mosquitto"
+    version_option = "-h"
     durability = "in memory of one broker"
     debian = ("mosquitto", "mosquitto")
 

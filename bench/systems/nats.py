@@ -1,4 +1,4 @@
-"""nats-server: three nodes, a JetStream KV bucket with three replicas."""
+"""nats-server: three nodes, a JetStream KV bucket with three replicas. Reads are direct: any replica answers."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ class Nats(Cluster):
             await until(partial(self.holds, node, 0))
 
     async def _bucket_made(self) -> bool:
-        config = KeyValueConfig(bucket=BUCKET, replicas=3, storage=StorageType.FILE)
+        config = KeyValueConfig(bucket=BUCKET, replicas=3, storage=StorageType.FILE, direct=True)
         async with _connected(self._clients[0]) as client:
             await client.jetstream().create_key_value(config)
         return True
