@@ -70,7 +70,6 @@ class Controller(ABC):
 
     def stop(self) -> None:
         """Shut down all hosts."""
-        self.limit(1.0)
         for process in self._processes.values():
             process.terminate()
         for host, process in list(self._processes.items()):
@@ -79,8 +78,10 @@ class Controller(ABC):
             self.kill(host)
 
     def close(self) -> None:
-        """Stop, and remove the quotas."""
-        self.stop()
+        """Kill the hosts that still run, and remove the quotas."""
+        self.limit(1.0)
+        for host in list(self._processes):
+            self.kill(host)
         for quota in self._quotas.values():
             quota.remove()
 

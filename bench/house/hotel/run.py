@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
@@ -42,25 +43,34 @@ class Order:
 
 
 def carry_out(order: Order) -> None:
-    """Run the events, and record their figures. A case is set up by its first run, and keeps its files."""
-    home = order.folder / str(order.case)
-    if not (home / "ready").exists():
-        shutil.rmtree(home, ignore_errors=True)
-        home.mkdir()
+    """Run the events, and record their figures. Each run gets a copy of a house that has been set up once."""
+    original = order.folder / f"{order.case.system}-{order.case.rooms}"
+    if not (original / "ready").exists():
+        shutil.rmtree(original, ignore_errors=True)
+        original.mkdir()
+        _in_own_network(_Run.set_up, order, original)
+        (original / "ready").touch()
+    if order.events:
+        copy = Path(tempfile.mkdtemp(prefix=f"{order.case}-", dir=order.folder))
+        shutil.copytree(original, copy, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.sock", "*.log"))
+        _in_own_network(_Run.go_through_events, order, copy)
+
+
+def _in_own_network(work: Callable[[_Run], Awaitable[None]], order: Order, home: Path) -> None:
     rooms = order.case.rooms
     controller = HassHotel(rooms, home) if order.python is None else KvHotel(rooms, home, order.python)
-    with only_loopback(), closing(controller):
+
+    async def with_devices() -> None:
+        line = Line(rooms)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(line.serve, DEVICES, GATEWAY_PORT)
+            tasks.start_soon(meter, METERS_PORT, DEVICES)
+            await work(_Run(order, controller, line))
+            tasks.cancel_scope.cancel()
+
+    with closing(controller), only_loopback():
         subprocess.run(["ip", "address", "add", f"{DEVICES}/24", "dev", "lo"], check=True)
-        anyio.run(_with_devices, order, controller, backend_options={"use_uvloop": True})
-
-
-async def _with_devices(order: Order, controller: Controller) -> None:
-    line = Line(order.case.rooms)
-    async with anyio.create_task_group() as tasks:
-        tasks.start_soon(line.serve, DEVICES, GATEWAY_PORT)
-        tasks.start_soon(meter, METERS_PORT, DEVICES)
-        await _Run(order, controller, line).run()
-        tasks.cancel_scope.cancel()
+        anyio.run(with_devices, backend_options={"use_uvloop": True})
 
 
 class _Run:
@@ -70,24 +80,20 @@ class _Run:
         self._line: Final = line
         self._is_settled = False
 
-    async def run(self) -> None:
-        controller = self._controller
-        if not (controller.folder / "ready").exists():
-            await run_sync(controller.set_up)
-            await self._warm_up()
-            await run_sync(controller.stop)
-            (controller.folder / "ready").touch()
-            self._line.reset_counts()
-            self._is_settled = False
+    async def set_up(self) -> None:
+        await run_sync(self._controller.set_up)
+        await self._warm_up()
+        await run_sync(self._controller.stop)
+
+    async def go_through_events(self) -> None:
         events = sorted(self._order.events, key=EVENTS.index)
-        if events and "boot" not in events:
-            controller.start()
+        if "boot" not in events:
+            self._controller.start()
         steps = {"boot": self._boot, "commands": self._commands, "return": self._return, "takeover": self._takeover}
         for event in events:
             if event != "boot" and not self._is_settled:
                 await self._warm_up()
             await steps[event]()
-        await run_sync(controller.stop)
 
     async def _boot(self) -> None:
         self._controller.limit(self._order.case.share)
@@ -117,12 +123,17 @@ class _Run:
     async def _warm_up(self) -> None:
         """Let the system settle as quickly as it can."""
         with anyio.fail_after(WARM_UP_S):
-            await _until(lambda: bool(self._line.read_times))
-            await anyio.sleep(TAIL_S)  # a point that has yet to start would miss its answer
             async with anyio.create_task_group() as tasks:
-                tasks.start_soon(self._line.hurry)
+                tasks.start_soon(self._hurry)
                 await self._settle(Guests(self._line, self._order.case.rooms))
+                tasks.cancel_scope.cancel()
         self._is_settled = True
+
+    async def _hurry(self) -> None:
+        await _until(lambda: bool(self._line.read_times))
+        while True:
+            await anyio.sleep(TAIL_S)  # a point that has yet to start would miss its answer
+            await self._line.hurry()
 
     async def _settle(self, guests: Guests) -> float:
         """Wait until all states are read, and a later guest has got light. Returns that time, `TAIL_S` later."""
