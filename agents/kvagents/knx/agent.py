@@ -72,10 +72,12 @@ class Knx(AgentKind[Binding]):
         return isinstance(spec, KnxPoint) and not (spec.output or spec.respond or spec.reset_after_s or spec.travel)
 
     def uses(self, path: Path, spec: Binding) -> Iterator[Use]:
-        """The events of single telegrams."""
+        """The events of single telegrams, and the log."""
         yield from super().uses(path, spec)
         if isinstance(spec, TelegramExchange):
             yield from (Use(path, WRITES, EVENT), Use(path, READS, SEND))
+        elif isinstance(spec, TelegramLog):
+            yield Use(path, WRITES, spec.dest, below=True)
 
     def listen(self, path: Path, spec: Binding, link: Link) -> Callable[[], None]:
         """Write the telegrams of one group address to the tree."""

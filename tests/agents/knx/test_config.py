@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from kvagents.framework.planning.config import Config
+from kvagents.framework.running.rights import grants_of, rights_from
+from kvagents.framework.running.survey import survey
 from kvagents.knx.agent import Knx
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import address_text
@@ -64,3 +66,9 @@ def test_what_is_wrong_is_told_where_it_stands(entry: Any, complaint: str) -> No
     points, problems = house(good={"address": "1/2/9", "dpt": "9.001"}, bad=entry)
     assert list(points) == ["good"]
     assert [complaint in problem and "house.bad" in problem for problem in problems] == [True]
+
+
+def test_the_agent_is_granted_the_path_of_its_log():
+    found = survey({ROOT: {**BUS, "log": "log.knx"}})
+    rules = grants_of(found, [ROOT], found.uses)["knx-house"]
+    assert rights_from(rules).may(("log", "knx", "4/0/1"), "write")
