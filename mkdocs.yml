@@ -112,6 +112,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Outputs: internals/outputs.md
           - Interrupted rules: internals/interruptions.md
           - The election: internals/election.md
+          - Details of the agents: internals/agents.md
   - The house:
       - Tutorial: tutorial.md
       - How-to:
