@@ -167,7 +167,7 @@ def test_home_assistant(open_page: Callable[[str], Walk]) -> None:
     walk.actual["http://homeassistant.local:8123"] = api.url
 
     host = running_house(walk)
-    save(host, "hass", 'agents:\n  hass: {pattern: "home.#"}')
+    save(host, "hass", 'agents:\n  hass:\n    pattern: "home.#"')
     secrets = next(block for block in walk.blocks("text") if "token:" in block)
     (host.home / "house/secrets.yaml").write_text(walk.adapt(secrets).replace("TOKEN", TOKEN))
     (host.home / "house/secrets.yaml").chmod(0o600)
