@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import fields
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
 import anyio
@@ -110,7 +111,8 @@ def system_mistakes(path: Path, value: Any) -> Iterator[str]:
 
 def _is_declared(subtree: str) -> bool:
     """Return True if a kind of agent keeps entries of its own there."""
-    return any(pattern.startswith(f"@.{subtree}.") for kind in declared_kinds() for pattern in kind.may_write)
+    kinds = chain(declared_kinds(subtree), declared_kinds())  # its namesake first, since loading all takes seconds
+    return any(pattern.startswith(f"@.{subtree}.") for kind in kinds for pattern in kind.may_write)
 
 
 def _hint(word: str, known: Collection[str]) -> str:

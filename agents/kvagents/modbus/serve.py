@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 import anyio
 from pymodbus.constants import ExcCodes
-from pymodbus.server import ModbusBaseServer, ModbusTcpServer
-from pymodbus.simulator import DataType, SimData, SimDevice
 
 from kvagents.framework import Failed
 from kvagents.modbus.registers import TABLE_OF_FUNCTION, Table
 from kvnode.data.system.listeners import stop_accepting
+
+if TYPE_CHECKING:
+    from pymodbus.server import ModbusBaseServer
 
 _ECHOES: Final = (5, 6)
 """Functions whose answer repeats what was written."""
@@ -96,6 +97,9 @@ class Port:
 @asynccontextmanager
 async def listening(host: str, port: int) -> AsyncGenerator[Port]:
     """Serve units on this port. Raises :class:`Failed` if it is unavailable."""
+    from pymodbus.server import ModbusTcpServer  # it imports a web server, which a master has no use for
+    from pymodbus.simulator import DataType, SimData, SimDevice
+
     unused = SimDevice(0, simdata=[SimData(0, values=[0], datatype=DataType.REGISTERS)])
     server, units = ModbusTcpServer(unused, address=(host, port)), Port()
     server.context = units  # type: ignore[assignment]  # Port has every method that requests use

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from functools import cached_property
 from typing import Final
 
 from kvnode.core.path import Path
@@ -24,22 +25,60 @@ _ROLES: Final = tuple(PartRole)
 
 def find_devices(points: Descriptions, others: Iterable[Path] = ()) -> Devices:
     """Return the devices among the described points, and the `others`. Each point is a part of one device."""
-    described = (path for path, about in points.abouts.items() if about.describes_a_value)
-    return devices_among(points, {*points.sources, *described, *others})
+    return DeviceFinder(points, {*described_paths(points), *others}).devices
+
+
+def described_paths(points: Descriptions) -> set[Path]:
+    """Return the paths of the points that an agent or an annotation describes."""
+    annotated = (path for path, about in points.abouts.items() if about.describes_a_value)
+    return {*points.sources, *annotated}
 
 
 def devices_among(points: Descriptions, paths: Iterable[Path]) -> Devices:
     """Like :func:`find_devices`, but only for the points at these paths."""
-    known = {path: points.point(path) for path in sorted(paths, key=lambda path: path.key) if path}
-    of_doors = [point for point in known.values() if point.source is not None and point.source.relay in known]
-    for point in of_doors:
-        del known[point.path]
-    roles = {path: role_of(point, points.abouts) for path, point in known.items()}
-    groups = Grouping(known, roles, points.abouts).groups()
-    devices = Devices(_device(group, roles, points.abouts) for group in groups)
-    if of_doors or any(device.members or device.wiring for device in devices.values()):
-        return Devices(_completed(device, devices, of_doors) for device in devices.values())
-    return devices
+    return DeviceFinder(points, paths).devices
+
+
+class DeviceFinder:
+    """Groups the points at `paths`. Naming and typing a device costs far more, so that is done on demand."""
+
+    def __init__(self, points: Descriptions, paths: Iterable[Path]) -> None:
+        known = {path: points.point(path) for path in sorted(paths, key=lambda path: path.key) if path}
+        self._of_doors: Final = [point for point in known.values() if point.source and point.source.relay in known]
+        for point in self._of_doors:
+            del known[point.path]
+        self._abouts: Final = points.abouts
+        self._roles: Final = {path: role_of(point, points.abouts) for path, point in known.items()}
+        self._groups: Final = Grouping(known, self._roles, points.abouts).groups()
+        self._built: Final[dict[Path, Device]] = {}
+
+    @cached_property
+    def devices(self) -> Devices:
+        """All devices."""
+        devices = Devices(map(self._build, self._groups))
+        if self._of_doors or any(device.members or device.wiring for device in devices.values()):
+            return Devices(_completed(device, devices, self._of_doors) for device in devices.values())
+        return devices
+
+    def owner(self, point: Path) -> Device | None:
+        """Return ``devices.owner(point)``. Only a door or a group needs the other devices for that."""
+        if self._of_doors:
+            return self.devices.owner(point)
+        if point not in self._group_of:
+            return None
+        device = self._build(self._group_of[point])
+        is_group = bool(device.members) or any(part.point.is_group for part in device.parts)
+        is_door = device.wiring is not None or device.type.name == DOOR
+        return self.devices.owner(point) if is_group or is_door else device
+
+    @cached_property
+    def _group_of(self) -> dict[Path, Group]:
+        return {point.path: group for group in self._groups for point in group.points}
+
+    def _build(self, group: Group) -> Device:
+        if group.path not in self._built:
+            self._built[group.path] = _device(group, self._roles, self._abouts)
+        return self._built[group.path]
 
 
 def _completed(device: Device, devices: Devices, of_doors: Iterable[Point]) -> Device:

@@ -29,14 +29,17 @@ class DeviceLookup:
         """Take into account that the source or the annotation of a path has changed."""
         self._found.clear()
         while path:
-            siblings = self._children.setdefault(path.parent, set())
+            parent = path.parent
+            siblings = self._children.setdefault(parent, set())
             if path in self._points.sources or path in self._points.abouts or path in self._children:
+                if path in siblings:  # so all above it are listed too
+                    return
                 siblings.add(path)
             else:
                 siblings.discard(path)
             if not siblings:
-                del self._children[path.parent]
-            path = path.parent
+                del self._children[parent]
+            path = parent
 
     def may_have_device(self, path: Path) -> bool:
         """Return False if no device can be at `path` or directly above it, as for each raw MQTT message."""

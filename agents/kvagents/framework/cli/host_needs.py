@@ -42,7 +42,10 @@ _PORTS: Final = {
 
 def needs_of_agent(kind: AgentKind[Any], name: str, entries: Mapping[Path, Any], machine: Machine) -> list[Need]:
     """Return the needs of an agent with these entries and local settings."""
-    specs = planned(kind, Config(ROOT / (kind.kind, name), dict(entries))).plan.bindings.values()
+    specs: list[Any] = []
+    may_have_needs = bool(kind.devices) or type(kind).needs is not AgentKind.needs
+    if may_have_needs:
+        specs += planned(kind, Config(ROOT / (kind.kind, name), dict(entries))).plan.bindings.values()
     needs = [need for spec in specs for need in kind.needs(spec)]
     if not specs:
         needs += [DeviceFile(device_class) for device_class in kind.devices]

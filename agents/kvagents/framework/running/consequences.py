@@ -25,7 +25,7 @@ from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.use import ADOPTS, WRITES, Role, Use
 from kvagents.framework.running import registry
 from kvagents.framework.running.edits import Affected, Consequences, Edit, Unowned, read_surroundings, still_affected
-from kvagents.framework.running.survey import by_agent, survey
+from kvagents.framework.running.survey import Survey, by_agent, survey
 from kvagents.framework.running.trial import split_for_trial
 from kvagents.framework.toolbox.adoption import requested_places
 from kvnode.client import Client
@@ -43,9 +43,9 @@ Entries = Mapping[Path, Any]
 class _Wiring:
     """The values and channels that each entry of a configuration reaches. Those in `emptied` count as gone."""
 
-    def __init__(self, entries: Entries, emptied: Collection[Path] = ()) -> None:
+    def __init__(self, entries: Entries, emptied: Collection[Path] = (), *, earlier: Survey | None = None) -> None:
         self.entries: Final = entries
-        self.survey: Final = survey(entries)
+        self.survey: Final = survey(entries, earlier=earlier)
         mistakes = [problem for problem in self.survey.problems if not problem.is_warning]
         self.refused: Final = {problem.path for problem in self.survey.problems}
         self.faulty: Final = self.refused | {problem.path.parent for problem in mistakes}
@@ -53,10 +53,9 @@ class _Wiring:
         self._emptied: Final = emptied
         self._channels: Final = channels_in(entries)
         self._points: Final = Points()
-        for path, value in entries.items():
+        declared = {SOURCES / path: source.value() for path, source in self.survey.points.items()}
+        for path, value in {**entries, **declared}.items():
             self._points.take(path, value)
-        for path, source in self.survey.points.items():
-            self._points.take(SOURCES / path, source.value())
         self._commanded: Final = {source.set: path for path, source in self._points.sources.items()}
         self.wording: Final = Wording(self._points)
         self.reached: Final[defaultdict[Path, set[Path]]] = defaultdict(set)
@@ -98,22 +97,24 @@ class _Wiring:
         return None if device is None else device.room
 
 
-async def affected_by(kv: Client, edit: Edit) -> list[Affected]:
-    """Return the entries in the tree that an edit would affect. Raises KvError."""
+async def affected_by(kv: Client, edit: Edit, *, earlier: Survey | None = None) -> list[Affected]:
+    """Return the entries in the tree that an edit would affect. An `earlier` survey saves work. Raises KvError."""
     entries = await read_surroundings(kv, edit)
-    return await still_affected(kv, consequences(entries, edit).affected) if entries else []
+    return await still_affected(kv, consequences(entries, edit, earlier=earlier).affected) if entries else []
 
 
-def consequences(entries: Entries, edit: Edit, *, may_follow: bool = False) -> Consequences:
+def consequences(
+    entries: Entries, edit: Edit, *, may_follow: bool = False, earlier: Survey | None = None
+) -> Consequences:
     """Work out what an edit does to the other `entries`, which :func:`~.edits.read_surroundings` has read.
 
     With `may_follow`, the caller writes the rules that follow a new name, so these are not affected.
     """
-    before = _Wiring(entries)
-    after = _Wiring(_edited(before, edit), edit.deleted)
+    before = _Wiring(entries, earlier=earlier)
+    after = _Wiring(_edited(before, edit), edit.deleted, earlier=before.survey)
     following = _following(before, after, edit) if may_follow else {}
     if following:
-        tied = _Wiring({**after.entries, **following}, edit.deleted)
+        tied = _Wiring({**after.entries, **following}, edit.deleted, earlier=after.survey)
         following = {entry: rule for entry, rule in following.items() if tied.reached[entry] == before.reached[entry]}
     others = (before.reached.keys() | after.reached.keys()) - edit.paths - following.keys()
     affected = {entry: _affected(entry, before, after) for entry in others if entry in after.entries}

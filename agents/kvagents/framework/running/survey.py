@@ -36,6 +36,8 @@ class Survey:
     """The plans of all agents by root, with their problems, points and uses."""
 
     kinds: dict[Path, AgentKind[Any]] = field(default_factory=dict)
+    configs: dict[Path, Mapping[Path, Any]] = field(default_factory=dict)
+    """The entries from which each agent was planned."""
     plans: dict[Path, Planned[Any]] = field(default_factory=dict)
     problems: list[Problem] = field(default_factory=list)
     points: dict[Path, Source] = field(default_factory=dict)
@@ -99,8 +101,11 @@ def by_agent(entries: Mapping[Path, Any]) -> dict[Path, dict[Path, Any]]:
     return {Path(root): own for root, own in groups.items()}
 
 
-def survey(entries: Mapping[Path, Any], more: Iterable[Path] = ()) -> Survey:
-    """Plan every agent that has entries, and those at the roots in `more`. Boards count as readers."""
+def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: Survey | None = None) -> Survey:
+    """Plan every agent that has entries, and those at the roots in `more`. Boards count as readers.
+
+    An agent that reads only its own entries keeps its plan from an `earlier` survey, unless they have changed.
+    """
     found = Survey()
     agents = {root: dict[Path, Any]() for root in more} | by_agent(entries)
     for root in sorted(agents, key=lambda root: root.key):
@@ -113,7 +118,12 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = ()) -> Survey:
     for root, kind in sorted(found.kinds.items(), key=lambda pair: (bool(pair[1].reads), pair[1].role != Role.RELAY)):
         if kind.reads:
             found.points |= devices.door_points(found.points)
-        result = found.plans[root] = planned(kind, Config(root, agents[root], _others(kind.reads, entries, found)))
+        if earlier is not None and not kind.reads and _is_same(earlier.configs.get(root), agents[root]):
+            result = earlier.plans[root]
+        else:
+            result = planned(kind, Config(root, agents[root], _others(kind.reads, entries, found)))
+        found.configs[root] = agents[root]
+        found.plans[root] = result
         found.problems += result.plan.problems
         for points in result.points.values():
             for path, source in points.items():
@@ -132,6 +142,13 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = ()) -> Survey:
     found.uses = list(dict.fromkeys(found.uses))
     found.awaiting = set(_rooms_that_wait(entries, found))
     return found
+
+
+def _is_same(before: Mapping[Path, Any] | None, after: Mapping[Path, Any]) -> bool:
+    """Compare entries by their text, so that ``1`` differs from ``true``."""
+    if before is None or before.keys() != after.keys():
+        return False
+    return all(value is before[path] or repr(value) == repr(before[path]) for path, value in after.items())
 
 
 def _rooms_that_wait(entries: Mapping[Path, Any], found: Survey) -> Iterator[Path]:

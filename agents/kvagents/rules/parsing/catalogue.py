@@ -20,8 +20,9 @@ from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.about import ABOUT, HELPERS
 from kvnode.model.applied import RECORD, hashes_in, provided_in
 from kvnode.model.channels import CHANNELS
-from kvnode.model.device_model import Device, Devices, find_devices
+from kvnode.model.device_model import Device
 from kvnode.model.device_model.doors import DOOR, TRIGGER
+from kvnode.model.device_model.finding import DeviceFinder, described_paths
 from kvnode.model.device_model.functions import FUNCTIONS
 from kvnode.model.device_model.lookup import shown_part
 from kvnode.model.device_model.roles import role_of
@@ -90,8 +91,11 @@ class Catalogue:
         return self._index.point(path)
 
     @cached_property
-    def _devices(self) -> Devices:
-        return find_devices(self._index)
+    def _finder(self) -> DeviceFinder:
+        return DeviceFinder(self._index, described_paths(self._index))
+
+    def _members_of(self, group: Device) -> list[Device]:
+        return self._finder.devices.members_of(group) if group.members else []
 
     def main_of(self, path: Path) -> Path:
         """Return the point that a path stands for: itself, or a part of a device."""
@@ -109,7 +113,7 @@ class Catalogue:
     def ends_of_ranges(self, paths: Collection[Path]) -> list[Path]:
         """Return the heating and cooling setpoints of the thermostats that have both among these paths."""
         ends = []
-        for device in self._devices.values():
+        for device in self._finder.devices.values():
             pair = [part.path for part in device.setpoints("auto")] if device.has_range else []
             if all(path in paths for path in pair):
                 ends += pair
@@ -121,27 +125,27 @@ class Catalogue:
         if point.kind_name is None and name in _LAMP_PARTS:
             return point.path.parent, Habits(name)
         device, name = place_of(point.path, point.kind_name, point.source.device if point.source else None)
-        is_way_in = opens_a_way(self._devices.owner(point.path), point.path)
+        is_way_in = opens_a_way(self._finder.owner(point.path), point.path)
         return device, Habits(name, point.kind_name, opens_a_way=is_way_in)
 
     def lamp(self, level: Path) -> Lamp:
         """Return the lamp that has this brightness."""
-        device = self._devices.owner(level)
+        device = self._finder.owner(level)
         switch = None if device is None else device.part("switch")
         return Lamp(level, None if switch is None else switch.path)
 
     def member_parts(self, path: Path) -> list[Point]:
         """For a part of a group, return that part of each member that takes commands there."""
-        group = self._devices.owner(path)
+        group = self._finder.owner(path)
         if group is None:
             return []
         name = next(part.name for part in group.parts if part.path == path)
-        parts = (member.part(name) for member in self._devices.members_of(group))
+        parts = (member.part(name) for member in self._members_of(group))
         return [part.point for part in parts if part is not None and part.point.command is not None]
 
     def buttons_beside(self, key: Path) -> list[Path]:
         """For a button of a remote, return its other buttons."""
-        remote = self._devices.owner(key)
+        remote = self._finder.owner(key)
         if remote is None or self.point(key).kind_name != "button":
             return []
         buttons = (part for part in remote.parts if part.point.kind_name == "button" and part.point.command is None)
@@ -149,7 +153,7 @@ class Catalogue:
 
     def is_bare_trigger(self, path: Path) -> bool:
         """Return True for the relay of a door that has no contact, and so cannot be told to open or close."""
-        door = self._devices.owner(path)
+        door = self._finder.owner(path)
         if door is None or door.main is None or door.wiring is not None:
             return False
         return door.main.path == path and door.main.name == TRIGGER
@@ -173,7 +177,7 @@ class Catalogue:
         is_path = "." in text.replace(". ", "")
         if is_path or self.is_top(text):
             return None
-        devices = self._devices.in_room(text)
+        devices = self._finder.devices.in_room(text)
         return Room(text, devices) if devices or text[:1].isupper() else None
 
     def __contains__(self, path: Path) -> bool:
@@ -256,7 +260,7 @@ class Catalogue:
         points = [point for point in self._below[pattern.prefix] if pattern.matches(point.path)]
         if found is None:
             return Selection(pattern, tuple(points), is_open=True)
-        in_room = [] if points else self._devices.in_room(found["place"])
+        in_room = [] if points else self._finder.devices.in_room(found["place"])
         if in_room:
             points = [part.point for device in in_room for part in device.parts]
             points.sort(key=lambda point: point.path.key)
@@ -272,7 +276,7 @@ class Catalogue:
         """Return True for a value of the kind `word`, and for the main part of a device of that type."""
         if point.kind_name == word:
             return True
-        device = self._devices.owner(point.path)
+        device = self._finder.owner(point.path)
         if device is None or device.type.name not in types_called(word):
             return False
         if word in kinds():  # a switch that a person has declared to be a light or a fan
@@ -285,14 +289,14 @@ class Catalogue:
 
         It asks by its type, as in ``lock in home`` or ``home.gates.+``, or by lying within that one device.
         """
-        device = self._devices.owner(point.path)
+        device = self._finder.owner(point.path)
         if device is None or point.kind_name in ("light", *_LAMP_PARTS):
             return None
         in_place = _KIND_IN_PLACE.fullmatch(text)
         top = Pattern(text if in_place is None else f"{in_place['place']}.#").prefix
         words = words_of(text if in_place is None else in_place["kind"]).split()
         asked = {name for word in words for name in types_called(word)}
-        for moved in (device, *self._devices.members_of(device)):
+        for moved in (device, *self._members_of(device)):
             sort = "lock" if "lock" in (moved.type.name, point.kind_name) else DOOR
             if moved.is_entrance and sort not in asked and not Path(top).is_below(device.path):
                 return moved
@@ -302,7 +306,7 @@ class Catalogue:
         """Name a point in a message: by its own name, its device's, or its path."""
         if point.about.name:
             return point.about.name
-        device = self._devices.owner(point.path) if point.source and point.source.device else None
+        device = self._finder.owner(point.path) if point.source and point.source.device else None
         return label_of(point.path) if device is None else device.name
 
     def parts(self, device: Path) -> list[Point]:
