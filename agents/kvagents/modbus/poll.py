@@ -317,4 +317,5 @@ class Poller:
 
 def _served(readers: list[Reader], request: ReadRequest) -> list[Reader]:
     """Return the readers that have a register in the request."""
-    return [reader for reader in readers if any(register in request.registers for register in reader.wanted)]
+    requested = set(request.registers)
+    return [reader for reader in readers if not requested.isdisjoint(reader.wanted)]
