@@ -64,6 +64,8 @@ class Points:
 
     def take(self, path: Path, value: Any) -> Path | None:
         """Index an entry; anything but a map counts as deleted. If it describes a single point, return that path."""
+        if path[:1] != ("@",):
+            return None
         top, rest = path[:2], Path(path[2:])
         if top == SOURCES:
             _set_or_drop(self.sources, rest, Source.from_value(value))
@@ -92,6 +94,13 @@ class Points:
         self.revision += 1
         self._lookup.note(path)
         return path
+
+    def copy_point(self, path: Path, other: Points) -> None:
+        """Take the declaration of a point, and the status of its agent, from another index."""
+        source = other.sources.get(path)
+        _set_or_drop(self.sources, path, source)
+        if source is not None:
+            _set_or_drop(self.statuses, source.agent, other.status(source.agent))
 
     def is_renewal(self, path: Path, value: Any, now: datetime) -> bool:
         """Return True if an entry is only the heartbeat of a running agent. Call it before :meth:`take`."""

@@ -40,6 +40,8 @@ class View:
         """The current payloads of the availability topics."""
         self._known: tuple[tuple[HassDevice, ...], list[Hidden]] | None = None
         """Cached devices and hidden values. Reset when sources or annotations change."""
+        self._shown_agents: set[str] = set()
+        """The agents of those devices."""
         self._takers: Final[Mapping[Path, Callable[[Path, Any], None]]] = {
             **dict.fromkeys((*SUBTREES, TYPES), self._take_point),
             LOCALE: self._take_locale,
@@ -111,6 +113,8 @@ class View:
                     values[path] = replace(value, template=week_template(value.point, self._locale))
             devices, more = devices_of(values, points.abouts, by_agent=spec.by_agent, is_old=spec.form != DEVICE)
             self._known = devices, [*hidden, *more]
+            origins = (entity.value.origin for device in devices for entity in device.entities)
+            self._shown_agents = {origin.agent for origin in origins if origin is not None}
         return self._known
 
     def availability(self, now: datetime) -> dict[Path, Any]:
@@ -118,7 +122,8 @@ class View:
 
         Topics of deleted agents are removed. Others are kept, as another Home Assistant may use them.
         """
-        agents = {e.value.origin.agent for d in self.devices for e in d.entities if e.value.origin is not None}
+        self._found()
+        agents = self._shown_agents
         wanted = availability_entries(agents, self._points, now)
         kept = {*wanted, *availability_entries(self._points.statuses.keys() - agents, Points(), now)}
         gone = {path: ABSENT for path in self._agents if path not in kept}

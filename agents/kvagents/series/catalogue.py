@@ -37,10 +37,6 @@ class Catalogue:
         """The status entry of each agent."""
         return {agent: status.entry for agent, status in self.points.statuses.items()}
 
-    def take(self, path: Path, value: Any) -> Path | None:
-        """Note a changed entry that describes points. Returns the path whose meaning may have changed with it."""
-        return self.points.take(path, value)
-
     def rule_of(self, path: Path) -> Rule | None:
         """Return the matching rule with the most fixed elements, or the default rule if the path has a source."""
         matches = [

@@ -17,7 +17,10 @@ from kvagents.series.tables import NEVER
 from kvagents.series.union import MS, observed
 from kvnode.client import Change
 from kvnode.core.path import Path
+from kvnode.model.about import ABOUT
+from kvnode.model.dependents import Dependents
 from kvnode.model.kinds import EVENT
+from kvnode.model.sources import SOURCES
 
 Batch = tuple[dict[Path, About], list[tuple[Path, int, Any]]]
 """New metadata by path, and the points recorded after it."""
@@ -41,6 +44,7 @@ class Recording:
 
     def __init__(self, last: Callable[[Path], TimedValue | None]) -> None:
         self.catalogue: Final = Catalogue()
+        self._dependents: Final = Dependents(self.catalogue.points)
         self.missed: Final[dict[Path, list[Change]]] = {}
         """Changes from the node's history that were made while the recorder was down."""
         self.problems: Final[dict[Path, str]] = {}
@@ -66,9 +70,10 @@ class Recording:
     def take(self, item: Change, now: datetime) -> None:
         """Note a change of the tree."""
         path = item.path
-        if path[:1] == ("@",) and not self.catalogue.points.is_renewal(path, item.value, now):
-            self.due = 0
-        if path[:1] == ("@",) and (about := self.catalogue.take(path, item.value)) is not None:
+        if path[:1] == ("@",):
+            self._changed.update(dict.fromkeys(self._dependents.take(path, item.value, now)))
+        if path[:2] in (SOURCES, ABOUT):
+            about = Path(path[2:])
             if about in self._current:
                 self._review(about, now)
             return

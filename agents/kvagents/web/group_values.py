@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import Final
 
@@ -24,6 +24,7 @@ class GroupValues:
         self._covers: Final = covers
         self._on_change: Final = on_change
         self._groups: dict[Path, Group] = {}
+        self._by_member: dict[Path, list[Path]] = {}
         self._values: Final[dict[Path, Change]] = {}
         self._stream = anyio.CancelScope()
 
@@ -37,14 +38,22 @@ class GroupValues:
         groups = {path: group for path in paths if (group := self._index.points.group(path))}
         if groups != self._groups:
             self._groups = groups
+            self._by_member = {}
+            for path, group in groups.items():
+                for member in group.paths:
+                    self._by_member.setdefault(member, []).append(path)
             self._stream.cancel()
+
+    def containing(self, members: Iterable[Path]) -> list[Path]:
+        """Return the groups that have any of these members."""
+        return [group for member in members for group in self._by_member.get(member, ())]
 
     async def follow(self, kv: Client) -> None:
         """Follow the members' values, until cancelled. Raises KvError."""
         while True:
             with anyio.CancelScope() as self._stream:
                 self._values.clear()
-                members = {member for group in self._groups.values() for member in group.paths}
+                members = list(self._by_member)
                 if members:
                     async with kv.follow(list(map(Pattern.exact, members)), latest=True, events=False) as items:
                         async for item in items:
@@ -57,9 +66,8 @@ class GroupValues:
             self._values.pop(change.path, None)
         else:
             self._values[change.path] = change
-        for path, group in self._groups.items():
-            if change.path in group.paths:
-                self._on_change(path)
+        for path in self.containing([change.path]):
+            self._on_change(path)
 
     def read(self, path: Path, now: datetime) -> tuple[Change | None, Verdict, datetime]:
         """Return a group's value and quality, and the time at which that may change by itself."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -15,6 +15,7 @@ from kvagents.web.problem import Problem, problem_of
 from kvnode.client import Change, Client, KvError, Uptodate
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
+from kvnode.model.dependents import Dependents
 from kvnode.model.device_model import Devices
 from kvnode.model.points import SUBTREES, TYPES, Points
 from kvnode.model.with_groups import WithGroups
@@ -27,8 +28,8 @@ GATHER_S: Final = 0.1
 REST_FACTOR: Final = 4
 """After finding the devices of a large house, the index rests this many times as long as that took."""
 
-OnEntry = Callable[[Path | None], None]
-"""Called when an entry has changed, with the point that it describes, or with None if it may concern any."""
+OnEntry = Callable[[Collection[Path] | None], None]
+"""Called when an entry has changed, with the points that it concerns, or with None if it may concern any."""
 
 
 class Index:
@@ -36,6 +37,7 @@ class Index:
 
     def __init__(self) -> None:
         self.points: Final = Points()
+        self._dependents: Final = Dependents(self.points)
         self.outline = Outline({})
         self.devices = self._found_devices()
         """They follow `points` after a moment."""
@@ -103,16 +105,18 @@ class Index:
     def _take(self, change: Change) -> None:
         is_heartbeat = self.points.is_renewal(change.path, change.value, SYSTEM.now())
         revision = self.points.revision
-        point = self.points.take(change.path, change.value)
-        scratch = self.outline.scratch
+        concerned = self._dependents.take(change.path, change.value, SYSTEM.now())
+        outline = self.outline
         if change.path.is_below(RULES_STATUS):
             self.outline = Outline(self.points.statuses)
         if not self._loaded.is_set() or is_heartbeat:
             return
-        if self.points.revision != revision or self.outline.scratch != scratch:
+        if self.points.revision != revision or self.outline.scratch != outline.scratch:
             self._is_described_anew.set()
+        may_concern_any = change.path.is_below(TYPES) or self.outline.differs_in_weeks(outline)
+        concerned = {*concerned, *self.outline.changed_timers(outline)}
         for on_entry, _ in self._users:
-            on_entry(point)
+            on_entry(None if may_concern_any else concerned)
 
     def _find_devices(self) -> None:
         self.devices = self._found_devices()

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
-from kvnode.core.path import Path
+from kvnode.core.path import Path, PathError
 from kvnode.model.device_model import Device, Devices
 from kvnode.model.quality import AgentStatus
 from kvnode.model.sources import STATUS, state_of
@@ -59,6 +60,19 @@ class Outline:
     def timer_of(self, path: Path) -> datetime | None:
         """Return the time at which a waiting rule next sets a value."""
         return min(self._timers.get(str(path), ()), default=None) if self._timers else None
+
+    def differs_in_weeks(self, other: Outline) -> bool:
+        """Return True unless the same rules read the same weeks, and their agents have the same status."""
+        return self._readers != other._readers
+
+    def changed_timers(self, other: Outline) -> set[Path]:
+        """Return the values whose timers are different in another outline."""
+        changed = set()
+        for text in self._timers.keys() | other._timers.keys():
+            if self._timers.get(text) != other._timers.get(text):
+                with suppress(PathError):
+                    changed.add(Path.parse(text))
+        return changed
 
     def without_scratch(self, devices: Devices) -> Devices:
         """Take the scratch values out of everyday use, unless someone has named or placed them."""

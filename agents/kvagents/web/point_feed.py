@@ -6,7 +6,7 @@ changes its verdict. A point without a value has a row too: ``deleted``, with a 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from datetime import datetime
 from typing import Any, Final
 
@@ -74,13 +74,16 @@ class PointFeed(Feed):
             self._due.update(filter(self._covers, points.sources.keys() | points.abouts.keys()))
         super().take(item)
 
-    def _on_entry(self, point: Path | None) -> None:
-        if point is None:
+    def _on_entry(self, points: Collection[Path] | None) -> None:
+        if points is None:
             self._due.update(self._judged)
-        elif point in self._judged or (self._has_snapshot and self._covers(point)):
-            self._due.add(point)
+        else:
+            self._due.update(filter(self._shows, points), self._groups.containing(points))
         if self._due:
             self._changed.set()
+
+    def _shows(self, point: Path) -> bool:
+        return point in self._judged or (self._has_snapshot and self._covers(point))
 
     def _on_devices(self) -> None:
         self._groups.refresh()

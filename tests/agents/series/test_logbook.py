@@ -76,7 +76,7 @@ class Rig:
 
         self.logbook = Logbook(catalogue, last)
         for path, source in SOURCES.items():
-            catalogue.take(Path(("@", "sources", *path)), source.value())
+            catalogue.points.take(Path(("@", "sources", *path)), source.value())
             self.logbook.declared(path)
 
     def write(self, seconds: float, path: object, value: object, author: str = "bus/a", user: str | None = None):

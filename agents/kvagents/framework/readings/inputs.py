@@ -6,19 +6,20 @@ import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from functools import partial
 from types import TracebackType
 from typing import Any, Final, NamedTuple, Self
 
 from kvagents.framework.control import Image, Sample
-from kvagents.framework.tree.followed_points import FollowedPoints
 from kvagents.framework.tree.follower import Follower
+from kvagents.framework.tree.kv import WatchItem
 from kvagents.framework.tree.liveness import Liveness
+from kvagents.framework.tree.point_index import PointIndex
 from kvagents.framework.tree.reporter import Reporter
-from kvnode.client import Change
+from kvnode.client import Change, Uptodate
 from kvnode.core.path import Path
 from kvnode.data.clock import STEP_S, SYSTEM
 from kvnode.data.system.wakeup import Wakeup
-from kvnode.model.about import ABOUT
 from kvnode.model.points import Point
 from kvnode.model.quality import CARRIED_OVER, FRESH, LONGEST_VERDICT, Verdict, covering
 from kvnode.model.sources import STATUS, Quality, Source, agent_path
@@ -66,14 +67,14 @@ class _Redated(NamedTuple):
 
 
 class _Judged(NamedTuple):
-    """A verdict on a value that was `written` then. It holds from `since` to `until`, unless its `basis` changes."""
+    """A verdict on a value that was `written` then. It holds from `since` to `until`, unless an entry changes."""
 
     verdict: Verdict
     written: datetime | None
     since: datetime
     until: datetime
-    basis: tuple[Change | None, int, float]
-    """The value, the revision of the entries that describe it, and the steps of the clock."""
+    stepped: float
+    """The steps of the clock until then."""
 
 
 class Inputs:
@@ -81,7 +82,7 @@ class Inputs:
 
     Use it as ``async with link.inputs({"grid": path}) as inputs: ... inputs.now()["grid"].value``.
 
-    A batch of writes becomes visible all at once.
+    A batch of writes becomes visible all at once. `index` is that of the agent, which all its inputs share.
     """
 
     def __init__(
@@ -92,24 +93,33 @@ class Inputs:
         config: Path,
         wall: Callable[[], datetime],
         reporter: Reporter | None = None,
+        index: PointIndex | None = None,
     ) -> None:
         self._reporter: Final = reporter
         self._paths: Final = dict(paths)
         self._wall: Final = wall
         self._changed: Final = Wakeup()
-        self._followed: Final = FollowedPoints(follower, config=config, changed=self._changed.set)
+        self._follower: Final = follower
+        self._config: Final = config
+        self._index: Final = index or PointIndex(follower, config=config, wall=wall)
+        self._unsubscribers: Final[dict[Path, Callable[[], None]]] = {}
+        self._loading: Final[set[Path]] = set()
+        self._progress: Final = Wakeup()
+        self._first_writes: Final[dict[Path, Change]] = {}
+        """The values from the first snapshots that have not been replaced since."""
         self._held: Final[dict[Path, Change]] = {}
         self._arrived: Final[dict[Path, _Arrival]] = {}
         self._judged: Final[dict[Path, _Judged]] = {}
+        self._taken: Final[dict[str, _Judged]] = {}
 
     async def __aenter__(self) -> Self:
         """Start following, and wait for the initial snapshot."""
-        for path in dict.fromkeys(self._paths.values()):
+        for path in self._paths.values():
             self._follow(path)
         try:
-            await self._followed.loaded()
+            await self.loaded()
         except BaseException:
-            self._followed.close()
+            self._close()
             raise
         self._changed.clear()
         return self
@@ -118,26 +128,50 @@ class Inputs:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """Stop following."""
-        self._followed.close()
+        self._close()
+
+    def _close(self) -> None:
+        for path, unsubscribe in self._unsubscribers.items():
+            unsubscribe()
+            self._index.unwatch(path, self._on_news)
+        self._unsubscribers.clear()
 
     def add(self, name: str, path: Path) -> None:
         """Follow another input."""
-        if path not in self._paths.values():
-            self._follow(path)
+        self._follow(path)
         self._paths[name] = path
 
     async def loaded(self) -> None:
         """Wait for the snapshots of the inputs that were added."""
-        await self._followed.loaded()
+        while self._loading:
+            self._progress.clear()
+            await self._progress.wait()
+        await self._index.loaded(self._unsubscribers)
 
     def point(self, name: str) -> Point:
         """Describe an input: its kind, its unit, and where its commands go."""
-        return self._followed.points.point(self._paths[name])
+        return self._index.points.point(self._paths[name])
 
     def now(self) -> dict[str, Known]:
         """Return all inputs, by name."""
         now, stepped = self._wall(), SYSTEM.stepped()
         return {name: self._known(path, now, stepped) for name, path in self._paths.items()}
+
+    def known(self, name: str) -> Known:
+        """Return one input."""
+        return self._known(self._paths[name], self._wall(), SYSTEM.stepped())
+
+    def take_news(self) -> dict[str, Known]:
+        """Like :meth:`now`, but leave out the inputs that have only grown older since the last call."""
+        now = self._wall()
+        stepped = SYSTEM.stepped()
+        news = {}
+        for name, path in self._paths.items():
+            judged = self._judge(path, now, stepped)
+            if self._taken.get(name) is not judged:
+                self._taken[name] = judged
+                news[name] = self._known(path, now, stepped)
+        return news
 
     def image(
         self, max_age_s: Mapping[str, float] | None = None, units: Mapping[str, str | None] | None = None
@@ -158,7 +192,7 @@ class Inputs:
         return Image(samples, max_age_s)
 
     async def changed(self) -> None:
-        """Wait until an input, or the status of its agent, has changed since the last call returned."""
+        """Wait until an input, or what its agent says about it, has changed since the last call returned."""
         await self._changed.wait()
         self._changed.clear()
 
@@ -185,7 +219,7 @@ class Inputs:
 
     def _known(self, path: Path, now: datetime, stepped: float) -> Known:
         verdict, written, *_ = self._judge(path, now, stepped)
-        held, source = self._held.get(path), self._followed.points.sources.get(path)
+        held, source = self._held.get(path), self._index.points.sources.get(path)
         is_explained = not verdict.is_fresh and source is not None and self._is_explained(source, verdict, now)
         if held is None or written is None or verdict.quality is Quality.MISSING:
             return Known(None, None, verdict.quality, None, source, verdict.reason, is_explained)
@@ -203,7 +237,7 @@ class Inputs:
 
     def _is_explained(self, source: Source, verdict: Verdict, now: datetime) -> bool:
         """Return True if its running agent has an error for the device, or waits for the first reading."""
-        status = self._followed.points.status(source.agent)
+        status = self._index.points.status(source.agent)
         if status is None or status.absence(source.agent, now) is not None:
             return False
         cause = covering(status.down or {}, source.config)
@@ -215,21 +249,22 @@ class Inputs:
 
     def _judge(self, path: Path, now: datetime, stepped: float) -> _Judged:
         """Judge a value, unless the last verdict still holds."""
-        points, held, last = self._followed.points, self._held.get(path), self._judged.get(path)
-        basis = held, self._followed.revision, stepped
-        if last is None or last.basis != basis or not last.since <= now < last.until:
+        points, held, last = self._index.points, self._held.get(path), self._judged.get(path)
+        if last is None or last.stepped != stepped or not last.since <= now < last.until:
             written = held and self._dated(held, now, stepped)
             verdict, until = points.judge(path, written, now), points.next_change(path, written, now)
-            if self._reporter is not None and written is not None:
-                verdict = self._of_own_result(path, self._reporter) or verdict
+            own = None if self._reporter is None or written is None else self._of_own_result(path, self._reporter)
+            verdict = own or verdict
             if self._reporter is not None and self._reporter.liveness.booted_at is not None:
                 verdict = self._after_boot(path, verdict, self._reporter.liveness)
-            last = self._judged[path] = _Judged(verdict, None if written is None else written.time, now, until, basis)
+            last = _Judged(verdict, None if written is None else written.time, now, until, stepped)
+            if own is None or own.is_fresh:  # a brief trouble may end before any status has shown it
+                self._judged[path] = last
         return last
 
     def _of_own_result(self, path: Path, reporter: Reporter) -> Verdict | None:
         """Rate a value that this agent computes. Its status may still be that of the run before, so it is not asked."""
-        computed = self._followed.points.computed.get(path)
+        computed = self._index.points.computed.get(path)
         if computed is None or computed.agent != reporter.book.subsystem:
             return None
         cause = reporter.cause_at(computed.config)
@@ -237,9 +272,11 @@ class Inputs:
 
     def _after_boot(self, path: Path, verdict: Verdict, liveness: Liveness) -> Verdict:
         """Call a value remembered if its agent or its writer has not been heard since this host has booted."""
-        source = self._followed.points.sources.get(path)
-        speaker = path if source is None else STATUS / agent_path(source.agent)
-        write = self._followed.first_writes.get(speaker)
+        source = self._index.points.sources.get(path)
+        if source is None:
+            write = self._first_writes.get(path)
+        else:
+            write = self._index.first_statuses.get(STATUS / agent_path(source.agent))
         if write is None or not liveness.predates_boot(write):
             return verdict
         return verdict.remembered(liveness.booted_at)
@@ -258,12 +295,29 @@ class Inputs:
         return _Redated(now - timedelta(seconds=max(age_s, here_s)), held.author, held.expired, held.until)
 
     def _follow(self, path: Path) -> None:
-        self._followed.add(path)
-        if path[:1] != ("@",):
-            self._followed.add_entry(ABOUT / path)
-        self._followed.subscribe(path, self._take)
+        if path not in self._unsubscribers:
+            self._index.watch(path, self._on_news)
+            self._loading.add(path)
+            on_item = partial(self._on_item, path)
+            self._unsubscribers[path] = self._follower.subscribe(path, on_item, config=self._config)
+
+    def _on_news(self, path: Path) -> None:
+        self._judged.pop(path, None)
+        self._changed.set()
+
+    def _on_item(self, path: Path, item: WatchItem) -> None:
+        if isinstance(item, Change):
+            self._take(item)
+        elif isinstance(item, Uptodate):
+            self._loading.discard(path)
+            self._progress.set()
+        self._on_news(path)
 
     def _take(self, item: Change) -> None:
+        if item.path in self._loading:
+            self._first_writes[item.path] = item
+        elif self._first_writes.get(item.path, item).dot != item.dot:
+            del self._first_writes[item.path]
         if item.deleted:
             self._held.pop(item.path, None)
             self._arrived.pop(item.path, None)

@@ -11,10 +11,12 @@ from dataclasses import dataclass
 from typing import Final, Generic
 
 import anyio
+import anyio.lowlevel
 
 from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link
 from kvagents.framework.supervision.connection import Connection
+from kvagents.framework.supervision.slices import SLICE
 from kvagents.framework.supervision.supervise import describe
 from kvagents.framework.tree.reporter import Reporter
 from kvnode.core.path import Path
@@ -64,7 +66,7 @@ class PassiveBindings(Generic[Spec]):
             if not members:
                 del self._members[group]
 
-    def add(self, wanted: Mapping[PassiveGroup, Mapping[Path, Spec]]) -> None:
+    async def add(self, wanted: Mapping[PassiveGroup, Mapping[Path, Spec]]) -> None:
         """Start the new bindings, as far as their groups are running."""
         for group, specs in wanted.items():
             members = self._members.setdefault(group, {})
@@ -73,9 +75,7 @@ class PassiveBindings(Generic[Spec]):
             if group in self._driven:
                 for path in new:
                     self._reporter.activate(path, is_new=True)
-            if group in self._linkers:
-                for path in new:
-                    self._begin(group, path)
+            await self._begin_in_slices(group, new)
 
     @contextmanager
     def driving(self, group: PassiveGroup) -> Iterator[None]:
@@ -97,13 +97,22 @@ class PassiveBindings(Generic[Spec]):
         """Run a group's bindings on its open connection, until cancelled."""
         self._linkers[group] = link_for
         try:
-            for path in self._members.get(group, ()):
-                self._begin(group, path)
+            await self._begin_in_slices(group, list(self._members.get(group, ())))
             await anyio.sleep_forever()
         finally:
             del self._linkers[group]
             for path in self._members.get(group, ()):
                 self._end(path)
+
+    async def _begin_in_slices(self, group: PassiveGroup, paths: list[Path]) -> None:
+        """Start these bindings. Between two slices, their connection and their configuration may change."""
+        for count, path in enumerate(paths, 1):
+            if group not in self._linkers:
+                return
+            if path in self._members.get(group, ()) and path not in self._ends:
+                self._begin(group, path)
+            if count % SLICE == 0:
+                await anyio.lowlevel.checkpoint()
 
     def _begin(self, group: PassiveGroup, path: Path) -> None:
         try:

@@ -7,11 +7,12 @@ door stay for as long as its relay does, or until :meth:`Declarations.withdraw_d
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
 from kvnode.core.path import Path
+from kvnode.model.dependents import PointsByEntry
 from kvnode.model.sources import Source
 
 
@@ -32,7 +33,7 @@ class Declarations:
         self._of_doors: Final[set[Path]] = set()
         self._changed: dict[Path, None] = {}
         self._refused: Final[set[Path]] = set()
-        self._entries: set[tuple[object, ...]] | None = None
+        self._by_entry: Final = PointsByEntry()
         self.revision = 0
         """Counts the changes of `sources`."""
 
@@ -50,12 +51,11 @@ class Declarations:
         if source is None:
             self._changed[path] = None
         elif path not in self.sources:
-            self.sources[path] = source
+            self._set(path, source)
             self._discovered.add(path)
             self._unconfirmed.add(path)
             if source.relay is not None:
                 self._of_doors.add(path)
-            self._sources_changed()
 
     def plan(self, bindings: Mapping[Path, Mapping[Path, Source]], broken: Container[Path]) -> None:
         """Set the points of all bindings, and withdraw the others.
@@ -89,10 +89,9 @@ class Declarations:
     def deactivate(self, binding: Path) -> None:
         """Leave the planned points of a binding to another agent, which has taken over its bus."""
         for path in self._plan.get(binding, ()):
-            self.sources.pop(path, None)
+            self._set(path, None)
             self._changed.pop(path, None)
             self._of_doors.discard(path)
-        self._sources_changed()
 
     def discover(self, path: Path, source: Source) -> None:
         """Declare a point while its binding runs, unless the plan has it."""
@@ -103,13 +102,13 @@ class Declarations:
 
     def doubt(self, binding: Path) -> None:
         """Expect the points that were discovered below a binding to be declared again."""
-        self._unconfirmed.update(path for path in self._discovered if self.sources[path].config.is_below(binding))
+        self._unconfirmed.update(self._discovered.intersection(self._by_entry.below(binding)))
 
     def settle(self, entry: Path) -> None:
         """Withdraw the points at and below a working entry that were not declared again."""
         if not self._unconfirmed:
             return
-        unconfirmed = [path for path in self._unconfirmed if self.sources[path].config.is_below(entry)]
+        unconfirmed = [path for path in self._by_entry.below(entry) if path in self._unconfirmed]
         for path in unconfirmed:
             relay = self.sources[path].relay
             if relay not in self.sources or relay in unconfirmed:
@@ -124,10 +123,11 @@ class Declarations:
 
     def depends_on(self, entry: Path) -> bool:
         """Return True if a point is configured at or below this entry."""
-        if self._entries is None:
-            configs = {source.config for source in self.sources.values()}
-            self._entries = {config[: size + 1] for config in configs for size in range(len(config))}
-        return entry in self._entries
+        return bool(self._by_entry.below(entry))
+
+    def below(self, entry: tuple[object, ...]) -> Iterator[Source]:
+        """Yield the points that are configured at or below this entry."""
+        return (self.sources[path] for path in self._by_entry.below(entry))
 
     def take_changed(self) -> dict[Path, Source | None]:
         """Return the changes since the last call: a source to write, or None for a withdrawal."""
@@ -157,20 +157,22 @@ class Declarations:
 
     def _declare(self, path: Path, source: Source) -> None:
         if self.sources.get(path) != source:
-            self.sources[path] = source
+            self._set(path, source)
             self._refused.discard(path)
             if source.relay is not None:
                 self._of_doors.add(path)
             self._changed[path] = None
-            self._sources_changed()
 
     def _withdraw(self, path: Path) -> None:
-        del self.sources[path]
+        self._set(path, None)
         for paths in (self._discovered, self._unconfirmed, self._refused, self._of_doors):
             paths.discard(path)
         self._changed[path] = None
-        self._sources_changed()
 
-    def _sources_changed(self) -> None:
-        self._entries = None
+    def _set(self, path: Path, source: Source | None) -> None:
+        if (old := self.sources.pop(path, None)) is not None:
+            self._by_entry.remove(path, old.config)
+        if source is not None:
+            self.sources[path] = source
+            self._by_entry.add(path, source.config)
         self.revision += 1

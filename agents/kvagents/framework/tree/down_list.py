@@ -8,11 +8,12 @@ For example, if all 40 points below ``bridge`` are lost for the same reason, the
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
-from enum import Enum, auto
+from collections.abc import Container, Mapping
+from functools import cache
 from itertools import islice
 from typing import Any, Final
 
+from kvagents.framework.tree.declarations import Declarations
 from kvagents.framework.tree.reads import reading_at
 from kvnode.client import Client, Refused
 from kvnode.core.path import Path
@@ -24,59 +25,33 @@ MOST_LOOKUPS: Final = 100
 _WAITING: Final = (AWAITED, CARRIED_OVER, NOT_AVAILABLE)
 
 
-class _Group(Enum):
-    """The points below an entry, if they do not share a quality and a reason."""
-
-    EMPTY = auto()
-    MIXED = auto()
-
-
-_Shared = tuple[Quality, str] | _Group
-
-
 def shortened(
-    down: Mapping[Path, Verdict], root: Path, entries: Iterable[Path], empty: Container[Path]
+    down: Mapping[Path, Verdict], root: Path, points: Declarations, empty: Container[Path]
 ) -> dict[Path, Verdict]:
-    """Return fewer rows that give each point the same quality.
+    """Return fewer rows that give each of the `points` the same quality.
 
-    `down` has the topmost verdicts below `root`. `entries` configure the points, and the `empty` ones have no value.
+    `down` has the topmost verdicts below `root`. The points of the `empty` entries have no value.
     """
     needed = {path: verdict for path, verdict in down.items() if path not in empty or verdict.reason not in _WAITING}
     if len(needed) < 2:
         return needed
-    shared = _shared_verdicts(needed, root, entries, empty)
-    groups: dict[Path, list[Path]] = {}
+
+    def fits(entry: Path, quality: Quality, reason: str) -> bool:
+        own = needed.get(entry) or covering(needed, entry)
+        if own is None:  # a row with ``unknown`` does not change the quality of a point without a value
+            return entry in empty and quality is Quality.UNKNOWN
+        return (own.quality, own.reason) == (quality, reason)
+
+    @cache
+    def fits_all_below(top: tuple[object, ...], quality: Quality, reason: str) -> bool:
+        return all(fits(source.config, quality, reason) for source in points.below(top))
+
+    groups: dict[Any, list[Path]] = {}
     for path, verdict in needed.items():
         above = (path[:size] for size in range(len(root), len(path)))
-        top = next((entry for entry in above if shared.get(entry) == (verdict.quality, verdict.reason)), path)
-        groups.setdefault(Path(top), []).append(path)
-    return {top if len(paths) > 1 else paths[0]: needed[paths[0]] for top, paths in groups.items()}
-
-
-def _shared_verdicts(
-    down: Mapping[Path, Verdict], root: Path, entries: Iterable[Path], empty: Container[Path]
-) -> dict[Any, _Shared]:
-    """Return for each entry what all points at and below it have in common."""
-    shared: dict[Any, _Shared] = {}
-    for entry in entries:
-        own: _Shared
-        if (verdict := covering(down, entry)) is not None:
-            own = verdict.quality, verdict.reason
-        else:
-            own = _Group.EMPTY if entry in empty else _Group.MIXED
-        for size in range(len(root), len(entry) + 1):
-            shared[entry[:size]] = _common(shared.get(entry[:size], own), own)
-    return shared
-
-
-def _common(first: _Shared, second: _Shared) -> _Shared:
-    """Join two groups. A row with ``unknown`` does not change the quality of a point without a value."""
-    if first == second:
-        return first
-    for group, other in ((first, second), (second, first)):
-        if group is _Group.EMPTY and isinstance(other, tuple) and other[0] is Quality.UNKNOWN:
-            return other
-    return _Group.MIXED
+        top = next((entry for entry in above if fits_all_below(entry, verdict.quality, verdict.reason)), path)
+        groups.setdefault(top, []).append(path)
+    return {Path(top) if len(paths) > 1 else paths[0]: needed[paths[0]] for top, paths in groups.items()}
 
 
 class EmptyPoints:

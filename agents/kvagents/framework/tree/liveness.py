@@ -11,16 +11,17 @@ Events are ordered by a count of the losses, because the clock may be wrong afte
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
+from functools import cache
 from typing import Any, Final
 
-from kvagents.framework.tree.declarations import is_below_any
+from kvagents.framework.tree.declarations import Declarations, is_below_any
 from kvnode.client import Reading
 from kvnode.core.path import Path
 from kvnode.model.hosts import run_of
 from kvnode.model.quality import AgentStatus, Remembered, Verdict, can_be_remembered, covering
-from kvnode.model.sources import Quality, Source
+from kvnode.model.sources import Quality
 
 LONGEST_RESTART: Final = timedelta(seconds=75)
 """A status is renewed each minute. If the last one is older than this, the agent has been away for too long."""
@@ -52,6 +53,17 @@ class Liveness:
         self._routes: Final = routes
         self._since: dict[Path, datetime] = {}
         """When the outage of each entry in the last status has ended."""
+        self._to_review: dict[Path, None] = {}
+        """The entries at and below which `_since` may be outdated."""
+        self._reviewed_revision: int | None = None
+        """The revision of the declarations in the last status, or None if all entries need a review."""
+        self._lost_rows: set[Path] = set()
+        """The entries that the last status calls lost."""
+
+    @property
+    def listed(self) -> int:
+        """The number of entries that are listed as remembered."""
+        return len(self._since)
 
     def begin(self, claim: Reading | None, status: Reading | None, now: datetime, *, has_taken_over: bool) -> None:
         """Start a run that has just written its `claim`. It goes on from the last `status`, unless time has passed."""
@@ -59,6 +71,7 @@ class Liveness:
         self._heard = {}
         self._since = {}
         self._lost = {}
+        self._reviewed_revision = None
         self._is_starting = True
         self.losses += 1
         has_booted = status is not None and not has_taken_over and not self._is_since_boot(status)
@@ -88,21 +101,31 @@ class Liveness:
     def end_start(self) -> bool:
         """Note that the bindings have had time to open their feeds. Return True if the status is now outdated."""
         self._is_starting = False
+        self._reviewed_revision = None
         return not self._fed.issuperset(self._since)
 
     def feeds(self, entry: Path) -> None:
         """Note that the device of an entry reports its state."""
         self._fed.add(entry)
+        self.review(entry)
+
+    def review(self, entry: Path) -> None:
+        """Have the next status check whether the readings at and below an entry are remembered."""
+        self._to_review[entry] = None
 
     def lost(self, entry: Path) -> None:
         """Note that the devices at and below an entry may change unseen."""
         self.losses += 1
         self._lost[entry] = self.losses
+        self.review(entry)
 
     def heard(self, entry: Path, losses: int) -> bool:
         """Note a report that came when :attr:`losses` had this value. Return True if the status is now outdated."""
         self._heard[entry] = losses
-        return entry in self._since
+        if self.is_remembered(entry):  # it was lost again meanwhile
+            self.review(entry)
+            return False
+        return self._since.pop(entry, None) is not None
 
     def is_remembered(self, entry: Path) -> bool:
         """Return True if the device of an entry has not reported since its last outage."""
@@ -127,37 +150,70 @@ class Liveness:
 
     def keep_below(self, bindings: Container[Path], connections: Container[Path]) -> None:
         """Forget the entries that belong to no binding or connection."""
+        self._reviewed_revision = None
         for entry in {*self._fed, *self._heard, *self._lost}:
             if entry != self._root and entry not in connections and not is_below_any(entry, bindings):
                 self._fed.discard(entry)
                 self._heard.pop(entry, None)
                 self._lost.pop(entry, None)
 
-    def rows(self, sources: Iterable[Source], down: Mapping[Path, Verdict], now: datetime) -> list[Remembered]:
+    def rows(self, points: Declarations, down: Mapping[Path, Verdict], now: datetime) -> list[Remembered]:
         """Return the rows of the status. An entry that is lost needs none, since its outage has not ended."""
-        since: dict[Path, datetime | None] = {}
-        for entry in [source.config for source in sources if can_be_remembered(source)]:
-            cause = covering(down, entry)
-            if cause is not None and cause.quality is Quality.LOST:
-                continue
-            is_read = self._is_starting or entry in self._fed
-            since[entry] = self._since.get(entry, now) if is_read and self.is_remembered(entry) else None
-        self._since = {entry: time for entry, time in since.items() if time is not None}
-        return _shortened(since, self._root) if self._since else []
+
+        def entries_below(top: tuple[object, ...]) -> Iterator[Path]:
+            for source in points.below(top):
+                if can_be_remembered(source) and not _is_lost(down, source.config):
+                    yield source.config
+
+        earlier = dict(self._since)
+        for top in self._take_reviews(points, down):
+            for source in points.below(top):
+                self._since.pop(source.config, None)
+            for entry in entries_below(top):
+                is_read = self._is_starting or entry in self._fed
+                if is_read and self.is_remembered(entry):
+                    self._since[entry] = earlier.get(entry, now)
+        return _shortened(self._since, self._root, entries_below)
+
+    def _take_reviews(self, points: Declarations, down: Mapping[Path, Verdict]) -> list[Path]:
+        """Return the entries that need a review. After a change of the points, start from scratch."""
+        noted = self._to_review
+        self._to_review = {}
+        lost_before = self._lost_rows
+        self._lost_rows = {entry for entry, verdict in down.items() if verdict.quality is Quality.LOST}
+        if self._reviewed_revision != points.revision:
+            self._reviewed_revision = points.revision
+            self._since = {}
+            return [Path()]
+        routed = [entry for entry, through in self._routes.items() if through in noted]
+        return [*noted, *routed, *sorted(lost_before ^ self._lost_rows, key=lambda entry: entry.key)]
 
 
-def _shortened(since: Mapping[Path, datetime | None], root: Path) -> list[Remembered]:
+def _is_lost(down: Mapping[Path, Verdict], entry: Path) -> bool:
+    cause = covering(down, entry)
+    return cause is not None and cause.quality is Quality.LOST
+
+
+def _shortened(
+    since: Mapping[Path, datetime], root: Path, entries_below: Callable[[tuple[object, ...]], Iterable[Path]]
+) -> list[Remembered]:
     """Return one row for each topmost entry below which all readings have been remembered since the same time."""
-    times: dict[Any, set[datetime | None]] = {}
-    for entry, time in since.items():
-        for size in range(len(root), len(entry) + 1):
-            times.setdefault(entry[:size], set()).add(time)
+
+    @cache
+    def topmost(place: tuple[Any, ...], time: datetime) -> Path | None:
+        if len(place) < len(root):
+            return None
+        top = topmost(place[:-1], time)
+        if top is None and all(since.get(entry) == time for entry in entries_below(place)):
+            return Path(place)
+        return top
+
     rows = {}
     for entry, time in since.items():
-        if time is None:
-            continue
-        above = (entry[:size] for size in range(len(root), len(entry) + 1))
-        top = next((place for place in above if times[place] == {time}), None)
-        row = Remembered(entry, time, is_alone=True) if top is None else Remembered(Path(top), time)
-        rows[row.path] = row
+        top = topmost(entry, time)
+        if top is None:
+            rows[entry] = Remembered(entry, time, is_alone=True)
+        elif top not in rows:
+            rows[top] = Remembered(top, time)
+    topmost.cache_clear()  # it refers to itself, so only the garbage collector would free it
     return list(rows.values())

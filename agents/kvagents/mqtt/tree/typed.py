@@ -24,13 +24,13 @@ from kvnode.building.access.child_guard import RULE_STATES
 from kvnode.client import Change, Put, Refused
 from kvnode.client.points import group_writes
 from kvnode.core.path import Path
-from kvnode.data.errors import ERRORS
 from kvnode.data.text.scalars import plain_scalar
+from kvnode.model.dependents import Dependents
 from kvnode.model.literals import Domain, as_written
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.points import Points
 from kvnode.model.quality import LONGEST_VERDICT
-from kvnode.model.sources import STATUS, Quality
+from kvnode.model.sources import SOURCES, Quality
 
 _SHOWN: Final = frozenset({Quality.FRESH, Quality.UNKNOWN})
 """A new subscriber gets only values of these qualities."""
@@ -46,6 +46,7 @@ class TypedValues:
         self._type_of_kind: Final = type_of_kind
         self._wall: Final = wall
         self._points: Final = Points()
+        self._dependents: Final = Dependents(self._points)
         self._types: Final[dict[Path, str]] = {}
         self._written: Final[dict[Path, Change]] = {}
         self._commanded: Final[dict[Path, Path]] = {}
@@ -55,7 +56,6 @@ class TypedValues:
         self._qualities: Final[dict[Path, Quality]] = {}
         self._due: Final[set[Path]] = set()
         self._judged_at = self._valid_until = datetime.min.replace(tzinfo=UTC)
-        self._reports: Final[dict[str, Any]] = {}
         self.statuses: Final = RetainedIndex()
         """The messages below ``$kv/``."""
         self.groups: Final = GroupTopics(self._points, self._written)
@@ -70,8 +70,9 @@ class TypedValues:
     def note(self, change: Change) -> None:
         """Apply a change below ``@``."""
         path, points = change.path, self._points
-        if (point := points.take(path, change.value)) is not None:
-            self._due.add(point)
+        self._due.update(self._dependents.take(path, change.value, self._wall()))
+        if path[:2] == SOURCES:
+            point = Path(path[2:])
             source = points.sources.get(point)
             if source is not None and source.set is not None:
                 self._commanded[source.set] = point
@@ -79,22 +80,10 @@ class TypedValues:
                 self._parts.setdefault(device, set()).add(point)
         elif path[:2] == COMMANDS:
             self._touch(Path(path[4:]))
-        elif path.is_below(STATUS) or path[:2] == ERRORS:
-            self._note_report(path)
         elif path[:2] == RULE_STATES:
             self.rule_states.pop(path, None)
             if isinstance(change.value, dict) and change.value.get("active"):
                 self.rule_states[path] = change.value
-
-    def _note_report(self, path: Path) -> None:
-        """Judge an agent's points again, unless its status has only been renewed."""
-        agent = "/".join(map(str, path[3:] if path.is_below(STATUS) else path[2:4]))
-        status = self._points.status(agent)
-        report = status and (status.entry["state"], status.entry.get("since"), status.down)
-        if self._reports.get(agent) != report:
-            self._reports[agent] = report
-            origins = self._points.sources | self._points.computed
-            self._due.update(point for point, source in origins.items() if source.agent == agent)
 
     def _touch(self, command_path: Path) -> None:
         if command_path in self._commanded:

@@ -55,6 +55,8 @@ class Member:
             self.link.works(self.rule.path)
         elif trouble.code == Unknown.code:
             self.link.lacks(self.rule.path, trouble.code, trouble.message)
-        elif trouble.code != Undecided.code:
+        elif trouble.code == Undecided.code:
+            self.link.reporter.awaits(self.rule.path)
+        else:
             severity = Severity.CRITICAL if isinstance(trouble, UrgentTrouble) else Severity.ERROR
             self.link.failed(self.rule.path, trouble.code, trouble.message, severity)
