@@ -62,8 +62,9 @@ class ClientSession:
         self.label: Final = f"{hello.author or 'a program'} at {connection.peer.rpartition(':')[0]}"
         self._caller: Final = caller
         self._author: Final = hello.author
-        self._signed: Final = lru_cache(AUTHORS_KEPT)(partial(shared.signed, caller))
-        self._gate: Final = Gate(shared.membership.rights(caller), caller.user, shared.access, shared.totals)
+        rights = shared.membership.rights(caller)
+        self._signed = lru_cache(AUTHORS_KEPT)(partial(shared.signed, caller, rights))
+        self._gate: Final = Gate(rights, caller.user, shared.access, shared.totals)
         wants_totals = p.TOTALS in hello.features
         self._entry_at: Final = shared.totals.total_or_stored if wants_totals else shared.driver.replica.tree.get
         self._encoder: Final = shared.encoder_for(self._gate)
@@ -154,8 +155,8 @@ class ClientSession:
             self._connection.close("the login was withdrawn")
             return
         self._trust.changed()
-        self._signed.cache_clear()
         rights = self._shared.membership.rights(self._caller)
+        self._signed = lru_cache(AUTHORS_KEPT)(partial(self._shared.signed, self._caller, rights))
         before = self._gate.rights
         if rights.operator != before.operator or rights.visit != before.visit:
             self._connection.close("the user's rights have changed")  # a session is set up for these when it begins

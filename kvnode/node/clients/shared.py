@@ -8,6 +8,7 @@ from typing import Any, Final
 from kvnode.node.application import Application
 from kvnode.node.driver import Driver
 from kvnode.node.membership import Caller, Membership
+from kvnode.security.rights import Rights
 
 from .admin import Inspector
 from .follow import Followers, Sender
@@ -61,12 +62,12 @@ class Shared(ABC):
         """Return the encoder of the rows that the user of `gate` gets."""
         return self.encoder if gate.rights.operator else self.access.encoder_for(lambda: gate.rights, self.encoder)
 
-    def signed(self, caller: Caller, author: str) -> str:
-        """Return the author to record for a caller that claims to be `author`."""
+    def signed(self, caller: Caller, rights: Rights, author: str) -> str:
+        """Return the author to record for a caller with these rights that claims to be `author`."""
         identity = self.membership.identity
         if identity is None or caller.user is None or caller.node:
             return author
-        return self.access.signed(author, caller.user, self.membership.rights(caller), identity.trust)
+        return self.access.signed(author, caller.user, rights, identity.trust)
 
     @abstractmethod
     def status(self) -> dict[str, Any]:
