@@ -5,13 +5,14 @@ import json
 from fakes import world
 
 from kvsat.board.channels import Channels
+from kvsat.board.startup import load
 from kvsat.ports import esp32
 
 
 class Rig(Channels):
     def __init__(self, *lines, safe=False, port=esp32, host_required=0):
         super().__init__(port.Port())
-        self.load(map(json.dumps, ([sum(len(line[2]) for line in lines), host_required],) + lines), safe)
+        load(self, map(json.dumps, ([sum(len(line[2]) for line in lines), host_required],) + lines), safe)
 
     def after(self, ms, silence=0, stopping=False):
         """Let time pass, and return the values."""

@@ -11,6 +11,7 @@ from kvsat.board.boot import Boot
 from kvsat.board.channels import Channels
 from kvsat.board.recovery import recover
 from kvsat.board.server import Server
+from kvsat.board.startup import load
 from kvsat.drivers import Base
 from kvsat.ports import esp32, rp2
 
@@ -62,7 +63,7 @@ class Board:
         self.channels.on_trial = False
         lines = [[2 + len(group[2]), 0], ["relay", {"fail_safe": False}, [1]], ["input", {}, [2]], group]
         lines.append(["rule", ["equal", 1, 0, False, False, True, 0], []])
-        self.channels.load(map(json.dumps, lines), self.boot.state == "safe", suspended)
+        load(self.channels, map(json.dumps, lines), self.boot.state == "safe", suspended)
         self.server = Server(self.boot, self.channels, {"name": "x"}, 0, 1)
 
     def run(self, rounds=45):
@@ -182,6 +183,15 @@ def test_a_stored_suspension_outlasts_another_crash():
     with open("state.json", "w") as file:
         file.write('{"version":"aa","crashes":0,"suspended":[9]}')
     assert Board(TANK, fakes.WDT_RESET).run()[1].startswith("crashed")
+
+
+def test_a_suspended_counter_continues_from_the_total_that_it_was_given_meanwhile():
+    esp32.Port().mark(9 + 1)
+    board = Board(["counter", {}, [9]], fakes.WDT_RESET)
+    board.channels.set(2, 1200)
+    assert board.run()[0].startswith("crashed")
+    world.ticks += HOUR_MS
+    assert board.run() == [1200]
 
 
 def test_safe_mode_tries_again_after_a_power_cycle_or_an_hour():

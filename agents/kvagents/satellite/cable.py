@@ -9,6 +9,7 @@ from kvnode.transport.address import LineSettings
 from kvnode.transport.serial_port import SerialPort
 
 RESTART_S: Final = 15.0
+"""Time for a board to start and for its USB port or Wi-Fi to come back. A silent board gets as long."""
 
 
 class PlannedRestart:

@@ -92,6 +92,8 @@ class ChannelMirror:
             return
         if isinstance(value, str):
             code = "crashed" if value.startswith("crashed: ") else "sensor"
+            if code == "sensor" and "ENODEV" in value:  # MicroPython's word for an I2C address that gets no answer
+                value = "no sensor answers; check its wiring and address"
             self._link.failed(channel.path, code, f"{channel.wiring.driver} on pin {channel.wiring.pin}: {value}")
         elif index in self._feeds:
             self._feeds[index].tell(value)

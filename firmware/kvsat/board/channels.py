@@ -7,14 +7,12 @@ A channel is *closed* while its driver cannot be opened, or is suspended after a
 `Base` with its options stands in for the driver.
 """
 
-import json
 import sys
 
 from kvsat.drivers import Base
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterator
     from typing import Any
 
     from kvsat.ports.hardware import Hardware
@@ -27,77 +25,40 @@ ROUND_MS = 50  # once a round has taken this long, the remaining sensors wait fo
 
 
 class Channels:
-    """All channels of a board, by index. Times are milliseconds since the start."""
+    """All channels of a board, by index. `startup` fills them in. Times are milliseconds since the start."""
 
     def __init__(self, port: "Hardware") -> None:
         self.port = port
         self.host_required = 0
         self.safe = False
         self.on_trial = True  # if so, a bug in a driver ends the firmware, which rolls the version back
-        self._closed: dict[int, tuple[str, Any]] = {}  # the name and options of the driver, by channel
+        self.closed: dict[int, tuple[str, Any]] = {}  # the name and options of the driver, by channel
         self._turn = 0  # the first channel whose sensor may be read in the next round
         self.pins = bytearray()
         self.changed = bytearray()
+        self.drivers: list[Any] = []
+        self.values: list[Any] = []  # None is unknown, and a string is an error
+        self.pending: list[Any] = []  # an output's command, a closed counter's total, or True while an input measures
+        self.due: list[int] = []  # when an input is read next, or an output may switch again
         self.rules: list[Rule] = []
 
-    def load(self, lines: "Iterator[str]", safe: bool, suspended: "Container[int]" = ()) -> None:
-        """Open the channels of a configuration. In `safe` mode, only open the outputs, with their interlocks."""
-        count, self.host_required = json.loads(next(lines))
-        self.safe = safe
-        self.drivers: list[Any] = [None] * count
-        self.values: list[Any] = [None] * count  # None is unknown, and a string is an error
-        self._pending: list[Any] = [None] * count  # an output's command, or True while an input measures
-        self._due = [0] * count  # when an input is read next, or an output may switch again
-        groups = []
-        for line in lines:  # the rules come last, but the interlocks must be known before any output is set
-            if not line.startswith('["rule"'):
-                groups.append(line)
-                continue
-            from .rules import Rule
-
-            rule = Rule(*json.loads(line)[1])
-            if rule.kind == "interlock" or not safe:
-                self.rules.append(rule)
-        while groups:
-            name, options, pins = json.loads(groups.pop(0))
-            if safe and "fail_safe" not in options:
-                break  # outputs come first
-            self._add(name, options, pins, suspended)
-
-    def _add(self, name: str, options: "Any", pins: list[int], suspended: "Container[int]") -> None:
-        """Add the channels that share a driver."""
-        driver = None
-        for pin in pins:
-            index = len(self.pins)
-            self.drivers[index] = Base(self.port, options)
-            self._closed[index] = name, options
-            self.pins.append(pin)
-            self.changed.append(0)
-            if pin in suspended:
-                self._report(index, "crashed: it hung or reset the board, which runs without it for an hour")
-                self._due[index] = RETRY_AFTER_MS
-            else:
-                driver = self._open(index, driver, 0)
-            if "fail_safe" in options:
-                for rule in self.rules:
-                    if rule.input == index and not any(rule.limits):
-                        rule.limits = (False, False)  # no output is below 0, so this limit means "off"
-
-    def _open(self, index: int, driver: "Any", now: int) -> "Any":
+    def open(self, index: int, driver: "Any", now: int) -> "Any":
         """Try to open a closed channel. Return its driver, which is loaded unless it is given."""
-        name, options = self._closed[index]
+        name, options = self.closed[index]
         self._mark(index)
         try:
             if driver is None:
                 driver = __import__("kvsat.drivers." + name, None, None, ("Driver",)).Driver(self.port, options)
             driver.open(self.pins[index])
+            if driver.fail_safe is None and self.pending[index] is not None:
+                driver.write(self.pins[index], self.pending[index])
             self.drivers[index] = driver
-            del self._closed[index]
+            del self.closed[index]
         except Exception as error:
             self._fail(index, error)
-            self._due[index] = now + self.drivers[index].interval
+            self.due[index] = now + self.drivers[index].interval
         self.port.mark(0)
-        if index not in self._closed and driver.fail_safe is not None:
+        if index not in self.closed and driver.fail_safe is not None:
             self.write(index, self._rest(index), now)
         return driver
 
@@ -134,13 +95,15 @@ class Channels:
         driver = self.drivers[index]
         if self.safe or not (value is None or value >= 0):
             raise ValueError(value)
-        if driver.fail_safe is None:
+        if driver.fail_safe is None and index in self.closed:
+            self.pending[index] = value
+        elif driver.fail_safe is None:
             driver.write(self.pins[index], value)
-            self._due[index] = 0
+            self.due[index] = 0
         elif value and isinstance(self.values[index], str):
             raise OSError(self.values[index])
         else:
-            self._pending[index] = value
+            self.pending[index] = value
 
     def step(self, now: int, silence: int, stopping: bool) -> bool:
         """Read and switch what is due. Return False while an output is waiting out a minimum time.
@@ -152,15 +115,15 @@ class Channels:
         self._turn = 0
         for index in range(len(self.pins)):
             driver = self.drivers[index]
-            if driver.fail_safe is not None and index not in self._closed:
+            if driver.fail_safe is not None and index not in self.closed:
                 settled &= self._switch(index, now, silence, stopping)
-            elif now < self._due[index]:
+            elif now < self.due[index]:
                 continue
-            elif not driver.interval and index not in self._closed:  # a digital input, which never has to wait
+            elif not driver.interval and index not in self.closed:  # a digital input, which never has to wait
                 self.read(index, driver, now)
             elif index >= first and not self._turn:
-                if index in self._closed:
-                    self._open(index, None, now)
+                if index in self.closed:
+                    self.open(index, None, now)
                 else:
                     self.read(index, driver, now)
                 if self.port.now() - now > ROUND_MS:
@@ -171,8 +134,8 @@ class Channels:
         """Give an output the value that is in force. Return False if it has to wait out a minimum time."""
         driver = self.drivers[index]
         if stopping or 0 < driver.fail_safe_after <= silence:
-            self._pending[index] = None
-        value = driver.fail_safe if self._pending[index] is None else self._pending[index]
+            self.pending[index] = None
+        value = driver.fail_safe if self.pending[index] is None else self.pending[index]
         locked = False
         for rule in self.rules:
             if rule.output == index and rule.step(self.values[rule.input], now):
@@ -185,22 +148,22 @@ class Channels:
         if value == self.values[index]:
             return True
         has_failed = isinstance(self.values[index], str)
-        if now >= self._due[index] or (locked and not has_failed):
+        if now >= self.due[index] or (locked and not has_failed):
             self.write(index, value, now)
             return True
         return has_failed
 
     def read(self, index: int, driver: Base, now: int) -> None:
         """Start a measurement, or collect its result."""
-        is_measuring = self._pending[index]
-        self._pending[index] = None
-        self._due[index] = now + driver.interval
+        is_measuring = self.pending[index]
+        self.pending[index] = None
+        self.due[index] = now + driver.interval
         self._mark(index)
         try:
             wait = 0 if is_measuring else driver.start(self.pins[index])
             if wait:
-                self._due[index] = self.port.now() + wait
-                self._pending[index] = True
+                self.due[index] = self.port.now() + wait
+                self.pending[index] = True
             else:
                 value: Any = driver.read(self.pins[index])
                 if value is not None and value != self.values[index]:
@@ -208,7 +171,7 @@ class Channels:
         except Exception as error:
             self._fail(index, error)
             # A sensor that is slow to fail gets at most a quarter of the board's time.
-            self._due[index] = now + max(driver.interval, 4 * (self.port.now() - now))
+            self.due[index] = now + max(driver.interval, 4 * (self.port.now() - now))
         self.port.mark(0)
 
     def write(self, index: int, value: float, now: int) -> None:
@@ -218,10 +181,10 @@ class Channels:
         try:
             driver.write(self.pins[index], value)
             self._report(index, value)
-            self._due[index] = now + (driver.min_on if value else driver.min_off)
+            self.due[index] = now + (driver.min_on if value else driver.min_off)
         except Exception as error:
             self._fail(index, error)
-            self._due[index] = self.port.now() + REWRITE_MS
+            self.due[index] = self.port.now() + REWRITE_MS
         self.port.mark(0)
 
     def _rest(self, index: int) -> float:

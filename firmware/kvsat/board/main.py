@@ -1,10 +1,7 @@
 """Starts the firmware, and runs its loop."""
 
 import gc
-import json
-
-from .channels import Channels
-from .recovery import recover
+import sys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -15,17 +12,14 @@ def run(boot: "Boot") -> str:
     """Run until a restart is due, and return the reason."""
     if hasattr(gc, "mem_free") and gc.mem_free() < 80000:
         gc.threshold(1024)  # type: ignore[attr-defined]  # frequent collections keep a small heap from fragmenting
-    with open("identity.json") as file:
-        identity = json.load(file)
-    port = __import__("kvsat.ports." + identity["port"], None, None, ("Port",)).Port()
-    suspended = recover(boot, port.last_mark())
-    port.mark(0)
-    channels = Channels(port)
-    channels.on_trial = boot.state == "trial"
+    from .startup import start
+
+    identity, channels = start(boot)
+    port = channels.port
     try:
-        if boot.state != "bare":
-            with open("config." + boot.version[1]) as file:
-                channels.load(file, boot.state == "safe", suspended)
+        del start
+        _unload("startup")
+        _unload("recovery")
         from .server import Server  # only now, so that the outputs are set first
 
         line = port
@@ -49,3 +43,9 @@ def run(boot: "Boot") -> str:
             boot.feed(now)
     finally:
         channels.close()
+
+
+def _unload(name: str) -> None:
+    """Forget a module of this package, so that its code is collected. MicroPython keeps all code on the heap."""
+    del sys.modules["kvsat.board." + name]
+    delattr(sys.modules["kvsat.board"], name)

@@ -1,14 +1,26 @@
 """MessagePack without extension types, small enough for a board."""
 
 import struct
+from io import BytesIO
 
 MAX_DEPTH = 8
 
-_NUMBERS = "fdBHIQbhiq"  # the struct formats of the codes CA to D3
-_CONSTANTS = {0xC0: None, 0xC2: False, 0xC3: True}
-_BYTES, _TEXT, _LIST, _MAP = 0xC4, 0xD9, 0xDC, 0xDE
-_LENGTHS = {_BYTES: "BHI", _TEXT: "BHI", _LIST: "HI", _MAP: "HI"}  # formats of the length, from that code upwards
-_SHORT = {_TEXT: (0xA0, 32), _LIST: (0x90, 16), _MAP: (0x80, 16)}  # first code and count of the one-byte headers
+# The first code of each type. The codes after it are for wider numbers, or wider lengths.
+_BYTES = 0xC4
+_FLOAT = 0xCA
+_UNSIGNED = 0xCC
+_SIGNED = 0xD0
+_TEXT = 0xD9
+_LIST = 0xDC
+_MAP = 0xDE
+
+# A short value has its length added to one of these codes.
+_SHORT_MAP = 0x80
+_SHORT_LIST = 0x90
+_SHORT_TEXT = 0xA0
+
+# The struct format of the number or length that follows each code from C0 to DF. A dash means that none is supported.
+_FORMATS = "----BHI---fdBHIQbhiq-----BHIHIHI"
 
 
 def pack(value: object, depth: int = MAX_DEPTH) -> bytes:
@@ -22,84 +34,90 @@ def pack(value: object, depth: int = MAX_DEPTH) -> bytes:
     if isinstance(value, int):
         if -32 <= value < 128:
             return bytes((value & 255,))
-        return _smallest(0xCC, "BHIQ", value) if value > 0 else _smallest(0xD0, "bhiq", value)
+        return _smallest(_UNSIGNED if value > 0 else _SIGNED, 4, value)
     if isinstance(value, float):
         if abs(value) < 3.4e38 and struct.unpack(">f", struct.pack(">f", value))[0] == value:
-            return struct.pack(">Bf", 0xCA, value)
-        return struct.pack(">Bd", 0xCB, value)
+            return struct.pack(">Bf", _FLOAT, value)
+        return struct.pack(">Bd", _FLOAT + 1, value)
     if isinstance(value, str):
         data = value.encode()
-        return _header(_TEXT, len(data)) + data
+        header = bytes((_SHORT_TEXT + len(data),)) if len(data) < 32 else _smallest(_TEXT, 3, len(data))
+        return header + data
     if isinstance(value, (bytes, bytearray)):
-        return _header(_BYTES, len(value)) + bytes(value)
-    if isinstance(value, (list, tuple)):
-        return _header(_LIST, len(value)) + b"".join([pack(item, depth - 1) for item in value])
-    if isinstance(value, dict):
-        return _header(_MAP, len(value)) + b"".join([pack(item, depth - 1) for pair in value.items() for item in pair])
-    raise ValueError("cannot pack a " + type(value).__name__)
+        return _smallest(_BYTES, 3, len(value)) + bytes(value)
+    if not isinstance(value, (list, tuple, dict)):
+        raise ValueError("cannot pack a " + type(value).__name__)
+    short, long = (_SHORT_MAP, _MAP) if isinstance(value, dict) else (_SHORT_LIST, _LIST)
+    parts = [bytes((short + len(value),)) if len(value) < 16 else _smallest(long, 2, len(value))]
+    for item in value:
+        parts.append(pack(item, depth - 1))
+        if isinstance(value, dict):
+            parts.append(pack(value[item], depth - 1))
+    return b"".join(parts)
 
 
-def _header(kind: int, length: int) -> bytes:
-    first, count = _SHORT.get(kind, (0, 0))
-    return bytes((first + length,)) if length < count else _smallest(kind, _LENGTHS[kind], length)
-
-
-def _smallest(code: int, formats: str, number: int) -> bytes:
-    for index, form in enumerate(formats):
+def _smallest(first: int, count: int, number: int) -> bytes:
+    """Encode a number or length with the narrowest of the `count` codes that begin at `first`."""
+    for code in range(first, first + count):
+        form = _FORMATS[code - 0xC0]
         bits = 8 * struct.calcsize(">" + form)
         if -(1 << (bits - 1)) <= number < 1 << bits:
-            return struct.pack(">B" + form, code + index, number)
+            return struct.pack(">B" + form, code, number)
     raise ValueError("integer too large")
 
 
 def unpack(data: bytes) -> object:
     """Decode exactly one value. Raises ValueError for any other input."""
-    reader = _Reader(data)
-    value = reader.value(MAX_DEPTH)
-    if reader.offset != len(data):
+    stream = BytesIO(data)
+    value = _read_value(stream, len(data), MAX_DEPTH)
+    if stream.read(1):
         raise ValueError("extra bytes after the value")
     return value
 
 
-class _Reader:
-    def __init__(self, data: bytes) -> None:
-        self._data = data
-        self.offset = 0
-
-    def value(self, depth: int) -> object:
-        if depth < 0:
-            raise ValueError("nested too deeply")
-        code = self._read(1)[0]
-        if code < 0x80 or code >= 0xE0:
-            return code if code < 0x80 else code - 256
-        if code in _CONSTANTS:
-            return _CONSTANTS[code]
-        if 0xCA <= code <= 0xD3:
-            form = ">" + _NUMBERS[code - 0xCA]
-            return struct.unpack(form, self._read(struct.calcsize(form)))[0]
-        kind, length = self._header(code)
-        if length > len(self._data):
-            raise ValueError("truncated value")
-        if kind in (_BYTES, _TEXT):
-            return self._read(length) if kind == _BYTES else self._read(length).decode()
-        if kind == _LIST:
-            return [self.value(depth - 1) for _ in range(length)]
-        pairs = [(self.value(depth - 1), self.value(depth - 1)) for _ in range(length)]
-        if any(isinstance(key, (list, dict)) for key, _ in pairs):
+def _read_value(stream: BytesIO, end: int, depth: int) -> object:
+    if depth < 0:
+        raise ValueError("nested too deeply")
+    code = _read(stream, end, 1)[0]
+    if code < 0x80 or code >= 0xE0:
+        return code if code < 0x80 else code - 256
+    if code in (0xC0, 0xC2, 0xC3):
+        return None if code == 0xC0 else code == 0xC3
+    code, number = _read_header(stream, end, code)
+    if code < _FLOAT:
+        return _read(stream, end, number)
+    if code < _TEXT:
+        return number
+    if code < _LIST:
+        return _read(stream, end, number).decode()
+    number = min(number, end)  # more items cannot follow, and a board's `range` takes only 31 bits
+    if code < _MAP:
+        return [_read_value(stream, end, depth - 1) for _ in range(number)]
+    pairs = {}
+    for _ in range(number):
+        key = _read_value(stream, end, depth - 1)
+        if isinstance(key, (list, dict)):
             raise ValueError("a list or map cannot be a key")
-        return dict(pairs)
+        pairs[key] = _read_value(stream, end, depth - 1)
+    return pairs
 
-    def _header(self, code: int) -> tuple[int, int]:
-        for kind, (first, count) in _SHORT.items():
-            if first <= code < first + count:
-                return kind, code - first
-        for kind, formats in _LENGTHS.items():
-            if kind <= code < kind + len(formats):
-                return kind, int.from_bytes(self._read(struct.calcsize(">" + formats[code - kind])), "big")
+
+def _read_header(stream: BytesIO, end: int, code: int) -> tuple[int, int]:
+    """Return a value's code, and its number or length. A short value gets the first code of its type."""
+    if code < _SHORT_LIST:
+        return _MAP, code - _SHORT_MAP
+    if code < _SHORT_TEXT:
+        return _LIST, code - _SHORT_LIST
+    if code < 0xC0:
+        return _TEXT, code - _SHORT_TEXT
+    if _FORMATS[code - 0xC0] == "-":
         raise ValueError("unsupported type")
+    form = ">" + _FORMATS[code - 0xC0]
+    return code, struct.unpack(form, _read(stream, end, struct.calcsize(form)))[0]
 
-    def _read(self, size: int) -> bytes:
-        self.offset += size
-        if self.offset > len(self._data):
-            raise ValueError("truncated value")
-        return self._data[self.offset - size : self.offset]
+
+def _read(stream: BytesIO, end: int, size: int) -> bytes:
+    """Read `size` bytes. The check comes first, because MicroPython allocates them before it reads."""
+    if stream.tell() + size > end:
+        raise ValueError("truncated value")
+    return stream.read(size)

@@ -19,13 +19,14 @@ class Hmac:
     def __init__(self, key: bytes) -> None:
         if len(key) > 64:
             key = sha256(key).digest()
-        key += bytes(64 - len(key))
-        self._inner = bytes(byte ^ 0x36 for byte in key)
-        self._outer = bytes(byte ^ 0x5C for byte in key)
+        self._pads = bytearray(b"\x36" * 64 + b"\x5c" * 64)  # the inner and the outer one, together to save memory
+        for index, byte in enumerate(key):
+            self._pads[index] ^= byte
+            self._pads[64 + index] ^= byte
 
     def digest(self, data: bytes) -> bytes:
         """Return the 32 bytes that authenticate `data`."""
-        return sha256(self._outer + sha256(self._inner + data).digest()).digest()
+        return sha256(self._pads[64:] + sha256(self._pads[:64] + data).digest()).digest()
 
 
 def equal(a: bytes, b: bytes) -> bool:

@@ -35,18 +35,12 @@ class Site(ExitStack):
     """The board is ``NAME.attic``, and its values are below ``NAME``."""
 
     def __init__(
-        self,
-        folder: FilePath,
-        address: str,
-        name: str,
-        kv: Callable[..., Result],
-        python: str | None,
-        heap_kib: int = 64,
+        self, folder: FilePath, address: str, name: str, kv: Callable[..., Result], python: str | None
     ) -> None:
         super().__init__()
         self.address, self.name, self._kv, self.folder = address, name, kv, folder
         self.entry = f"agent.satellite.{name}.attic"
-        self.board = self.enter_context(SimulatedBoard(folder / "flash", folder / "tty", python, heap_kib))
+        self.board = self.enter_context(SimulatedBoard(folder / "flash", folder / "tty", python))
         self.board.native_usb = True
 
     def kv(self, *words: str, code: int = 0) -> Result:

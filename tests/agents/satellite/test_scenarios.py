@@ -32,15 +32,10 @@ _numbers = count()
 
 
 @pytest.fixture
-def heap_kib():
-    return 64
-
-
-@pytest.fixture
-def site(node, tmp_path, kv_here, python, heap_kib):
+def site(node, tmp_path, kv_here, python):
     if not node.is_running:
         node.start()
-    with Site(tmp_path, node.address, f"site{next(_numbers)}", kv_here, python, heap_kib) as made:
+    with Site(tmp_path, node.address, f"site{next(_numbers)}", kv_here, python) as made:
         yield made
 
 
@@ -115,8 +110,8 @@ def test_bad_configuration_update_rollback_and_crash(site: Site):
 
 
 @on_micropython
-@pytest.mark.parametrize(("link", "heap_kib"), [("serial", 64), pytest.param("tcp", 68, marks=pytest.mark.proof)])
-def test_100_channels_and_an_update_fit_in_a_small_heap(site: Site, link):
+@pytest.mark.parametrize("link", ["serial", pytest.param("tcp", marks=pytest.mark.proof)])
+def test_100_channels_and_an_update_fit_in_64_kib(site: Site, link):
     address = f"127.0.0.1:{free_port()}"
     site.install(*(["--agent", address] if link == "tcp" else []))
     entries = {f"p{pin}": {"driver": "relay" if pin < 50 else "input", "pin": pin} for pin in range(10, 109)}
@@ -254,6 +249,8 @@ def test_a_planned_restart_is_no_error_and_faulty_lines_cause_no_restart(site: S
     site.status(state="run", reason="update")
     site.kv("get", f"@.errors.satellite.{site.name}.attic", code=1)
 
+    board[10] = OPEN
+    site.error("air", "no sensor answers")
     board[11] = SHORTED
     site.error("air", "pin 11 stays low")
     scan = site.command("scan", code=2)
