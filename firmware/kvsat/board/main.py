@@ -5,6 +5,8 @@ import sys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from typing import Any
+
     from .boot import Boot
 
 
@@ -22,7 +24,7 @@ def run(boot: "Boot") -> str:
         _unload("recovery")
         from .server import Server  # only now, so that the outputs are set first
 
-        line = port
+        line: Any = port
         if identity.get("agents"):
             from kvsat.ports.tcp import Dialer
 
