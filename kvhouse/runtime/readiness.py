@@ -106,18 +106,27 @@ async def is_followed(client: Client, host: str) -> bool:
     return followed is not None and followed.get("record") == (record and str(record.dot))
 
 
+async def _until_followed(client: Client, host: str) -> None:
+    """Wait for :func:`is_followed`. The record lists every entry, so it is too large to poll. Raises KvError."""
+    async with client.follow([RECORD, HOSTS / (host,)], events=False) as changes:
+        await changes.take()
+        while not await is_followed(client, host):
+            await changes.take()
+
+
 async def wait_for_host(client: Client, before: Mapping[str, Any]) -> None:
     """Wait until the client's host has followed an apply, and say what it has started and stopped."""
     host = client.node
     with anyio.move_on_after(FOLLOW_S):
         while True:
             with suppress(KvError):  # new options restart the node
-                if await is_followed(client, host):
-                    old, new = set(before["agents"]), set((await acknowledgement(client, host) or before)["agents"])
-                    for verb, names in (("started", new - old), ("stopped", old - new)):
-                        if names:
-                            complain(f"{verb} {', '.join(sorted(names))} on {host}")
-                    return
+                await _until_followed(client, host)
+                old = set(before["agents"])
+                new = set((await acknowledgement(client, host) or before)["agents"])
+                for verb, names in (("started", new - old), ("stopped", old - new)):
+                    if names:
+                        complain(f"{verb} {', '.join(sorted(names))} on {host}")
+                return
             await anyio.sleep(POLL_S)
     complain(f"the files are applied, but {host} has not followed yet; see the messages of kv up")
 
@@ -129,8 +138,7 @@ async def report_hosts(client: Client, hosts: Collection[str]) -> None:
     reachable = {client.node, *(peer["name"] for peer in peers if peer.get("reachable"))}
     with anyio.move_on_after(OTHERS_S):
         for host in reachable.intersection(running) - {client.node}:
-            while not await is_followed(client, host):  # noqa: ASYNC110  # briefly, in a command
-                await anyio.sleep(POLL_S)
+            await _until_followed(client, host)
     for host in running:
         if not await is_followed(client, host):
             if host != client.node:
