@@ -219,7 +219,8 @@ class Inputs:
 
     def _known(self, path: Path, now: datetime, stepped: float) -> Known:
         verdict, written, *_ = self._judge(path, now, stepped)
-        held, source = self._held.get(path), self._index.points.sources.get(path)
+        held = self._held.get(path)
+        source = self._index.points.sources.get(path)
         is_explained = not verdict.is_fresh and source is not None and self._is_explained(source, verdict, now)
         if held is None or written is None or verdict.quality is Quality.MISSING:
             return Known(None, None, verdict.quality, None, source, verdict.reason, is_explained)
@@ -249,7 +250,9 @@ class Inputs:
 
     def _judge(self, path: Path, now: datetime, stepped: float) -> _Judged:
         """Judge a value, unless the last verdict still holds."""
-        points, held, last = self._index.points, self._held.get(path), self._judged.get(path)
+        points = self._index.points
+        held = self._held.get(path)
+        last = self._judged.get(path)
         if last is None or last.stepped != stepped or not last.since <= now < last.until:
             written = held and self._dated(held, now, stepped)
             verdict, until = points.judge(path, written, now), points.next_change(path, written, now)

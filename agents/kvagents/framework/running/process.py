@@ -17,6 +17,8 @@ log: Final = logging.getLogger(__name__)
 
 START_S: Final = 10.0
 """Objects that exist this long after the start are treated as permanent."""
+_FULL_PASS_AFTER: Final = 1_000
+"""Until then, the collector makes this many partial passes before a full one, which would block a starting driver."""
 
 
 def run_loop(main: Callable[[], Awaitable[None]]) -> None:
@@ -38,5 +40,10 @@ async def until_signal() -> AsyncIterator[TaskGroup]:
 
 async def _freeze_start() -> None:
     """Exempt the objects of the start from garbage collection. With 3 000 bindings, a pass over them takes 0.2 s."""
-    await anyio.sleep(START_S)
-    gc.freeze()
+    young, middle, old = gc.get_threshold()
+    gc.set_threshold(young, middle, _FULL_PASS_AFTER)
+    try:
+        await anyio.sleep(START_S)
+        gc.freeze()
+    finally:
+        gc.set_threshold(young, middle, old)

@@ -51,6 +51,7 @@ class Topics:
     def __init__(self) -> None:
         self._exact: Final[dict[Path, Topic]] = {}
         self._subtrees: Final[dict[Path, Topic]] = {}
+        self._pending: dict[Topic, None] = {}
 
     def __iter__(self) -> Iterator[Topic]:
         yield from self._exact.values()
@@ -61,12 +62,25 @@ class Topics:
         index = self._subtrees if below else self._exact
         if path not in index:
             index[path] = Topic(path, below)
+            self._pending[index[path]] = None
         return index[path]
 
     def remove(self, topic: Topic) -> None:
         """Forget a topic."""
         index = self._subtrees if topic.below else self._exact
         del index[topic.path]
+        self._pending.pop(topic, None)
+
+    def pending(self) -> list[Topic]:
+        """Return the topics that have yet to be requested, or to get their snapshot. Single paths come first."""
+        self._pending = {topic: None for topic in self._pending if not (topic.is_requested and topic.has_snapshot)}
+        return sorted(self._pending, key=lambda topic: topic.below)
+
+    def forget_snapshots(self) -> None:
+        """Note that the stream has ended."""
+        self._pending = dict.fromkeys(self)
+        for topic in self._pending:
+            topic.has_snapshot = False
 
     def matching(self, path: Path) -> Iterator[Topic]:
         """Yield the topics that include a path."""

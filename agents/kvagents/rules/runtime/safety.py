@@ -42,12 +42,18 @@ class Safety:
 
     def writes(self, rules: Iterable[Rule]) -> dict[Path, dict[Path, Any]]:
         """Return the writes that bring the holds up to date, by rule."""
-        concerned = [rule for rule in rules if rule.is_safety or self._present_of(rule)]
+        concerned = list(filter(self._has_holds, rules))
         # A rule may have the name under which a renamed one still holds. Then the stronger decides.
         owners: dict[Path, Rule] = {}
         for rule in sorted(concerned, key=lambda rule: rule.priority):
             owners |= {hold.path: rule for hold in self._engine.holds(rule.path)}
         return {rule.path: self._writes_of(rule, owners) for rule in concerned}
+
+    def _has_holds(self, rule: Rule) -> bool:
+        """Return True if a rule wants a hold, or the tree has one of it."""
+        if rule.is_safety and self._engine.holds(rule.path):
+            return True
+        return bool(self._present and self._present_of(rule))
 
     def _present_of(self, rule: Rule) -> dict[Path, SafetyHold]:
         holder = self._engine.state(rule.path).holder
@@ -83,14 +89,15 @@ class Safety:
 
     def trouble(self, rule: Rule) -> Trouble | None:
         """Report a hold that no agent enforces."""
-        now = anyio.current_time()
-        for hold in self._engine.holds(rule.path):
+        holds = self._engine.holds(rule.path)
+        for hold in holds:
+            now = anyio.current_time()
             if not self._engine.is_ignored(hold, rule):
                 self._ignored_since.pop(hold.path, None)
             elif now >= self._ignored_since.setdefault(hold.path, now) + ENFORCED_S:
                 why = "it is down, cut off, or of release 0.2"
                 return Trouble("not_held", f"no agent enforces the hold on {hold.src}: {why}")
-        if not self._engine.holds(rule.path):
+        if not holds:
             for path in [path for path in self._ignored_since if path[-1] == rule.author]:
                 del self._ignored_since[path]
         return None
