@@ -42,6 +42,15 @@ def usage(pids: Iterable[int]) -> Usage:
     return Usage(dict(cpu_s), disk_bytes)
 
 
+def reaped_cpu_s(pids: Iterable[int]) -> float:
+    """Return the CPU time of the processes' descendants that have ended and been waited for."""
+    ticks = 0
+    for pid in family(pids):
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        ticks += int(fields[13]) + int(fields[14])  # cutime and cstime
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
 def reaped_disk_bytes() -> int:
     """Return the bytes sent to the disk by this process, and by all descendants that have been waited for."""
     return _field(os.getpid(), "io", "write_bytes")

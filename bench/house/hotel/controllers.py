@@ -16,7 +16,7 @@ from bench.house.hotel.building import POINTS, house, write_house
 from bench.house.hotel.quota import Quota
 from bench.house.installation import RELEASE
 from bench.house.kv import host_environment
-from bench.house.usage import memory_mb, usage
+from bench.house.usage import memory_mb, reaped_cpu_s, usage
 from tests.agents.hass.proof import install, server
 
 DEVICES: Final = "192.0.2.10"
@@ -57,7 +57,10 @@ class Controller(ABC):
 
     def cpu_s(self) -> dict[str, dict[str, float]]:
         """Return the CPU time so far, by running host and process."""
-        return {host: usage([process.pid]).cpu_s for host, process in self._processes.items()}
+        return {
+            host: usage([process.pid]).cpu_s | {"ended": reaped_cpu_s([process.pid])}
+            for host, process in self._processes.items()
+        }
 
     def memory_mb(self, host: str) -> float:
         """Return the memory of a host's processes."""

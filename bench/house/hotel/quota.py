@@ -12,6 +12,8 @@ from typing import Final
 
 PERIOD_US: Final = 25_000
 """Short, so that a limited host is slow rather than stopped: on a fifth of a core, it pauses for 20 ms at a time."""
+SLOW_WEIGHT: Final = 8
+"""A host with less than a core has this many times the usual weight, so that other work cannot reduce its share."""
 _VERSION_1: Final = Path("/sys/fs/cgroup/cpu")
 
 
@@ -26,10 +28,13 @@ class Quota:
     def limit(self, share: float) -> None:
         """Set the share of a core that its processes get together."""
         quota_us = round(share * PERIOD_US)
+        weight = SLOW_WEIGHT if share < 1 else 1
         if _VERSION_1.exists():
+            (self._folder / "cpu.shares").write_text(str(1024 * weight))
             (self._folder / "cpu.cfs_period_us").write_text(str(PERIOD_US))
             (self._folder / "cpu.cfs_quota_us").write_text(str(quota_us))
         else:
+            (self._folder / "cpu.weight").write_text(str(100 * weight))
             (self._folder / "cpu.max").write_text(f"{quota_us} {PERIOD_US}")
 
     def enter(self, command: Sequence[str]) -> list[str]:
