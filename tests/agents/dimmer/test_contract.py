@@ -48,7 +48,7 @@ class DimmerBench(AgentBench):
 
     def __init__(self, node: HouseNode, name: str, site: FilePath) -> None:
         from kvagent_dimmer.agent import Dimmer  # not to be had when this module is imported
-        from kvagent_dimmer.simulated import SimulatedBox
+        from kvagent_dimmer.box import SimulatedBox
 
         super().__init__(node, name)
         self.reading = Path(("lamps", name))
@@ -149,7 +149,7 @@ class TestContract(AgentContract):
 
 @pytest.mark.slow
 def test_in_a_house_dusk_switches_a_dimmer(site: FilePath, real_house: RealHouse, monkeypatch) -> None:
-    from kvagent_dimmer.simulated import SimulatedBox
+    from kvagent_dimmer.box import SimulatedBox
 
     monkeypatch.setenv("PYTHONPATH", str(site))
     box, house = SimulatedBox(), real_house
@@ -180,7 +180,7 @@ values:
 
 @pytest.mark.slow
 def test_its_command_lists_the_lamps_of_a_box(site: FilePath) -> None:
-    from kvagent_dimmer.simulated import SimulatedBox
+    from kvagent_dimmer.box import SimulatedBox
 
     box = SimulatedBox()
     box.levels[2] = 40

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 from kvagent_dimmer.agent import Dimmer
-from kvagent_dimmer.simulated import SimulatedBox
+from kvagent_dimmer.box import SimulatedBox
 
 from kvagents.framework.planning.config import Config
 from kvagents.framework.testing.contract import CONTRACT
@@ -48,7 +48,7 @@ class Bench:
         return self.level
 
     def restore_bus(self) -> None:
-        box = [sys.executable, "-m", "kvagent_dimmer.simulated", str(self.port)]
+        box = [sys.executable, "-m", "kvagent_dimmer.box", str(self.port)]
         self.box = subprocess.Popen(box, stdout=subprocess.PIPE)
         assert self.box.stdout is not None
         assert self.box.stdout.readline(), "the box does not start"
