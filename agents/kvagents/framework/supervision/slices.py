@@ -15,8 +15,8 @@ import anyio
 import anyio.lowlevel
 from anyio.abc import TaskGroup
 
-SLICE: Final = 25
-"""The bindings that start in one pass of the event loop. A small house needs only one."""
+SLICE: Final = 5
+"""The bindings that start in one pass of the loop. Each takes milliseconds, of a core that all agents share."""
 
 
 class Slices:

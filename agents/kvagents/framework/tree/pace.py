@@ -27,6 +27,8 @@ class News(Enum):
     """A loss, a doubt, a new error, or a change of the points."""
     RECOVERY = 0.0002
     """A value can be used again. A lamp may be waiting for that."""
+    STARTING = 0.002
+    """A binding waits for its device. This becomes urgent once the others have started, and values may arrive."""
     MINOR = 0.003
     """No quality changes: a remembered reading is live, or an error has repeated itself."""
 
@@ -44,6 +46,11 @@ class Pace:
         """Ask for a write."""
         self._news.add(news)
         self.noted.set()
+
+    def end_start(self) -> None:
+        """Note that all bindings have started."""
+        if News.STARTING in self._news:
+            self.note(News.URGENT)
 
     def clear(self) -> None:
         """Forget the news, because it is being written."""

@@ -9,7 +9,8 @@ from __future__ import annotations
 import logging
 import re
 import shlex
-from collections.abc import Callable, Container, Hashable, Iterable, Mapping
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from datetime import datetime
 from typing import Any, Final
 
@@ -67,6 +68,7 @@ class Report(Watcher):
         self._doubts: Final[dict[Path, dict[str, Verdict]]] = {}
         """By entry and topic."""
         self._carries_over = False
+        self._is_gathering = False
         self._routes: Final[dict[Path, Path]] = {}
         self.liveness: Final = Liveness(root, self._routes)
         self._heard_at: Final[dict[Path, float]] = {}
@@ -171,7 +173,19 @@ class Report(Watcher):
         doubts = self._doubts.setdefault(entry, {})
         if doubts.get(topic) != verdict:
             doubts[topic] = verdict
-            self._pace.note(News.URGENT)
+            is_hidden = self.cause_at(entry.parent) is not None and entry not in self._routes.values()
+            may_wait = self._is_gathering and (reason == AWAITED or is_hidden)
+            self._pace.note(News.STARTING if may_wait else News.URGENT)
+
+    @contextmanager
+    def gathering(self) -> Iterator[None]:
+        """While bindings start in slices, let the devices that they wait for join one status."""
+        self._is_gathering = True
+        try:
+            yield
+        finally:
+            self._is_gathering = False
+            self._pace.end_start()
 
     def trust(self, entry: Path, *, topic: str = "") -> None:
         """End a :meth:`doubt`."""

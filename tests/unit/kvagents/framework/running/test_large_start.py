@@ -11,12 +11,14 @@ from unittest.mock import patch
 import anyio
 import anyio.lowlevel
 import pytest
+import trio
 
 from kvagents.framework import AgentKind, Config, Connection, Failed, Feed, Input, Inputs, Link, Plan
 from kvagents.framework.planning.convert import Converter
 from kvagents.framework.planning.deadband import Filter
 from kvagents.framework.tree.liveness import Liveness
 from kvagents.rules.agent import Rules
+from kvagents.rules.engine.engine import Engine
 from kvnode.client import ABSENT
 from kvnode.codec.values import pack
 from kvnode.core.path import Path
@@ -234,7 +236,7 @@ async def test_a_connection_is_served_while_its_bindings_start(only_listens: boo
         await anyio.sleep(2)
         assert len(bus.feeds) == bus.size
         assert sum(bus.started_per_pass) > bus.size, "they have started twice"
-        assert max(bus.started_per_pass) <= 50  # trio shuffles each pass, so two slices can meet
+        assert max(bus.started_per_pass) <= 10  # trio shuffles each pass, so two slices can meet
 
 
 async def test_a_rule_opens_no_error_for_an_agent_that_is_starting_late():
@@ -245,3 +247,39 @@ async def test_a_rule_opens_no_error_for_an_agent_that_is_starting_late():
         await anyio.sleep(1)
     async with running(Rules(), node, wait_s=8), running(Bus(1), node, wait_s=9):
         assert node.errors() == []
+
+
+async def test_the_devices_that_starting_bindings_await_share_a_status():
+    class Awaiting(Bus):
+        def listen(self, path: Path, spec: Input, link: Link) -> Callable[[], None]:
+            link.reporter.doubt(path, Quality.UNKNOWN, AWAITED)
+            return super().listen(path, spec, link)
+
+    node = VirtualNode()
+    async with running(Awaiting(400, only_listens=False), node, wait_s=0.1):
+        assert [str(row["path"]) for row in node.at(STATUS)["down"]] == ["agent.bus.house"]
+        assert sum(bool(status["down"]) for status in node.written(STATUS)) <= 2
+
+
+async def test_many_new_rules_join_in_turn_and_act_only_together():
+    node = VirtualNode({"home.dark": True, "agent.rules.house.first": {"while": "home.dark", "do": {"home.fan": 1}}})
+    calls = []
+
+    def noting(name: str) -> Any:
+        original = getattr(Engine, name)
+
+        def noted(*arguments: Any, **options: Any) -> Any:
+            calls.append(name)
+            trio.lowlevel.current_trio_token().run_sync_soon(calls.append, "loop")
+            return original(*arguments, **options)
+
+        return patch.object(Engine, name, noted)
+
+    async with running(Rules(), node):
+        with noting("add"), noting("step"):
+            for number in range(30):
+                node.put(f"agent.rules.house.r{number}", {"while": "home.dark", "do": {f"home.lamp{number}": True}})
+            await anyio.sleep(2)
+        assert node.at("home.lamp29") is True
+    joins = [place for place, name in enumerate(calls) if name == "add"]
+    assert set(calls[joins[0] : joins[-1]]) == {"add", "loop"}
