@@ -45,7 +45,7 @@ READS: Final = re.compile(
 """Commands that are retried: nodes and agents that have just started need a moment."""
 FOREGROUND: Final = re.compile(
     r"^(env )?(\S+=\S+ )*"
-    r"(kv (up|node run|watch(?!.* --snapshot)|event watch|agent (run|simulate)|web(?= -|$))|python -m kvagents)\b"
+    r"(kv (up|node run|watch(?!.* --snapshot)|event watch|agent (run|simulate)|web(?= -|$)))\b"
 )
 
 _FENCE: Final = re.compile(r"^( *)```console(?: +title=\"(?P<title>[^\"]*)\")? *$")
@@ -351,9 +351,7 @@ class Session:
             **self.exported.get(terminal, {}),
             # The default for nodes without --listen.
             "KVNODE_LISTEN": f"127.0.0.1:{self._port('27590')}",
-            "PATH": os.pathsep.join(
-                [str(self.home / ".local/bin"), str(Path(sys.executable).parent), os.environ["PATH"]]
-            ),
+            "PATH": readers_path(self.page, self.home / ".local/bin"),
             "COLUMNS": "100",
             "NO_COLOR": "1",
             "PYTHONUNBUFFERED": "1",
@@ -371,6 +369,15 @@ class Session:
         if written not in self.ports:
             self.ports[written] = str(free_udp_port() if written == _KNX_PORT else free_port())
         return self.ports[written]
+
+
+def readers_path(page: Path, folder_of_kv: Path) -> str:
+    """Return the PATH of a page's reader. An installation adds only kv; the internals assume a checkout's Python."""
+    environment = Path(sys.executable).parent
+    folders = [folder for folder in os.get_exec_path() if Path(folder).resolve() != environment.resolve()]
+    if page.parent.name == "internals":
+        folders.insert(0, str(environment))
+    return os.pathsep.join([str(folder_of_kv), *folders])
 
 
 def free_udp_port() -> int:

@@ -1,6 +1,7 @@
 """Run a page's ``console`` blocks, and write what they print into the page: ``python -m tests.docs.record PAGE``.
 
 Output that still matches, and has no ``...``, stays as it is. All other output is replaced, so read the diff.
+To wait for a line whose text you do not know yet, first write a pattern, such as ``kvnode house up: ...``.
 """
 
 from __future__ import annotations

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -116,6 +117,15 @@ def test_recording_replaces_only_the_output_that_differs(session: Session) -> No
     assert session.page.read_text() == page.format("/home/you 27590\n  b")
 
 
+def test_only_kv_is_on_the_path(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", f"{Path(sys.executable).parent}:/usr/bin:/bin")
+    assert session.run(Step(1, "", "echo $PATH", ("/home/you/.local/bin:/usr/bin:/bin",))) is None
+
+
+def replace_kv(session: Session, program: str) -> None:
+    (session.home / ".local/bin/kv").write_text(f"#!{sys.executable}\n{program}", encoding="utf-8")
+
+
 def test_a_program_holds_its_terminal(session: Session) -> None:
     program = """
 import signal
@@ -125,8 +135,8 @@ print("two")
 signal.sigwait([signal.SIGINT])
 print("end")
 """
-    (session.home / "kvagents.py").write_text(program, encoding="utf-8")
-    start = Step(1, "t", "python -m kvagents", ("one",))
+    replace_kv(session, program)
+    start = Step(1, "t", "env A=1 kv up", ("one",))
     try:
         assert session.run(start) is None
         assert session.run(start) == "the program before still runs in this terminal: end it by ^C"
@@ -139,9 +149,9 @@ print("end")
 
 def test_what_a_program_does_not_print_is_noticed(session: Session) -> None:
     session.wait_s = 0.2
-    (session.home / "kvagents.py").write_text("import signal; print('one'); signal.pause()", encoding="utf-8")
+    replace_kv(session, "import signal; print('one'); signal.pause()")
     try:
-        assert "printed:" in (session.run(Step(1, "t", "python -m kvagents", ("two",))) or "")
+        assert "printed:" in (session.run(Step(1, "t", "env A=1 kv up", ("two",))) or "")
     finally:
         session.close()
 

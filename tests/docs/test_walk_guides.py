@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import tempfile
 import textwrap
 from collections.abc import Callable, Iterator
@@ -253,7 +254,7 @@ def test_python_examples(begin: Begin, page: str, number: int, printed: str) -> 
         code = start + textwrap.indent(f"{code}print(room)\n", " " * 8)
     code = code.replace("127.0.0.1:27590", host.node.address)
     (host.home / "example.py").write_text(f"{code}\nimport asyncio\nasyncio.run(main())\n")
-    host.spawn("python example.py").find(f"({printed})")
+    host.spawn(f"{sys.executable} example.py").find(f"({printed})")
 
 
 def test_partial_replica(begin: Begin) -> None:
@@ -364,7 +365,7 @@ def test_describe_a_modbus_device(begin: Begin) -> None:
     walk.actual["pump.lan"] = f"127.0.0.1:{port}"
     (host.home / "pump.py").write_text(PUMP)
     (host.home / "my-pump.yaml").write_text(walk.blocks("yaml")[0])
-    host.spawn(f"python pump.py --port {port}").find(f"({port})")
+    host.spawn(f"{sys.executable} pump.py --port {port}").find(f"({port})")
     with Line() as line, on_line(line.device_port, Unit(1)):
         walk.actual["/dev/ttyUSB0"] = line.port
         assert '{"unit_id": 1}' in host.type(*walk.commands("kv modbus scan"), "--units 1-3 --format jsonl")

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from kvnode.testing.processes import NodeProcess, environment, free_port
 from kvnode.testing.torture.network import Place
-from tests.docs.console import RETRY_S, Foreground, unwrapped
+from tests.docs.console import RETRY_S, Foreground, readers_path, unwrapped
 from tests.docs.sources import ROOT
 from tests.docs.unrun import to_run
 
@@ -31,19 +31,19 @@ class Walk(ExitStack):
         self.text = (ROOT / f"docs/how-to/{page}.md").read_text(encoding="utf-8")
         self.folder = folder
         self.actual: dict[str, str] = {}
-        self._page = os.path.normpath(f"how-to/{page}")
+        self.page = os.path.normpath(f"how-to/{page}")
         self._typed: set[str] = set()
 
     def left_out(self) -> list[str]:
         """Return the commands of the page that have not been used, and are not listed as exceptions."""
-        return [command for command in to_run(self._page) if command not in self._typed]
+        return [command for command in to_run(self.page) if command not in self._typed]
 
     def blocks(self, language: str) -> list[str]:
         return re.findall(rf"(?ms)^```{language}\n(.*?)^```", self.text)
 
     def commands(self, start: str) -> list[str]:
         """Return the commands of the page that begin with `start`."""
-        found = [command for command in to_run(self._page) if command.startswith(start)]
+        found = [command for command in to_run(self.page) if command.startswith(start)]
         assert found, f"not on the page: {start}"
         return found
 
@@ -61,6 +61,9 @@ class Host:
         place = place or Place(f"127.0.0.1:{free_port()}", ())
         self.walk, self.home = walk, walk.folder / name
         self.home.mkdir()
+        kv = walk.folder / f"{name}-bin/kv"
+        kv.parent.mkdir()
+        kv.symlink_to(Path(sys.executable).with_name("kv"))
         socket = self.home / "node.sock"
         self.node = NodeProcess(
             name, self.home, listen=place.listen, socket=socket, wrapper=place.wrapper, args=place.args
@@ -72,7 +75,7 @@ class Host:
             "KV_NODE": self.node.address,
             "KVNODE_LISTEN": place.listen,
             "KVNODE_SOCKET": str(socket),
-            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "PATH": readers_path(Path(walk.page), kv.parent),
             "PYTHONUNBUFFERED": "1",
         }
 
