@@ -87,6 +87,8 @@ async def compare(
     """Run them all. A system that fails in a stage is noted, and the rest goes on."""
     versions = {system.name: system.version() for system in systems if system.debian is not None}
     results = Results(_conditions(sizes, rounds, seed) | versions)
+    started = time.monotonic()
+    stolen_before = _stolen_s()
     rng = random.Random(seed)
     runners: dict[str, _Runner] = {system.name: partial(_stage, system, sizes) for system in systems}
     if baseline is not None:
@@ -102,6 +104,7 @@ async def compare(
                 if failure:
                     results.failures.append(f"{name}, {stage.name}: {failure}")
     results.conditions["load at the end"] = load_average()
+    results.conditions["steal time"] = f"{(_stolen_s() - stolen_before) / (time.monotonic() - started):.0%}"
     return results
 
 
@@ -127,6 +130,12 @@ def _conditions(sizes: Sizes, rounds: int, seed: int) -> dict[str, str]:
         "keys loaded": str(sizes.load),
         "load at the start": load_average(),
     }
+
+
+def _stolen_s() -> float:
+    """Return how long the hypervisor has kept each core waiting since boot. The load average does not show this."""
+    ticks = int(Path("/proc/stat").read_text().split()[8])
+    return ticks / os.sysconf("SC_CLK_TCK") / (os.cpu_count() or 1)
 
 
 def load_average() -> str:

@@ -47,7 +47,9 @@ def _title(row: Row) -> str:
 def _value_cell(results: Results, row: Row, system: str) -> str:
     measured = [sample.value for sample in results.samples(system, row.name)]
     if measured and row.unit == "yes":
-        return "yes" if min(measured) else "no" if not max(measured) else "sometimes"
+        if all(measured):
+            return "yes"
+        return "sometimes" if any(measured) else "no"
     return _median_and_range(measured, number)
 
 

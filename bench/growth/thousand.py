@@ -63,7 +63,7 @@ def expect(nodes: Sequence[Row], filtered: Sequence[Row]) -> list[dict[str, obje
     for shape in SHAPES_FITTED:
         of_shape = [row for row in nodes if row["shape"] == shape and row["nodes"] >= 5]
         rows += (_expected(shape, what, basis(shape, what), of_shape) for what in FITTED)
-    rows += (_expected("partial leaves", what, functions, filtered) for what, functions in FILTERED_BASES.items())
+    rows += (_expected("partial replicas", what, functions, filtered) for what, functions in FILTERED_BASES.items())
     return rows
 
 

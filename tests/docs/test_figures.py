@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from bench.growth.figures import load
 from tests.docs.sources import ROOT
 
 RESULTS, PERFORMANCE, README = (
@@ -21,15 +22,20 @@ MEASURES = {
     "from a write to a watcher on another node, ms": "from a put to a watcher at another node, p50, ms",
     "changes per second that such a watcher receives": "updates seen by a watcher at another node per s",
     "values per second, reading the whole tree": "the whole tree read, entries per s",
-    "start a node that has missed 100 000 values, and catch up, s": "catch-up: from the start until complete, s",
+    "start a node that has missed them all, and catch up, s": "catch-up: from the start until complete, s",
+    "reads per second, 64 in flight": "gets, 64 in flight per s",
+    "restart a node, s": "restart until complete, s",
     "memory per value, bytes": "memory per key, bytes",
 }
 """The rows of the comparison, and those of the results."""
-STATED = {
-    r"reads, 64 in flight \| (N) per second": "gets, 64 in flight per s",
-    r"start a node with 100 000 values \| (N) s": "restart until complete, s",
+SYSTEMS = {
+    "kvnode": "kvnode",
+    "with `peer:1`": "kvnode-peer",
+    "etcd 3.4": "etcd",
+    "NATS 2.9": "nats",
+    "Redis 7.0": "redis-always",
 }
-"""What the page says of kvnode alone."""
+"""The same for the columns."""
 
 
 def rows(text: str, corner: str) -> dict[str, dict[str, str]]:
@@ -50,19 +56,22 @@ def rounded(number: float) -> float:
     return float(f"{number:.2g}")
 
 
-MEASURED = rows(RESULTS, "measure")
+@pytest.mark.parametrize("corner", ["measure", "100 000 values"])
+def test_the_comparison_is_that_of_the_results(corner: str) -> None:
+    measured = rows(RESULTS, corner)
+    stated = rows(PERFORMANCE, corner)
+    stated.pop("a confirmed write is", None)
+    for row, cells in stated.items():
+        for system, cell in cells.items():
+            assert value(cell) == rounded(value(measured[MEASURES[row]][SYSTEMS[system]])), (row, system)
 
 
-@pytest.mark.parametrize("row", MEASURES)
-def test_the_comparison_is_that_of_the_results(row: str) -> None:
-    for system, cell in rows(PERFORMANCE, "measure")[row].items():
-        assert value(cell) == rounded(value(MEASURED[MEASURES[row]][system])), system
-
-
-@pytest.mark.parametrize("pattern", STATED)
-def test_what_is_stated_of_kvnode_was_measured(pattern: str) -> None:
-    (stated,) = re.findall(pattern.replace("N", NUMBER), PERFORMANCE)
-    assert value(stated) == rounded(value(MEASURED[STATED[pattern]]["kvnode"]))
+def test_the_traffic_of_a_mesh_is_that_of_the_results() -> None:
+    columns = ("nodes", "update_bytes", "update_bytes_values", "busy_update_bytes", "rest_bytes_per_node_s")
+    meshes = {row["nodes"]: row for row in load("nodes")["rows"] if row["shape"] == "full mesh"}
+    for nodes in (3, 10, 20, 30):
+        cells = [f"{meshes[nodes][column]:,.0f}".replace(",", " ") for column in columns]
+        assert f"| {' | '.join(cells)} |" in PERFORMANCE
 
 
 def test_the_house_is_that_of_the_results() -> None:
@@ -81,4 +90,4 @@ def test_the_figures_of_the_readme_are_on_the_page() -> None:
 def test_the_table_of_the_readme_is_part_of_the_comparison() -> None:
     for row, cells in rows(README, "three nodes on two cores").items():
         for system, cell in cells.items():
-            assert cell == rows(PERFORMANCE, "measure")[row][system.lower()], (row, system)
+            assert cell == rows(PERFORMANCE, "measure")[row][system], (row, system)
