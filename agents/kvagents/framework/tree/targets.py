@@ -7,10 +7,9 @@ from typing import Final
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.tree.point_index import PointIndex
-from kvnode.client import Client, Result
+from kvnode.client import Client, Result, Written
 from kvnode.client.points import command_path, load_commanded, outcomes
 from kvnode.core.path import Path
-from kvnode.core.ticks import Dot
 from kvnode.model.points import Points
 from kvnode.model.sources import Source
 
@@ -59,8 +58,9 @@ class Targets:
         if group is not None and group.helper is None:
             raise Failed("read_only", f"{path} is a group: name a member, or a helper that a rule passes on to it")
 
-    async def outcomes(self, sent: Mapping[Path, Dot], wait_s: float) -> dict[Path, Result]:
+    async def outcomes(self, sent: Mapping[Path, Written], wait_s: float) -> dict[Path, Result]:
         """Wait up to `wait_s` for the results of commands, given by the path of their point."""
         for path in sent:
             self._answers.copy_point(path, self._index.points)
-        return await outcomes(self._kv, self._answers, sent, wait_s)
+        dots = {path: written.dot for path, written in sent.items()}
+        return await outcomes(self._kv, self._answers, dots, wait_s)
