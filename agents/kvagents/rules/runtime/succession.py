@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 import anyio
+import anyio.to_thread
 from anyio.abc import TaskGroup
 
 from kvagents.framework import AWAY, Config, Link, Plan, Problem, values_below
@@ -33,6 +34,8 @@ log = logging.getLogger(__name__)
 FORGET_S: Final = 2.0
 """A rule's state is deleted this long after its entry, so that a rename may take two writes."""
 RETRY_S: Final = 1.0
+PAIRED_AT_ONCE: Final = 100
+"""More rules are compared in a worker thread. On a small host, a blocked event loop would count as a hang."""
 
 
 class RunningRules(NamedTuple):
@@ -83,7 +86,10 @@ class Succession:
     async def _pair(self, config: Config, rules: Mapping[Path, Rule]) -> None:
         in_tree = await self._read_states()
         stored = self._with_newer(in_tree)
-        paths = next_paths(stored, config, rules)
+        if len(rules) > PAIRED_AT_ONCE:
+            paths = await anyio.to_thread.run_sync(next_paths, stored, config, rules)
+        else:
+            paths = next_paths(stored, config, rules)
         idle = {path for path in stored if paths.get(path) not in rules}
         self._notes = {}
         for path, values in left_on(stored, paths, rules).items():

@@ -283,3 +283,17 @@ async def test_many_new_rules_join_in_turn_and_act_only_together():
         assert node.at("home.lamp29") is True
     joins = [place for place, name in enumerate(calls) if name == "add"]
     assert set(calls[joins[0] : joins[-1]]) == {"add", "loop"}
+
+
+@pytest.mark.parametrize("subscriber", ["p0", "p20"])
+async def test_annotations_arrive_while_the_bindings_still_start(subscriber: str):
+    started_at_arrival: list[int] = []
+
+    class Annotated(Bus):
+        def listen(self, path: Path, spec: Input, link: Link) -> Callable[[], None]:
+            if path[-1] == subscriber:
+                link.subscribe(Path(("@", "about")), lambda _: started_at_arrival.append(len(self.feeds)), below=True)
+            return super().listen(path, spec, link)
+
+    async with running(bus := Annotated(200), VirtualNode()):
+        assert started_at_arrival[0] < bus.size
