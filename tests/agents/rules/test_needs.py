@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import json
+from pathlib import Path as FilePath
+
 import anyio
 import pytest
 
 from kvagents.rules.agent import Rules
+from kvnode.core.path import Path
+from kvnode.model.needs import Need, Needs
 from tests.support.virtual_node import VirtualNode, anyio_backend, running_agent
 
 __all__ = ["anyio_backend"]
-LIST = "@.buses.needs.rules.t"
+STORED = json.loads((FilePath(__file__).parents[2] / "fixtures/house-entries/needs.jsonl").read_text())
 
 
 @pytest.mark.anyio
@@ -20,4 +25,10 @@ async def test_the_values_of_rules_are_listed_once_and_outlast_the_agent():
     for _ in range(2):
         async with running_agent(Rules, kv):
             await anyio.sleep(1)
-    assert kv.written(LIST) == [{"safety": ["home.awning", "home.wind"], "other": ["home.button", "home.chime"]}]
+    assert kv.written(STORED["path"]) == [STORED["value"]]
+
+
+def test_a_stored_list_ranks_its_values():
+    needs = Needs([STORED["value"]])
+    ranks = [needs.of(Path(("home", name))) for name in ("wind", "chime", "lamp")]
+    assert ranks == [Need.HOLD, Need.RULE, Need.NONE]
