@@ -7,7 +7,7 @@ from pathlib import Path
 import anyio
 import pytest
 
-from kvhouse.testing import merge_laws, run_house
+from kvhouse.testing import merge_laws, play, run_house
 from kvhouse.testing.generate_meetings import generate
 from kvhouse.testing.search import breaches
 from kvnode.client import Put, Refused
@@ -128,7 +128,6 @@ def test_a_standby_refuses_the_decisions_of_an_agent_that_is_active_elsewhere() 
     run_house(live)
 
 
-@pytest.mark.slow
 def test_a_reading_that_has_waited_in_a_hung_host_counts_unless_there_is_a_newer_one() -> None:
     async def story(house):
         house.add_router()
@@ -148,3 +147,42 @@ def test_a_reading_that_has_waited_in_a_hung_host_counts_unless_there_is_a_newer
             return [(await successor.get(path)).value for path in ("home.level", "home.leak")]
 
     assert run_house(story) == [2, True]
+
+
+SCENE_ON_THE_FAR_SIDE = """
+    hosts attic cellar
+    router
+    device bus modbus on attic
+    relay home.lamp on bus
+    action home.chime on bus
+    entry agent.rules.house.film {when: home.film, do: {home.lamp: true, home.chime: true}}
+    agent rules house on attic
+    agent modbus bus on cellar
+    agent rules house on cellar
+    run 60 s
+    split off cellar, sharing router
+    run 18 s
+    send home.film true on cellar
+"""
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "check", "writes"),
+    [
+        ("run 5 s", "expect no errors", [True]),
+        ("run 90 s", "expect error missed at rules.house.film", []),
+        ("set home.lamp true on attic\nset home.lamp false on attic", "expect no errors", [True, False]),
+    ],
+    ids=["soon", "too late", "replaced"],
+)
+def test_a_scene_that_the_other_lead_could_not_deliver(meanwhile: str, check: str, writes: list[bool]) -> None:
+    channels = play(f"{SCENE_ON_THE_FAR_SIDE}{meanwhile}\nheal\nrun 40 s\n{check}").channels
+    assert [write.value for write in channels["home.lamp"].writes] == writes
+    assert channels["home.chime"].writes == []
+
+
+@pytest.mark.parametrize("change", ["set home.lamp false on cellar", "turn home.lamp false"])
+def test_a_scene_that_the_other_lead_has_delivered_is_not_repeated(change: str) -> None:
+    scene = SCENE_ON_THE_FAR_SIDE.replace("sharing router", "sharing bus")
+    lamp = play(f"{scene}run 10 s\n{change}\nrun 5 s\nheal\nrun 40 s\nexpect no errors").channels["home.lamp"]
+    assert [write.value for write in lamp.writes].count(True) == 1

@@ -103,6 +103,13 @@ class Debts:
         """Record a constant value as given up, because its time has passed unseen."""
         self._keep(running, write, Debt(write.value, due, due, 0.0, Stage.GIVEN_UP, why=why))
 
+    def inherit(self, running: Running, write: Write, due: datetime) -> None:
+        """Take over a constant level that another host has failed to deliver. It lasts as long as its command would."""
+        known = running.state.owed.get(write.path)
+        if write.command in self._device_agents and (known is None or known.due < due):
+            late_s = self._device_agents.command_age(write.command).total_seconds()
+            self._keep(running, write, Debt(write.value, due, due, late_s, Stage.OPEN, why=UNREACHED))
+
     def _keep(self, running: Running, write: Write, debt: Debt) -> None:
         running.state.owed[write.path] = debt
         self._follow(write)

@@ -9,16 +9,18 @@ runs the same rule, and notes 7 as the value to restore. When attic returns, cel
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, Final
 
 from kvagents.framework.planning.stored_times import FIRST_DATE
 from kvagents.framework.toolbox.inbox import entry_of
 from kvagents.rules.engine.asking import QUESTION, TWIN
+from kvagents.rules.engine.footprint import is_level
 from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import FIELDS, State
+from kvagents.rules.engine.state import FIELDS, State, Want
 from kvagents.rules.engine.stored import Merge
-from kvagents.rules.parsing.rule import ANSWER, Rule
+from kvagents.rules.parsing.rule import ANSWER, Rule, Write
 from kvnode.core.path import Path
 
 
@@ -30,12 +32,34 @@ def continues_from(rule: Rule, own: State, other: State, started: datetime) -> b
     ran_at = other.runs[0].time
     if any(ran_at < time < started for time in known):
         return False  # the other host is the one that is behind
-    has_run_here = bool(own.runs) and all(run.time != own.runs[0].time for run in other.runs)
-    if not has_run_here:
+    if not _has_run_unseen(own, other):
         is_first_run = rule.is_state and own.since is None and other.active
         return ran_at < started or is_first_run or question_of(other) is not None
     has_restored_loan = not own.active and other.active and bool(_borrowed_notes(own, other))
     return ran_at < started and has_restored_loan
+
+
+def _has_run_unseen(state: State, other: State) -> bool:
+    """Return True if the `other` state lacks the last run of this one."""
+    return bool(state.runs) and all(run.time != state.runs[0].time for run in other.runs)
+
+
+def undelivered(running: Running, other: State) -> Iterator[tuple[Write, Want]]:
+    """Yield the fixed levels of a scene that only the other host has run, and that it could not deliver.
+
+    This host has not heard the trigger, so it cannot make that decision again.
+    """
+    rule = running.rule
+    if rule.is_state or rule.is_sequence or rule.is_on_trial:
+        return
+    if _has_run_unseen(running.state, other) or not _has_run_unseen(other, running.state):
+        return
+    for write in rule.writes:
+        want = other.wants.get(write.path)
+        if want is None or want.is_done or want.held:
+            continue
+        if write.is_constant and write.value == want.value and is_level(rule, write):
+            yield write, want
 
 
 def corrections(running: Running, other: State, started: datetime) -> dict[Path, object]:
