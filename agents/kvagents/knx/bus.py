@@ -110,6 +110,8 @@ class KnxConnection:
         self._queued = anyio.Event()
         self._budget: Final = LineBudget(bus.rate)
         self._polls: Final = ReadSchedule()
+        self._missed: Final[set[int]] = set()
+        """The addresses that were written to while no point listened, as happens while the points start."""
         self._polls_changed = anyio.Event()
         self._awake_at = math.inf
         self._is_outdated = False
@@ -187,11 +189,15 @@ class KnxConnection:
         """Request the value at an address after `first_s`, and return a function that ends this.
 
         After each request, `again_s` gets its error or None. It returns the time until the next, or None to stop.
-        `need` ranks a first request that is due at once.
+        `need` ranks a first request that is due at once. An address whose telegram was missed goes before all.
         """
         if first_s is None:
             return lambda: None
-        poll = self._polls.add(address, anyio.current_time() + first_s, again_s, None if first_s else need)
+        if need is not None and address in self._missed:
+            self._missed.remove(address)
+            poll = self._polls.add(address, -math.inf, again_s, lambda: Need.HOLD)
+        else:
+            poll = self._polls.add(address, anyio.current_time() + first_s, again_s, None if first_s else need)
         if poll.due == self._polls.next_due:
             self._polls_changed.set()
         return partial(self._polls.end, poll)
@@ -316,6 +322,8 @@ class KnxConnection:
             return
         if value is not None and not is_own:
             self.unreadable.on_read(address.raw, source)
+            if not self._listeners.get(address.raw):
+                self._missed.add(address.raw)
         heard = Heard(source, address.raw, value, is_answer, is_own)
         points = () if is_own else self._listeners.get(address.raw, ())
         for hear in (*points, *self._listeners.get(None, ())):

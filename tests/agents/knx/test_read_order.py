@@ -74,6 +74,17 @@ async def test_rules_that_start_later_reorder_the_waiting_reads(wire: Wire):
         assert 39 in reads
 
 
+async def test_a_state_that_was_sent_before_its_point_started_is_read_next(wire: Wire):
+    reads = answered_reads(wire)
+    kv = building(60)
+    kv.put(LIST, {"safety": ["home.#"]})
+    async with running(kv):
+        await wire.say("2/0/99", OFF)
+        kv.put("agent.knx.t.late", {"address": "2/0/99", "dpt": "1.001", "dest": "late"})
+        await anyio.sleep(5)
+    assert reads.index(99) < reads.index(59)
+
+
 @pytest.mark.parametrize("hold", [{"hold": 3600.0}, {"safety": "rules/t.storm"}])
 async def test_a_held_output_is_read_first(wire: Wire, hold: dict[str, Any]):
     reads = answered_reads(wire)
