@@ -79,6 +79,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Wire protocol: reference/wire.md
           - Serial link layer: reference/serial-link.md
           - Performance: reference/performance.md
+          - A large building: reference/large-building.md
           - Compatibility: reference/compatibility.md
       - Internals:
           - Architecture: internals/architecture.md
