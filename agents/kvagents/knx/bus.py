@@ -46,6 +46,8 @@ from kvnode.data.clock import SYSTEM, until_next
 from kvnode.model.hosts import SILENCE_S
 from kvnode.model.needs import Need
 
+LATE_PRESS_S: Final = 5.0
+"""A telegram waits this long for its point to start. A person would not expect an older press to act."""
 START_S: Final = 10.0
 STOP_S: Final = 3.0
 LOOK_EVERY_S: Final = 5.0
@@ -110,8 +112,8 @@ class KnxConnection:
         self._queued = anyio.Event()
         self._budget: Final = LineBudget(bus.rate)
         self._polls: Final = ReadSchedule()
-        self._missed: Final[set[int]] = set()
-        """The addresses that were written to while no point listened, as happens while the points start."""
+        self._missed: Final[dict[int, tuple[Heard, float]]] = {}
+        """The last value at each address where no point listened, as happens while the points start, and its time."""
         self._polls_changed = anyio.Event()
         self._awake_at = math.inf
         self._is_outdated = False
@@ -161,6 +163,16 @@ class KnxConnection:
         self._listeners[address].append(hear)
         return partial(self._listeners[address].remove, hear)
 
+    def take_missed(self, address: int) -> Heard | None:
+        """Return a telegram that has only just come, before any point listened at its address."""
+        if address not in self._missed:
+            return None
+        heard, heard_at = self._missed[address]
+        if SYSTEM.steady() - heard_at > LATE_PRESS_S:
+            return None
+        del self._missed[address]
+        return heard
+
     async def write(self, address: int, payload: Payload, *, is_secured: bool = False) -> None:
         """Send a value; returns when the bus has taken it. Raises :class:`Failed`.
 
@@ -194,7 +206,7 @@ class KnxConnection:
         if first_s is None:
             return lambda: None
         if need is not None and address in self._missed:
-            self._missed.remove(address)
+            del self._missed[address]
             poll = self._polls.add(address, -math.inf, again_s, lambda: Need.HOLD)
         else:
             poll = self._polls.add(address, anyio.current_time() + first_s, again_s, None if first_s else need)
@@ -320,11 +332,11 @@ class KnxConnection:
             value, is_answer = None, False
         else:
             return
+        heard = Heard(source, address.raw, value, is_answer, is_own)
         if value is not None and not is_own:
             self.unreadable.on_read(address.raw, source)
             if not self._listeners.get(address.raw):
-                self._missed.add(address.raw)
-        heard = Heard(source, address.raw, value, is_answer, is_own)
+                self._missed[address.raw] = heard, SYSTEM.steady()
         points = () if is_own else self._listeners.get(address.raw, ())
         for hear in (*points, *self._listeners.get(None, ())):
             hear(heard)

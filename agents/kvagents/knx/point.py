@@ -71,6 +71,8 @@ class ServedPoint:
             ends.append(self._bus.on(point.address, self._hear_question))
             if point.output is not None:
                 ends.append(self._link.subscribe(point.output.src, self._hear_tree, config=point.path))
+        if point.output is None and (missed := self._bus.take_missed(point.state_address)) is not None:
+            self._hear_state(missed)
         if point.input is not None and point.read_s is not None:
             answers = None if point.input.is_event else running.answers
             self._reader = StateReader(point, self._link, self._bus, point.state_address, answers, need=self._need)

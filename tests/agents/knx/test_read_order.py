@@ -76,13 +76,27 @@ async def test_rules_that_start_later_reorder_the_waiting_reads(wire: Wire):
 
 async def test_a_state_that_was_sent_before_its_point_started_is_read_next(wire: Wire):
     reads = answered_reads(wire)
-    kv = building(60)
+    kv = building(160)
     kv.put(LIST, {"safety": ["home.#"]})
     async with running(kv):
-        await wire.say("2/0/99", OFF)
-        kv.put("agent.knx.t.late", {"address": "2/0/99", "dpt": "1.001", "dest": "late"})
+        await wire.say("2/0/199", OFF)
+        await anyio.sleep(6)
+        kv.put("agent.knx.t.late", {"address": "2/0/199", "dpt": "1.001", "dest": "late"})
         await anyio.sleep(5)
-    assert reads.index(99) < reads.index(59)
+    assert reads.index(199) < reads.index(159)
+
+
+@pytest.mark.parametrize(("delay_s", "written"), [(1, [False]), (6, [])])
+async def test_a_press_waits_briefly_for_its_point(wire: Wire, delay_s: int, written: list[bool]):
+    kv = building(1)
+    button = {"address": "2/0/99", "dpt": "1.001", "read": False}
+    async with running(kv):
+        await wire.say("2/0/99", OFF)
+        await anyio.sleep(delay_s)
+        for name in ("button", "again"):
+            kv.put(f"agent.knx.t.{name}", button | {"dest": name})
+            await anyio.sleep(1)
+    assert (kv.written("button"), kv.written("again")) == (written, [])
 
 
 @pytest.mark.parametrize("hold", [{"hold": 3600.0}, {"safety": "rules/t.storm"}])
