@@ -69,7 +69,7 @@ def test_a_hub_takes_its_writes_along_or_stays_with_them(tmp_path):
     found = imported(tmp_path, HUB + HELPERS + automations(LEAVE | {"actions": WRITE}))
     assert found.outcome.now == ["Leave"]
     assert MovedIn(found).acts_on("home.input_boolean.own", True) == [("home.modbus.pump_3_register_40", 7)]
-    assert "register: 40, unit_id: 3" in found.texts["modbus.yaml"]
+    assert "register: 40\n    unit_id: 3" in found.texts["modbus.yaml"]
     found = imported(tmp_path, HUB + automations(STAYS | {"actions": WRITE}))
     assert "modbus.yaml" not in found.texts
     assert "the Modbus hub pump" in found.texts[REPORT]

@@ -28,7 +28,7 @@ CAUSES = {"while", "when", "at", "during"}
 def rules_in(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
     for name, one in value.items() if isinstance(value, dict) else ():
         if isinstance(one, dict) and ("compute" in one or (one.keys() & CAUSES and one.keys() & {"do", "else"})):
-            yield name, one
+            yield name.removeprefix("agent.rules.house."), one
         else:
             yield from rules_in(one)
 
