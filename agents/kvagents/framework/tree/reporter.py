@@ -3,9 +3,9 @@
 The status lists under ``down`` the entries whose readings cannot be trusted, so that readers need not follow errors.
 
 Bindings only change the reporter's state in memory, so they never wait for the node. :meth:`Reporter.run` writes what
-has changed, in one batch. For example, a sensor stops answering, and its binding calls :meth:`Reporter.failed`. The
+has changed, in one batch. For example, a sensor stops answering, and its binding calls :meth:`Report.failed`. The
 next batch has a new error record, and a status with the sensor's entry under ``down``. Further failures raise the
-record's count. When the binding calls :meth:`Reporter.works`, the record is resolved and the entry leaves the list.
+record's count. When the binding calls :meth:`Report.works`, the record is resolved and the entry leaves the list.
 
 A loss is written at once. In a large building, good news may wait for more; see :mod:`kvagents.framework.tree.pace`.
 """
