@@ -179,13 +179,19 @@ class Report(Watcher):
 
     @contextmanager
     def gathering(self) -> Iterator[None]:
-        """While bindings start in slices, let the devices that they wait for join one status."""
+        """While bindings start in slices, let their new points and the devices that they wait for join one status."""
         self._is_gathering = True
         try:
             yield
         finally:
             self._is_gathering = False
             self._pace.end_start()
+            if self._are_points_due:
+                self._pace.note(News.URGENT)
+
+    @property
+    def _are_points_due(self) -> bool:
+        return self.points.has_changed and not self._is_gathering
 
     def trust(self, entry: Path, *, topic: str = "") -> None:
         """End a :meth:`doubt`."""
@@ -262,7 +268,7 @@ class Report(Watcher):
     def works(self, path: Path, *, owner: Hashable = BINDING) -> None:
         """Close the owner's error at `path`, if any. Withdraw the points below it that were not declared again."""
         self.points.settle(path)
-        if self.points.has_changed:
+        if self._are_points_due:
             self._pace.note(News.URGENT)
         if owner == BINDING:
             self._end_outage(path)
@@ -410,7 +416,7 @@ class Report(Watcher):
     def discover(self, dest: Path, source: Source) -> None:
         """Declare a point that the plan does not have."""
         self.points.discover(dest, source)
-        if self.points.has_changed:
+        if self._are_points_due:
             self._pace.note(News.URGENT)
 
     def cause_at(self, entry: Path) -> Verdict | None:

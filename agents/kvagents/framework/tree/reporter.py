@@ -113,7 +113,7 @@ class Reporter(Report):
             if not await self._write():
                 await anyio.sleep(RETRY_S)
                 continue
-            if self.points.has_changed:
+            if self._are_points_due:
                 continue
             with suppress(KvError):
                 if await self._empty.look_up(self._kv):
