@@ -153,7 +153,7 @@ class KvHotel(Controller):
         while f"kvnode {host} up" not in log.read_text():
             if self._processes[host].poll() is not None:
                 raise RuntimeError(log.read_text())
-            time.sleep(0.1)
+            time.sleep(0.1)  # a log file has to be polled; this is outside the measured time
 
     def _up(self, host: str, *options: str) -> None:
         self._run(host, [*self._command, "up", "house", "--host", host, *options], host_environment(self.folder, host))

@@ -47,7 +47,7 @@ class Quota:
             for pid in pids:
                 with suppress(ProcessLookupError):
                     os.kill(int(pid), signal.SIGKILL)
-            time.sleep(0.01)
+            time.sleep(0.01)  # most are not our children, so they cannot be waited for
 
     def remove(self) -> None:
         """Remove the group, with any processes that are left."""

@@ -29,7 +29,7 @@ def flow_text(value: Any) -> str:
 
 
 def section_text(name: str, items: Mapping[Path, Any]) -> str:
-    """Return a section of a house file, or nothing if there are no items."""
+    """Return a section of a house file, or an empty string if it has no items."""
     paths = sorted(items, key=lambda path: path.key)
     section = {str(path): to_data(items[path]) for path in paths}
     return f"{to_block({name: section})}\n" if section else ""
