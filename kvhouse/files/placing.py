@@ -7,6 +7,7 @@ off goes on controlling its own devices. The same holds for single rules, which 
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
@@ -24,7 +25,8 @@ def place_agents(house: House) -> list[str]:
     unlisted = [root for root in house.agents if not hosts_of(house, root)]
     if not unlisted:
         return []
-    found = survey(house.entries, house.agents)
+    found = _survey(house)
+    outputs = _outputs(found)
     leading = [host for host in house.hosts.values() if host.may_lead]
     problems = []
     for root in unlisted:
@@ -32,14 +34,14 @@ def place_agents(house: House) -> list[str]:
         if not leading or _needs_a_host(found, root):
             why = "it opens devices or runs programs of one host" if leading else "no host may lead"
             problems.append(house.agents[root].says(f"{why}; add {key}: {{}} to one of the hosts"))
-        elif (name := _host_of_controller(house, found, root)) is not None:
+        elif (name := _host_of_controller(house, found, root, outputs[root])) is not None:
             house.hosts[name].agents[root] = None
         else:
             is_on_each = root in found.kinds and found.kinds[root].instances == "each"
             for host in house.hosts.values() if is_on_each else leading:
                 host.agents[root] = None
     if HOUSE_RULES in unlisted and len(hosts_of(house, HOUSE_RULES)) > 1:
-        _move_rules(house, found)
+        _move_rules(house, found, outputs)
     return problems
 
 
@@ -56,17 +58,32 @@ def what_stops(house: House, gateways: Mapping[str, Sequence[Gateway]] | None = 
         yield f"without {name}: " + (f"{', '.join(own)} stop{'s' * (len(own) == 1)}" if own else "all agents go on")
 
 
+def _survey(house: House) -> Survey:
+    """Plan the agents. The rules take longest, and matter only if there is a pinned agent for them to follow."""
+    if any(host.agents for host in house.hosts.values()):
+        return survey(house.entries, house.agents)
+    entries = {path: value for path, value in house.entries.items() if not path.is_below(HOUSE_RULES)}
+    return survey(entries, house.agents.keys() - {HOUSE_RULES})
+
+
 def _needs_a_host(found: Survey, root: Path) -> bool:
     """A port on which an agent is dialled counts as a bus of its machine, but any host can open it."""
     return root in found.kinds and Tie.HOST in found.ties(root) and found.kinds[root].tie is not Tie.DIALLED
 
 
-def _outputs(found: Survey, top: Path) -> set[Path]:
-    """Return the points of other agents that the entries at and below `top` command."""
+def _outputs(found: Survey) -> defaultdict[Path, set[Path]]:
+    """Return the points of other agents that each agent commands, and each subtree directly below an agent."""
     commands = {source.set: path for path, source in found.points.items() if source.set is not None}
-    written = (use.target for use in found.uses if use.mode == WRITES and use.entry.is_below(top))
-    points = {commands.get(target, target) for target in written if isinstance(target, Path)} & found.points.keys()
-    return {point for point in points if found.points[point].config[:3] != top[:3]}
+    outputs = defaultdict[Path, set[Path]](set)
+    for use in found.uses:
+        if use.mode != WRITES or not isinstance(use.target, Path):
+            continue
+        point = commands.get(use.target, use.target)
+        agent = Path(use.entry[:3])
+        if point in found.points and not found.points[point].config.is_below(agent):
+            outputs[agent].add(point)
+            outputs[Path(use.entry[:4])].add(point)
+    return outputs
 
 
 def _sole_host(house: House, found: Survey, outputs: set[Path]) -> str | None:
@@ -78,26 +95,42 @@ def _sole_host(house: House, found: Survey, outputs: set[Path]) -> str | None:
     return hosts[0] if len(hosts) == 1 else None
 
 
-def _host_of_controller(house: House, found: Survey, root: Path) -> str | None:
+def _host_of_controller(house: House, found: Survey, root: Path, outputs: set[Path]) -> str | None:
     is_controller = root in found.kinds and found.kinds[root].role is Role.CONTROLLER
-    return _sole_host(house, found, _outputs(found, root)) if is_controller else None
+    return _sole_host(house, found, outputs) if is_controller else None
 
 
-def _move_rules(house: House, found: Survey) -> None:
+def _move_rules(house: House, found: Survey, outputs: Mapping[Path, set[Path]]) -> None:
     """Move rules beside their outputs. Rules that share an output or a group stay together, because ranks need that."""
-    tops = dict.fromkeys(Path(path[:4]) for path in house.entries if path.is_below(HOUSE_RULES) and path != HOUSE_RULES)
-    groups: list[tuple[set[Path], set[Path]]] = []
-    for top in tops:
-        members, outputs = {top}, _outputs(found, top)
-        for group in [group for group in groups if not outputs.isdisjoint(group[1])]:
-            groups.remove(group)
-            members |= group[0]
-            outputs |= group[1]
-        groups.append((members, outputs))
-    for members, outputs in groups:
-        name = _sole_host(house, found, outputs)
+    of_rules = {top: points for top, points in outputs.items() if top.parent == HOUSE_RULES}
+    moving = defaultdict[str, set[Path]](set)
+    for tops, points in _connected(of_rules):
+        name = _sole_host(house, found, points)
         if name is not None and HOUSE_RULES.parent / (name,) not in found.plans:
-            _move(house, members, name)
+            moving[name] |= tops
+    for name, tops in moving.items():
+        _move(house, tops, name)
+
+
+def _connected(outputs: Mapping[Path, set[Path]]) -> Iterator[tuple[set[Path], set[Path]]]:
+    """Yield each set of rules that are connected through shared outputs, together with all their outputs."""
+    writers = defaultdict[Path, list[Path]](list)
+    for rule, points in outputs.items():
+        for point in points:
+            writers[point].append(rule)
+    unvisited = dict(outputs)
+    for first in outputs:
+        rules: set[Path] = set()
+        shared: set[Path] = set()
+        waiting = [first]
+        while waiting:
+            rule = waiting.pop()
+            for point in unvisited.pop(rule, ()):
+                rules.add(rule)
+                shared.add(point)
+                waiting += writers.pop(point, ())
+        if rules:
+            yield rules, shared
 
 
 def _move(house: House, tops: set[Path], name: str) -> None:

@@ -8,7 +8,10 @@ from pathlib import Path as FilePath
 
 import msgspec
 import pytest
+import yaml
 
+from bench.calls import Calls
+from bench.house.hotel import building
 from kvhouse.files.compiling import House, compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
@@ -74,6 +77,27 @@ def test_a_preferred_host_has_an_entry():
 def test_rules_that_share_an_output_stay_together():
     house = house_of(HOUSE + "  away: {in: home, when: motion, rank: 1, do: {lamp: false, heater: false}}\n")
     assert "rules/cellar" not in roster.placement(house)["cellar"]
+
+
+def test_rules_stay_together_through_a_chain_of_shared_outputs():
+    text = HOUSE.replace("values:", "values:\n  home.fan: {kind: switch, set: true, gpio: {line: 5, mode: write}}")
+    text += "  both: {in: home, when: motion, rank: 1, do: {heater: false, fan: false}}\n"
+    assert "rules/cellar" in roster.placement(house_of(text))["cellar"]
+    text += "  away: {in: home, when: motion, rank: 2, do: {fan: false, lamp: false}}\n"
+    assert "rules/cellar" not in roster.placement(house_of(text))["cellar"]
+
+
+def test_placing_rules_grows_no_faster_than_the_building():
+    def calls_per_room(rooms: int) -> float:
+        content = building.house(rooms, "192.0.2.20", "192.0.2.21", {"attic": {}, "cellar": {"modbus": {}}})
+        sections = merge({"house.yaml": yaml.safe_dump(content)})
+        calls = Calls()
+        with calls.counted():
+            compile_house(sections)
+        return calls.count / rooms
+
+    calls_per_room(1)  # imports the agents
+    assert calls_per_room(40) < 1.05 * calls_per_room(10)
 
 
 def test_a_controller_whose_outputs_are_all_on_one_host_runs_there():
