@@ -36,8 +36,7 @@ def usage(pids: Iterable[int]) -> Usage:
     cpu_s: dict[str, float] = defaultdict(float)
     disk_bytes = 0
     for pid in family(pids):
-        name = Path(f"/proc/{pid}/comm").read_text().strip()
-        cpu_s[name] += time.clock_gettime((~pid << 3) | 2)  # the id that clock_getcpuclockid(3) returns
+        cpu_s[_name(pid)] += time.clock_gettime((~pid << 3) | 2)  # the id that clock_getcpuclockid(3) returns
         disk_bytes += _field(pid, "io", "write_bytes")
     return Usage(dict(cpu_s), disk_bytes)
 
@@ -58,7 +57,19 @@ def reaped_disk_bytes() -> int:
 
 def memory_mb(pids: Iterable[int]) -> float:
     """Return the proportional set size (PSS) of the processes and their descendants."""
-    return sum(_field(pid, "smaps_rollup", "Pss") for pid in family(pids)) * 1024 / 1e6
+    return sum(memory_by_process(pids).values())
+
+
+def memory_by_process(pids: Iterable[int]) -> dict[str, float]:
+    """Return the parts of :func:`memory_mb`, by the name of the process."""
+    megabytes: dict[str, float] = defaultdict(float)
+    for pid in family(pids):
+        megabytes[_name(pid)] += _field(pid, "smaps_rollup", "Pss") * 1024 / 1e6
+    return dict(megabytes)
+
+
+def _name(pid: int) -> str:
+    return Path(f"/proc/{pid}/comm").read_text().strip()
 
 
 def _field(pid: int, file: str, name: str) -> int:

@@ -16,13 +16,15 @@ from bench.house.hotel.building import POINTS, house, write_house
 from bench.house.hotel.quota import Quota
 from bench.house.installation import RELEASE
 from bench.house.kv import host_environment
-from bench.house.usage import memory_mb, reaped_cpu_s, usage
+from bench.house.usage import memory_by_process, reaped_cpu_s, usage
 from tests.agents.hass.proof import install, server
 
 DEVICES: Final = "192.0.2.10"
 """A second address of that network's loopback. Agents whose devices are at 127.0.0.1 would not roam."""
 GATEWAY_PORT: Final = 23671
 METERS_PORT: Final = 25020
+START_S: Final = 300.0
+"""A new host that takes longer to come up has hung."""
 STOP_S: Final = 20.0
 """A host that takes longer to stop is killed."""
 
@@ -62,9 +64,9 @@ class Controller(ABC):
             for host, process in self._processes.items()
         }
 
-    def memory_mb(self, host: str) -> float:
-        """Return the memory of a host's processes."""
-        return memory_mb([self._processes[host].pid])
+    def memory_mb(self, host: str) -> dict[str, float]:
+        """Return the memory of each of a host's processes."""
+        return memory_by_process([self._processes[host].pid])
 
     def kill(self, host: str) -> None:
         """End a host without warning."""
@@ -150,8 +152,9 @@ class KvHotel(Controller):
     def _first_start(self, host: str, *options: str) -> None:
         self._up(host, *options)
         log = self.folder / f"{host}.log"
+        deadline = time.monotonic() + START_S
         while f"kvnode {host} up" not in log.read_text():
-            if self._processes[host].poll() is not None:
+            if self._processes[host].poll() is not None or time.monotonic() > deadline:
                 raise RuntimeError(log.read_text())
             time.sleep(0.1)  # a log file has to be polled; this is outside the measured time
 

@@ -37,6 +37,8 @@ class Recovery(msgspec.Struct, tag=True):
     first_read_s: float | None
     cpu_s: dict[str, float]
     """Of the leading host, by process."""
+    memory_mb: dict[str, float]
+    """Likewise, at the end."""
     waits_s: list[float]
     """From motion to lamp, while states were being read."""
     in_the_dark: int
@@ -90,6 +92,7 @@ def _row(rounds: Sequence[Recovery]) -> dict[str, str]:
         "first read, s": _spread(result.first_read_s for result in rounds),
         "settled, s": over + _spread(result.seconds for result in rounds),
         "CPU, s": over + _spread(sum(result.cpu_s.values()) for result in rounds),
+        "memory, MB": _spread(sum(result.memory_mb.values()) for result in rounds),
         "lamp, median, s": _spread([percentile(waits_s, 50)]),
         "95th percentile": _spread([percentile(waits_s, 95)]),
         "longest": _spread([percentile(waits_s, 100)]),

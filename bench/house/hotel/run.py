@@ -178,13 +178,13 @@ class _Run:
             seconds=settled_at - began_at,
             first_read_s=reads[0] - began_at if reads else None,
             cpu_s={name: seconds - before.get(name, 0) for name, seconds in cpu_after[lead].items()},
+            memory_mb=self._controller.memory_mb(lead),
             waits_s=waits_s,
             in_the_dark=guests.count_in_the_dark(entered_before=reading_until),
             telegrams_per_s=_rate_during(reads, line.telegram_times),
             connections=connections,
         )
         record(order.folder, result)
-        record(order.folder, Upkeep(order.case, {f"memory after {event}, MB": self._controller.memory_mb(lead)}))
 
 
 def _rate_during(reads: Sequence[float], telegrams: Sequence[float]) -> float | None:
