@@ -94,6 +94,25 @@ def test_what_counts_as_a_difference(role, sound, faulty, finding) -> None:
     assert [text.startswith(f"x {finding}") for text in found] == ([True] if finding else [])
 
 
+@pytest.mark.parametrize(
+    ("has_two_leads", "due_at", "copies", "is_wrong"),
+    [
+        (True, 110, 0, True),
+        (True, 110, 1, False),
+        (True, 110, 2, False),
+        (True, 110, 3, True),
+        (True, 140, 2, True),
+        (False, 110, 2, True),
+    ],
+)
+def test_each_of_two_leads_may_send_a_message(has_two_leads: bool, due_at: int, copies: int, is_wrong: bool) -> None:
+    def inbox(count):
+        return Journal({"x": Channel("x", "inbox", "phone", 0, {}, [Move(due_at, "leak", "agent")] * count)})
+
+    period = Period(100, 130, 400, has_two_leads=has_two_leads)
+    assert any(differences(inbox(1), inbox(copies), [period], Exceptions(may_come_twice=frozenset("x")))) == is_wrong
+
+
 @pytest.mark.parametrize(("off_at", "is_detour"), [(133, False), (137, True)])
 def test_a_rule_may_run_its_else_only_until_its_sensor_is_read_again(off_at: int, is_detour: bool) -> None:
     def lamp(*writes):

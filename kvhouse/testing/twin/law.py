@@ -36,6 +36,7 @@ class Period(NamedTuple):
     lacks_time_server: bool = False
     is_edit: bool = False
     """True if the rules were only edited, which excuses nothing."""
+    has_two_leads: bool = False
 
 
 class Exceptions(NamedTuple):
@@ -49,6 +50,8 @@ class Exceptions(NamedTuple):
     """These get values that depend on when their step runs, and on how often it has. They are not compared."""
     timed: frozenset[str] = frozenset()
     """These get timed values, which are sent again. So an expired command does not excuse them."""
+    may_come_twice: frozenset[str] = frozenset()
+    """These inboxes may get a message from each of two leads."""
 
 
 def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], exceptions: Exceptions) -> Iterator[str]:
@@ -61,7 +64,7 @@ def differences(twin: Journal, faulty: Journal, periods: Sequence[Period], excep
         elif sound.role in _ONE_WAY:
             yield from _other_writes(sound, hurt, periods, faulty.looks, exceptions)
         elif sound.role == "inbox":
-            yield from _other_messages(sound, hurt, periods)
+            yield from _other_messages(sound, hurt, periods, exceptions)
         elif sound.role in _LEVELS and path not in exceptions.computed:
             sound_levels = _targets(sound, end)
             hurt_levels = _targets(hurt, end)
@@ -203,7 +206,7 @@ def _other_writes(
             yield f"{hurt.path} did not get {_described([due])}, and no error says so"
 
 
-def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period]) -> Iterator[str]:
+def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period], exceptions: Exceptions) -> Iterator[str]:
     """No message is additional or missing. Those that were due during a fault may come at its end, each text once."""
 
     def stands_for(message: Move, due: Move) -> bool:
@@ -213,6 +216,9 @@ def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period]) ->
         return is_in_time and str(message.value).startswith(due.value)  # a late one ends with its time
 
     unmatched = sound.writes
+    if hurt.path in exceptions.may_come_twice:
+        splits = [period for period in periods if period.has_two_leads]
+        unmatched += [due for due in sound.writes if _fault_at(due.time, splits)]
     for message in hurt.writes:
         if same := [due for due in unmatched if stands_for(message, due)]:
             unmatched.remove(same[0])

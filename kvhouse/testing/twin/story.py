@@ -24,7 +24,7 @@ SHORT_FAULT_S: Final = 60.0
 WATCH_S: Final = SETTLE_S + SLACK_S + 5
 CHECK_S: Final = 6.0
 """A check separates two inputs by this long, so that a polled device is read in between."""
-_EXCEPTIONS: Final = ("# may rest:", "# may close late:", "# computed:", "# timed:")
+_EXCEPTIONS: Final = ("# may rest:", "# may close late:", "# computed:", "# timed:", "# may come twice:")
 _PEOPLE: Final = ("set ", "hold ", "release ", "send ", "answer ")
 _INPUT: Final = re.compile(r"(set|hold|release|send|answer|phone|turn|press) .*|pulse .* times")
 _WAIT: Final = re.compile(r"(?:run|within) (\d[\d.]* ?[a-z]+)")
@@ -124,6 +124,7 @@ class Story(NamedTuple):
                     lacks_sensors=fault.has_step("cut {"),
                     lacks_time_server=fault.has_step("time server"),
                     is_edit=fault.is_edit,
+                    has_two_leads=fault.has_step("sharing router"),
                 )
             )
         return Trial(
