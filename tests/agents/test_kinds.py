@@ -106,6 +106,7 @@ def test_a_simulated_device_runs_as_a_program(kind: str):
     ("words", "code", "text"),
     [
         ("onewire --help", 0, "--sensors"),
+        ("ems --help", 0, "usage: kv agent simulate ems"),
         ("akumuli --port x", 2, "kv agent simulate akumuli: error: argument --port"),
         ("rules", 2, "no simulator for 'rules'; choose one of akumuli, dbus, ems, gpio"),
     ],

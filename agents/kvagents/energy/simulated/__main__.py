@@ -13,4 +13,4 @@ from kvnode.data.clock import SYSTEM
 if __name__ == "__main__":
     plant = Plant(Scenario(1, days=4, start=SYSTEM.wall() // DAY_S * DAY_S))
     plant.cars["car"] = SimulatedCar()  # it stays plugged in, so that there is always something to try
-    sys.exit(main(PlantAgent(plant)))
+    sys.exit(main(PlantAgent(plant), prog="kv agent simulate ems"))

@@ -115,9 +115,9 @@ def agent_launch(
     return Launch(f"{kind.kind}/{name}", log_level, partial(serve, kind, name, addresses, overrides, machine=machine))
 
 
-def main(kind: AgentKind[Any], argv: Sequence[str] | None = None) -> int:
-    """The command line of one kind of agent; returns the exit status."""
-    parser = _parser(kind)
+def main(kind: AgentKind[Any], argv: Sequence[str] | None = None, *, prog: str | None = None) -> int:
+    """The command line of one kind of agent, which its help calls `prog`. Returns the exit status."""
+    parser = _parser(kind, prog or f"kv agent run {kind.kind}")
     args = parser.parse_args(argv)
     try:
         launch = agent_launch(kind, args.name, args.node or (), args.log_level, vars(args))
@@ -126,9 +126,9 @@ def main(kind: AgentKind[Any], argv: Sequence[str] | None = None) -> int:
     return launch.run()
 
 
-def _parser(kind: AgentKind[Any]) -> argparse.ArgumentParser:
+def _parser(kind: AgentKind[Any], prog: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
-        prog=f"kv agent run {kind.kind}",
+        prog=prog,
         description=f"{kind.summary}. The configuration is stored at and below agent.{kind.kind}.NAME. "
         "Configuration options are written there when they are new or changed.",
     )

@@ -10,4 +10,4 @@ from kvagents.framework.running.run import main
 
 if __name__ == "__main__":
     plant = plant_of(home_entries())
-    sys.exit(main(HouseAgent(plant, House(plant, Winter(1), 74 * DAY_S))))
+    sys.exit(main(HouseAgent(plant, House(plant, Winter(1), 74 * DAY_S)), prog="kv agent simulate heat"))
