@@ -103,7 +103,6 @@ def test_add_remove_and_readmit_a_host(house: House) -> None:
 
 def test_join_with_a_file_and_again_after_losing_the_disk(house: House) -> None:
     attic, shed = house.attic, house.shed
-    house.actual["NAME"] = "shed"
     for _ in range(2):
         attic.type("kv cluster invite shed --file ./invitation")
         shed.node.data.mkdir()
@@ -113,7 +112,7 @@ def test_join_with_a_file_and_again_after_losing_the_disk(house: House) -> None:
             attic.until("kv list @.nodes", r"@\.nodes\.shed")
             assert not (shed.node.data / "invitation").exists()
         shutil.rmtree(shed.node.data)
-        attic.type("kv cluster remove NAME")
+        attic.type("kv cluster remove shed")
 
 
 def test_the_admins_host_is_stolen(unsecured: House) -> None:
