@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import anyio
 import pytest
 
+from kvagents.framework.tree.reporter import Reporter
 from kvhouse.testing import play
 
 pytestmark = pytest.mark.slow
@@ -110,6 +112,45 @@ def test_an_arrival_that_is_first_reported_after_an_outage_opens_no_door(rule: s
         run 12 s
         expect 0 writes to home.garage
         expect error {"not_moved" if "else" not in rule and rule.startswith("while") else "missed"} at rules.house
+    """)
+
+
+@pytest.mark.parametrize("slower", ["pi", "standby"])
+def test_a_contact_from_before_a_blackout_is_not_trusted_if_one_host_starts_its_driver_later(
+    slower: str, monkeypatch
+) -> None:
+    load = Reporter.load
+
+    async def load_on_a_small_machine(reporter: Reporter, **options) -> None:
+        await anyio.sleep(1)
+        await load(reporter, **options)
+
+    monkeypatch.setattr(Reporter, "load", load_on_a_small_machine)
+    quicker = "standby" if slower == "pi" else "pi"
+    play(f"""
+        hosts pi standby
+        device bus mqtt on pi
+        door home.garage.position on bus {{contacts: 1}}
+        agent mqtt bus on standby
+        entry agent.rules.house.night {{when: home.night, do: {{home.garage.position: 0}}}}
+        agent rules house on pi
+        agent rules house on standby
+        run 30 s
+        bus sleeps
+        power off pi standby
+        turn home.garage.position 0
+        run 100 s
+        power on pi standby
+        kill mqtt/bus@pi
+        kill mqtt/bus@standby
+        run 70 s
+        start mqtt/bus@{quicker}
+        run 0.5 s
+        start mqtt/bus@{slower}
+        run 40 s
+        send home.night true
+        run 30 s
+        expect real home.garage.position = 0
     """)
 
 

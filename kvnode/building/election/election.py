@@ -20,6 +20,7 @@ The rules, which the methods cite by number:
 
 1. A roaming agent runs on the lead. If the lead cannot run it, it stays where it is, or goes to the best other host.
    Without a house, it also stays where it runs unless the lead is fitter: a standby displaces nothing.
+   After a house has booted, the lead's instance gets :data:`STARTING_S` to come up.
 2. A host starts an agent only once it has caught up, and each other host of that agent is heard or replaceable.
 3. A silent host is replaceable once a witness has answered during its silence. A witness that has just come back does
    not count yet, because the silent host may be about to follow.
@@ -65,6 +66,8 @@ FAILING_S: Final = 2.0
 """A lead resigns once another host has been fitter for this long."""
 PREFERRED_S: Final = 60.0
 """It waits this long for a host that is only preferred, so that one which keeps failing does not take turns with it."""
+STARTING_S: Final = 30.0
+"""After a boot, a standby's instance waits this long for the lead's, which may be on a slower machine."""
 SETTLED_S: Final = 10.0
 """It resigns only for a host that it has heard for this long, whose writes during a partition are undone by then."""
 
@@ -131,6 +134,9 @@ class Election:
         self._facts = Facts({}, frozenset())
         self._hosts_of: dict[str, list[str]] = {}
         """The hosts of each roaming agent."""
+        self._first_offered_at: Final[dict[str, float]] = {}
+        self._have_run: Final[set[str]] = set()
+        """The agents that have run on any host since this one started."""
         self.heartbeat = Heartbeat(since_ms=wall_ms)
         """This host's own report, as of the last step."""
 
@@ -464,6 +470,10 @@ class Election:
 
     def _decide_runs(self, others: dict[str, Heartbeat], now: float) -> None:
         heartbeats = others | {self._name: self.heartbeat}
+        for heartbeat in heartbeats.values():
+            self._have_run.update(heartbeat.runs)
+        for agent in self.heartbeat.offers:
+            self._first_offered_at.setdefault(agent, now)
         runs = frozenset(agent for agent in self.heartbeat.offers if self._should_run(agent, heartbeats, now))
         standbys = {host for host, heartbeat in heartbeats.items() if not heartbeat.leads}
         apart = self._rivals - standbys if self.heartbeat.leads else frozenset()
@@ -488,7 +498,19 @@ class Election:
             return True
         if lead in offering:
             return lead == self._name
+        if self._is_starting_on(lead, agent, now):
+            return False
         return best_among(running or offering) == self._name
+
+    def _is_starting_on(self, lead: str, agent: str, now: float) -> bool:
+        """Return True while the lead's instance may still come up after a boot. `lead` is empty until one is elected.
+
+        Taking over from a quicker standby, it would not learn of the outage, and would trust readings from before it.
+        """
+        if not self._facts.is_house or agent in self._have_run:
+            return False
+        belongs_there = not lead or lead in self._hosts_of[agent]
+        return belongs_there and now < self._first_offered_at[agent] + STARTING_S
 
     def _gives_way_to(self, lead: str, offering: Mapping[str, Heartbeat]) -> bool:
         """Return True if an agent that runs here is to move to the lead."""

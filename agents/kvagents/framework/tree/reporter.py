@@ -27,12 +27,13 @@ from kvagents.framework.tree.report import CONFIGURATION, SILENCE, STATUS_EVERY_
 from kvagents.framework.tree.silence import overdue_by_device
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
-from kvnode.client import ABSENT, Client, KvError, Refused
+from kvnode.client import ABSENT, Client, KvError, Reading, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import acknowledgement_of
-from kvnode.model.hosts import CLAIMS
+from kvnode.model.dialling import NODES
+from kvnode.model.hosts import CLAIMS, run_of
 from kvnode.model.quality import CARRIED_OVER, Verdict, covering, down_value
 from kvnode.model.sources import SOURCES, STATUS, Computed, Quality, state_of
 
@@ -96,7 +97,14 @@ class Reporter(Report):
             self._since = self._wall()  # as after a start, the old readings need confirming
         self._held_back = {}
         claim = await visible(self._kv, CLAIMS / self.agent)
+        if has_taken_over and status is not None and await self._has_its_node_restarted(status):
+            has_taken_over = False  # the instance before this one has never got to work since then
         self.liveness.begin(claim, status, self._wall(), has_taken_over=has_taken_over)
+
+    async def _has_its_node_restarted(self, write: Reading) -> bool:
+        """Compare a write with its node's record, which is the first write of each run."""
+        record = await visible(self._kv, NODES / (write.node,))
+        return record is not None and run_of(record.dot) != run_of(write.dot)
 
     async def run(self) -> None:
         """Write until cancelled."""

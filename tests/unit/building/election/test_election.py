@@ -12,6 +12,7 @@ from kvnode.building.election.election import (
     PREFERRED_S,
     RETURN_S,
     SETTLED_S,
+    STARTING_S,
     UNCONFIRMED_S,
     Election,
     Facts,
@@ -116,6 +117,42 @@ def test_a_standby_whose_cable_is_out_runs_nothing_then_or_afterwards():
     assert hosts.run(RETURN_S - 1) == {"attic"}
     hosts.are_linked = True
     assert hosts.run(UNCONFIRMED_S) == {"attic"}
+
+
+def booted_with_a_slow_driver_on_the_lead() -> Hosts:
+    hosts = Hosts("attic", "cellar")
+    hosts.ready = dict.fromkeys(hosts.names, frozenset({"rules/house"}))
+    hosts.favours["attic"] = Favour.CHOSEN
+    for name in hosts.names:
+        hosts.start(name)
+    hosts.run(2 * STARTING_S)
+    assert hosts.running() == {"attic": {"rules/house"}}
+    hosts.ready["cellar"] = AGENTS
+    return hosts
+
+
+def test_after_a_boot_a_quicker_standby_waits_for_the_leads_instance():
+    hosts = booted_with_a_slow_driver_on_the_lead()
+    assert hosts.run(STARTING_S - 1) == {"attic"}
+    hosts.ready["attic"] = AGENTS
+    hosts.run(STEP_S)
+    assert hosts.running() == {"attic": AGENTS}
+    hosts.ready["attic"] = frozenset({"rules/house"})
+    hosts.run(2 * STEP_S)
+    assert hosts.running()["cellar"] == {"knx/house"}
+
+
+def test_a_standby_runs_an_agent_that_does_not_come_up_on_the_lead():
+    hosts = booted_with_a_slow_driver_on_the_lead()
+    hosts.run(STARTING_S + 1)
+    assert hosts.running() == {"attic": {"rules/house"}, "cellar": {"knx/house"}}
+
+
+def test_a_standby_does_not_wait_for_the_instance_of_a_dead_lead():
+    hosts = booted_with_a_slow_driver_on_the_lead()
+    del hosts.up["attic"]
+    hosts.run(4)
+    assert hosts.running() == {"cellar": AGENTS}
 
 
 def test_a_host_that_returns_displaces_nobody():
