@@ -42,7 +42,8 @@ def scenario(story: Story, bus: str, hosts: list[str]) -> str:
 
 def settings():
     for number, (name, story) in enumerate(STORIES.items()):
-        yield pytest.param(story, "mqtt", ["pi"], id=name, marks=[pytest.mark.proof] if number % 4 else [])
+        is_in_gate = number % 4 == 0 or "dropped door" in name
+        yield pytest.param(story, "mqtt", ["pi"], id=name, marks=[] if is_in_gate else [pytest.mark.proof])
         for bus, roles in ROLES.items():
             is_unseen = bus == "knx" and re.search("garbles|cut bus", repr(story))  # KNX has no such sign of a loss
             if all(line.startswith(roles) for line in wires_of(story)) and not is_unseen:

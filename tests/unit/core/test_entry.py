@@ -155,3 +155,11 @@ def test_plain_values() -> None:
     assert plain(msgspec.msgpack.encode({"a": 1})) == {"a": 1}
     assert plain(b"\xc1") is None
     assert plain(b"") is None
+
+
+def test_of_two_versions_that_claim_to_cover_each_other_neither_is_replaced() -> None:
+    second = version(B, 1, over=(version(A, 1),))
+    assert second.replaces(version(A, 1))
+    first = version(A, 1, over=(second,))
+    assert not second.replaces(first)
+    assert not first.replaces(second)

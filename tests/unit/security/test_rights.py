@@ -91,3 +91,11 @@ def test_who_may_read_all_below_a_path(text: str, path: str, all_of_it: bool):
 def test_what_is_no_rule_allows_nothing():
     for rules in ([["home.#"]], [[["home.#"], [], "own"]], [["x", 5, READ]], "all", [[[".."], [], READ]]):
         assert rights_of(house(eva=rules), "eva").rules == ()  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize("mode", [READ, WRITE])
+def test_a_right_on_one_value_shows_only_its_own_holds(mode: str):
+    rights = rights_of(house(eva=[[["home.hall.lamp"], [], mode]]), "eva")
+    assert rights.may(Path.parse("@.holds.home.hall.lamp.safety"), READ)
+    assert not rights.may(Path.parse("@.holds.home.hall.fan.safety"), READ)
+    assert not rights.may(Path.parse("@.holds.home.hall.lamp.colour.safety"), READ)
