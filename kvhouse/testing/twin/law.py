@@ -37,6 +37,7 @@ class Period(NamedTuple):
     is_edit: bool = False
     """True if the rules were only edited, which excuses nothing."""
     has_two_leads: bool = False
+    """True if the network has split, with a lead on each side."""
 
 
 class Exceptions(NamedTuple):
@@ -207,7 +208,10 @@ def _other_writes(
 
 
 def _other_messages(sound: Channel, hurt: Channel, periods: Sequence[Period], exceptions: Exceptions) -> Iterator[str]:
-    """No message is additional or missing. Those that were due during a fault may come at its end, each text once."""
+    """No message is additional or missing. Those that were due during a fault may come at its end, each text once.
+
+    An inbox in `may_come_twice` may get a second copy of a message that was due while there were two leads.
+    """
 
     def stands_for(message: Move, due: Move) -> bool:
         fault = _fault_at(due.time, periods)
