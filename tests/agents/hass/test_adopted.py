@@ -25,7 +25,7 @@ from kvagents.rules.home_assistant.entities import TreeFacts
 from kvnode.client import Client, Outcome, Put, Quality, connect
 from kvnode.core.path import Path, Pattern
 from kvnode.model.holds import SafetyHold
-from kvnode.model.sources import STATUS, Source
+from kvnode.model.sources import SOURCES, STATUS, Source
 from kvnode.model.trial import TRIAL, HandOver
 from kvnode.testing.processes import NodeProcess
 from tests.agents.hass.fake_api import TOKEN, FakeApi
@@ -155,7 +155,7 @@ def write_token(folder: FilePath, url: str, token: str) -> None:
 
 @asynccontextmanager
 async def following(api: FakeApi, node: NodeProcess, name: str, folder: FilePath, token: str) -> AsyncIterator[Client]:
-    """Adopt all entities below `name`, and run the agent."""
+    """Adopt all entities below `name`, start the agent, and wait until it has declared their points."""
     if not node.is_running:
         node.start()
     root = P(f"agent.hass.{name}.adopted")
@@ -173,6 +173,9 @@ async def following(api: FakeApi, node: NodeProcess, name: str, folder: FilePath
         await kv.batch([Put(path, value) for path, value in entries.items()])
         machine, export = Machine(folder, options={"allow": ("notify.*",)}), {"prefix": name, "enabled": False}
         tasks.start_soon(Agent(Hass(), name, own, overrides=export, policy=QUICK, machine=machine).run)
+        for entry in adoption.entries.values():  # a point's first value may come before its declaration
+            if point := entry.get("dest") or entry.get("state"):
+                await until(kv, SOURCES / P(point), bool)
         yield kv
         tasks.cancel_scope.cancel()
 
