@@ -85,6 +85,7 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
             patch("kvagents.framework.running.agent.platform", SimpleNamespace(node=running_place)),
             patch("kvnode.building.election.candidate.is_house_in", lambda replica: True),
             patch("kvhouse.address.keeper.Interface", Interface),
+            patch("os.fsync", lambda fd: None),  # a simulated power cut does not reach the real disk
         ):
             result = anyio.run(main, FilePath(folder), backend_options={"loop_factory": VirtualLoop})
     finally:

@@ -32,6 +32,11 @@ RULES = [
 ]
 
 
+def half_in_the_gate(first: int) -> list:
+    """Every other rule. The rest are proofs."""
+    return [pytest.param(rule, marks=() if rule in RULES[first::2] else pytest.mark.proof) for rule in RULES]
+
+
 def house_with_rule(rule: str, hosts: tuple[str, ...] = ("pi",)) -> str:
     """The rules run on the first host, and the car's sensor is on the last."""
     return f"""
@@ -80,7 +85,7 @@ def test_an_arrival_after_a_restart_opens_the_door(rule: str) -> None:
     """)
 
 
-@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("rule", half_in_the_gate(1))
 def test_an_old_arrival_beyond_a_split_opens_no_door(rule: str) -> None:
     play(f"""
         {house_with_rule(rule, ("pi", "shed"))}
@@ -95,7 +100,7 @@ def test_an_old_arrival_beyond_a_split_opens_no_door(rule: str) -> None:
     """)
 
 
-@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("rule", half_in_the_gate(0))
 @pytest.mark.parametrize(
     "outage", ["power off pi; power on pi", pytest.param("cut box; heal", marks=pytest.mark.proof)]
 )
