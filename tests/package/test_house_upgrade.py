@@ -1,4 +1,4 @@
-"""Two hosts that the Debian package of release 0.5.0 has installed are upgraded as upgrade.md says."""
+"""Two hosts that the Debian package of an earlier release has installed are upgraded as upgrade.md says."""
 
 from __future__ import annotations
 
@@ -19,19 +19,20 @@ from tests.support.releases import COMMITS
 pytestmark = PROOF
 
 
-def released_package(folder: Path) -> Path:
-    """Build the package of 0.5.0 with that release's own code and scripts."""
+def released_package(release: str, folder: Path) -> Path:
+    """Build the package of a release with its own code and scripts."""
     folder.mkdir()
-    run("git", "archive", "--output", folder / "source.tar", COMMITS["0.5.0"])
+    run("git", "archive", "--output", folder / "source.tar", COMMITS[release])
     run("tar", "--extract", "--file", "source.tar", cwd=folder)
     build = (sys.executable, "-m", "distribution.dist", "--debian", "12", "--arch", native().arch)
     run(*build, cwd=folder, SOURCE_DATE_EPOCH=source_date(ROOT))
-    return next(folder.glob("dist/kvnode_0.5.0-*.deb"))
+    return next(folder.glob(f"dist/kvnode_{release}-*.deb"))
 
 
 @pytest.mark.needs("git:history")
-def test_a_house_of_the_last_release_is_upgraded(new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
-    shutil.copy(released_package(tmp_path / "released"), tmp_path / "kvnode.deb")
+@pytest.mark.parametrize("release", ["0.5.0", "0.7.0"])
+def test_a_house_is_upgraded(release: str, new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
+    shutil.copy(released_package(release, tmp_path / "released"), tmp_path / "kvnode.deb")
     shutil.copy(later_package(dist), tmp_path / "later.deb")
     hosts = {"attic": {"gpio": {}}, "cellar": {"node": {"peer": f"{ADDRESSES['attic']}:27590"}}}
     (tmp_path / "house/hosts.yaml").write_text(json.dumps({"hosts": hosts, "address": HOUSE_ADDRESS}))
@@ -44,7 +45,7 @@ def test_a_house_of_the_last_release_is_upgraded(new_host: Callable[[str], Host]
 
     for host, other in ((cellar, attic), (attic, cellar)):
         units, pids = host.units(), host.pids()
-        host("kv status | grep -x 'version 0.5.0'")
+        host(f"kv status | grep -x 'version {release}'")
         assert "the house restarts" in host("apt-get install -y /mnt/later.deb")
         eventually(host, "kv status | grep -x 'version 99.0.0'")
         eventually(host, f"kv status | grep '{other.name}.*linked'")
