@@ -9,7 +9,7 @@ import pytest
 from kvagents.rules.engine.facts import Fact
 from kvagents.rules.engine.state import State
 from kvnode.core.path import Path
-from tests.agents.rules.house import House, at, problems
+from tests.agents.rules.house import House, at, plan, problems
 
 P = Path.parse
 ALARM = {"in": "home", "while": "open", "do": [{"beep": True}, "10 min", {"siren": True}], "else": {"beep": False}}
@@ -78,6 +78,55 @@ def test_a_run_that_is_too_late_switches_off_only_what_it_would_have_left_off():
     home.set("00:01", "home.key", 1)
     home.restart(at("05:00"))
     assert home.log() == ["05:00:00 home.lamp = False"]
+
+
+def test_a_run_that_is_too_late_restores_what_it_has_borrowed():
+    steps = [{"setpoint": 24}, "20 min", {"restore": "setpoint"}]
+    home = House({"boost": {"in": "home", "at": "06:00", "do": steps}}, setpoint=19)
+    home.until("06:05")
+    home.restart(at("09:00"))
+    assert home.log() == ["06:00:00 home.setpoint = 24", "09:00:00 home.setpoint = 19"]
+
+
+def test_an_edit_that_makes_a_condition_true_unlocks_no_door():
+    rule = {"in": "home", "while": "distance < 10", "do": {"lock": False}}
+    about = {"home.lock": "lock"}
+    home = House({"arrival": rule}, about=about, distance=900, lock=True)
+    home.set("01:00", "home.distance", 30)
+    path = P("agent.rules.house.arrival")
+    state = home.engine.state(path)
+    home.engine.hand_on(path, path, home.now)
+    home.begin(plan({"arrival": rule | {"while": "distance < 50"}}, about=about).bindings.values(), {path: state})
+    home.set("02:00", "home.distance", 900)
+    home.set("03:00", "home.distance", 30)
+    assert home.log() == ["03:00:00 home.lock = False"]
+
+
+def test_a_stopped_run_skips_ahead_to_the_step_that_is_in_force():
+    steps = [{"lawn": True}, "10 min", {"lawn": False, "beds": True}, "1 h", {"beds": False}]
+    rules = {"garden": {"in": "home", "at": "06:00", "do": steps}}
+    home = House(rules, lawn=False, beds=False)
+    home.until("06:05")
+    path = P("agent.rules.house.garden")
+    state = home.engine.state(path)
+    home.engine.remove(path, home.now)
+    later = House({}, "06:40", beds=False)
+    later.tell(P("home.lawn"), False, author="rules/house")
+    later.begin(plan(rules).bindings.values(), {path: State.from_value(state.value())})
+    later.until("08:00")
+    assert later.log() == ["06:40:00 home.lawn = False", "06:40:00 home.beds = True", "07:10:00 home.beds = False"]
+
+
+def test_a_value_is_restored_after_two_meetings_with_another_host():
+    rule = {"in": "home", "while": "open", "do": {"setpoint": 7}, "else": {"restore": "setpoint"}}
+    home = House({"airing": rule}, open=True, setpoint=21)
+    path = P("agent.rules.house.airing")
+    stored = home.engine.state(path).value()
+    for clock in ("00:01", "00:02"):
+        home.until(clock)
+        home.engine.merge(path, State.from_value(stored), home.now)
+    home.set("00:10", "home.open", False)
+    assert home.log() == ["00:00:00 home.setpoint = 7", "00:10:00 home.setpoint = 21"]
 
 
 def test_the_state_of_an_earlier_version_starts_nothing():
@@ -168,6 +217,18 @@ def test_a_heater_that_went_off_with_its_sensor_comes_back():
     home.set("00:10", "home.temp", 21, trouble="lost")
     home.set("00:20", "home.temp", 21)
     assert [done.value for done in home.done] == [True, False, True]
+
+
+def test_a_rule_that_has_lost_its_sensor_ends_once_its_question_is_over():
+    ask = {"event": {"home.notify": {"message": "It is cold.", "actions": ["Heat now"]}}}
+    steps = [ask, "10 min or until answered", {"heater": True}]
+    home = House({"bath": {"in": "home", "while": "temp < 20", "do": steps, "else": {"heater": False}}}, temp=19)
+    home.log()
+    home.set("00:01", "home.temp", 19, trouble="lost")
+    home.until("00:09")
+    assert home.log() == []
+    home.until("00:15")
+    assert home.value(P("home.heater")) is False
 
 
 def test_a_new_run_drops_the_value_that_the_last_one_has_not_got_through():

@@ -302,6 +302,14 @@ def test_a_chain_of_rules_has_an_end():
     )
 
 
+def test_a_chain_of_state_rules_has_an_end():
+    rules = {f"r{n}": {"in": "home", "while": f"v{n}", "do": {f"v{n + 1}": True}} for n in range(MAX_CHAIN + 1)}
+    home = House(rules, **{f"v{n}": False for n in range(MAX_CHAIN + 2)})
+    home.set("10:00", "home.v0", True)
+    assert len(home.done) == MAX_CHAIN
+    assert home.engine.troubles()[ROOT / (f"r{MAX_CHAIN}",)][0] == "loop"
+
+
 # -- clocks --------------------------------------------------------------------------------------------------
 
 
