@@ -47,6 +47,22 @@ def test_a_restart_finds_everything_again() -> None:
     assert not net["A"].take_effects()
 
 
+def test_a_store_that_was_far_behind_makes_every_write_durable(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvnode.core.stored_state._MOST_PENDING", 2)
+    net = Net("A", "B")
+    net.link("A", "B")
+    net.run()
+    net.nodes["A"].stuck = True
+    dots = []
+    for number, writer in enumerate("AABAA"):
+        dots.append(net.write(writer, f"x{number}", number))
+        net.flow()
+    assert not any(net["A"].durable_here(dot) for dot in dots)
+    net.unstick("A")
+    net.run()
+    assert all(net["A"].durable_here(dot) for dot in dots)
+
+
 def test_what_was_not_persisted_is_gone_after_a_crash() -> None:
     net = Net("A")
     net.write("A", "x", 1)

@@ -202,7 +202,7 @@ def test_a_broken_page_costs_what_it_held(file: Path) -> None:
 @pytest.mark.parametrize("content", [b"garbage " * 1000, bytes(8192), b"SQLite format 3\0" + bytes(8000)])
 def test_a_file_that_is_no_store(file: Path, content: bytes) -> None:
     file.write_bytes(content)
-    assert only_error(file).kind == "file"
+    assert only_error(file) == Finding(Level.ERROR, "file", "file is not a database")
     assert os.listdir(file.parent) == [FILE_NAME]
 
 

@@ -803,6 +803,18 @@ def test_commits_go_on_while_a_segment_goes_to_the_snapshot(gated: tuple[WalStor
     assert sizes == {segments.STEP_BYTES}, "room that is there is used again"
 
 
+@pytest.mark.parametrize(("steps", "is_kept"), [(3, True), (5, False)])
+def test_a_segment_keeps_its_room_up_to_twice_its_bound(tmp_path: Path, steps: int, is_kept: bool) -> None:
+    with closing(loaded(tmp_path, log_bytes=2 * segments.STEP_BYTES)) as store:
+        commit(store, 1)
+        store.commit([persist(2, {b"large": Random(0).randbytes(steps * segments.STEP_BYTES)})])
+        room = log_of(tmp_path, 0).stat().st_size
+        assert room > steps * segments.STEP_BYTES
+        commit(store, 3)
+        read_all(store.load())  # waits for the merge
+        assert log_of(tmp_path, 0).stat().st_size == (room if is_kept else 0)
+
+
 @pytest.mark.slow
 def test_room_for_a_very_large_commit_is_given_back(tmp_path: Path) -> None:
     store = loaded(tmp_path)

@@ -207,6 +207,20 @@ def test_a_beat_that_was_stuck_in_a_pulled_cable_deposes_nobody():
     assert hosts.run(60) == {"cellar"}
 
 
+def test_after_a_split_the_host_that_has_led_longer_stays_though_it_started_later():
+    hosts = Hosts("attic", "cellar")
+    hosts.sides["attic"] = 1
+    hosts.run(60)
+    hosts.sides.clear()
+    hosts.run(60)
+    assert hosts.running() == {"cellar": AGENTS}
+    hosts.are_linked = False
+    assert hosts.run(6) == {"attic", "cellar"}
+    hosts.are_linked = True
+    hosts.run(1)
+    assert hosts.running() == {"cellar": AGENTS}
+
+
 def test_a_fresh_beat_of_the_older_lead_counts_at_once():
     hosts = Hosts("attic", "cellar")
     hosts.are_linked = False

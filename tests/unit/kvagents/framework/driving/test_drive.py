@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
+from functools import partial
 from types import SimpleNamespace
 from typing import Any, ClassVar
 
@@ -39,6 +40,7 @@ class Pump(AgentKind[tuple[Input | None, Output | None]]):
     done: list[Any] = field(default_factory=list)
     broken: bool = False
     sticks: bool = False
+    is_readable: bool = False
     raw: Any = 0
     feed: Feed | None = None
     is_gone: bool = False
@@ -47,6 +49,9 @@ class Pump(AgentKind[tuple[Input | None, Output | None]]):
 
     def plan(self, config: Config) -> Plan[tuple[Input | None, Output | None]]:
         return Plan({config.root: (read_input(config, config.root), read_output(config, config.root))})
+
+    def in_trial(self, path: Path, spec: tuple[Input | None, Output | None]) -> tuple[Input | None, Output | None]:
+        return spec
 
     async def run(self, path: Path, spec: tuple[Input | None, Output | None], link: Link) -> None:
         if self.is_gone:
@@ -57,7 +62,7 @@ class Pump(AgentKind[tuple[Input | None, Output | None]]):
             self.feed = Feed(link, input)
         async with anyio.create_task_group() as tasks:
             if output is not None:
-                tasks.start_soon(drive, link, output, self.set)
+                tasks.start_soon(partial(drive, link, output, self.set, read=self.read if self.is_readable else None))
             await self.left.wait()
             raise Failed("gone", "the pump is gone")
 
@@ -74,6 +79,9 @@ class Pump(AgentKind[tuple[Input | None, Output | None]]):
         self.done.append(raw)
         if not self.sticks:
             self.raw = raw
+        return self.raw
+
+    async def read(self) -> Any:
         return self.raw
 
 
@@ -108,6 +116,13 @@ async def test_a_command_is_carried_out_and_read_back():
         kv.put("set", ABSENT)
         await anyio.sleep(2)
         assert pump.done == [1, 0]
+
+
+async def test_in_a_trial_the_state_is_read_and_nothing_is_sent():
+    kv, pump = tree({"agent.pump.t": PUMP, "@.trial": True}), Pump(raw=1, is_readable=True)
+    async with running(kv, pump):
+        assert kv.at("is") == "on"
+    assert pump.done == []
 
 
 @pytest.mark.parametrize("state", [True, False])

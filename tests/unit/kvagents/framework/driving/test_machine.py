@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from dataclasses import replace
 from datetime import timedelta
 from itertools import pairwise, permutations
 
@@ -13,8 +14,9 @@ from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.driving.parts import SharedWrite
 from kvagents.framework.planning.habits import MAIN, Habits, place_of
+from kvagents.framework.planning.stored_times import FIRST_DATE
 from kvnode.core.path import Path
-from kvnode.model.holds import Decision
+from kvnode.model.holds import Decision, SafetyHold
 from kvnode.model.sources import PartOf
 from tests.unit.kvagents.framework.driving.bench import RULE, T0, Bench, lamp, relay, traits
 
@@ -201,6 +203,16 @@ def test_a_hold_covers_every_part_and_outlasts_a_restart():
     assert hall.state == {"on": True, "brightness": 20}
 
 
+@pytest.mark.parametrize(("until", "is_held"), [(FIRST_DATE - timedelta(seconds=1), True), (FIRST_DATE, False)])
+def test_the_recorded_end_of_a_hold_counts_only_if_the_clock_was_set(until, is_held):
+    pump = relay()
+    pump.command(HOLD, on=True)
+    pump.records["on"] = replace(pump.records["on"], decision=replace(pump.decision(), until=until))
+    pump.start()
+    pump.run(5)
+    assert (pump.decision().hold is not None) == is_held
+
+
 @pytest.mark.parametrize(("held", "other"), [("on", "brightness"), ("brightness", "on")])
 def test_a_hold_outlasts_a_crash_before_the_record_of_another_part_is_saved(held, other):
     hall = lamp()
@@ -288,6 +300,17 @@ def test_a_wish_for_one_part_does_not_bring_back_what_a_person_has_overruled_at_
     assert hall.state == {"on": True, "brightness": 90}
 
 
+def test_off_is_not_restored_once_a_wish_for_a_brightness_has_followed_the_hold():
+    hall = lamp(restore=True)
+    hall.command(HOLD, on=False)
+    hall.wish(brightness=20)
+    hall.run(600)
+    hall.impose("brightness", 100)
+    hall.impose("brightness", None)
+    hall.run(60)
+    assert hall.state == {"on": True, "brightness": 20}
+
+
 def test_a_safety_hold_covers_every_part_and_the_lamp_goes_back():
     hall = lamp()
     hall.wish(brightness=20)
@@ -304,6 +327,15 @@ def test_a_lamp_that_was_off_is_off_again_after_a_safety_hold_on_its_brightness(
     assert hall.state["on"]
     hall.impose("brightness", None)
     assert hall.written == [100, False]
+
+
+def test_a_safety_hold_leaves_the_error_of_a_broken_device_open():
+    pump = relay()
+    pump.refuses = True
+    pump.command(on=True)
+    assert pump.errors == {"on": "stuck"}
+    pump.tell("on", DeviceMachine.impose, SafetyHold(Path(("on",)), "rules/house.fire", False, 0))
+    assert pump.errors == {"on": "stuck"}
 
 
 def test_safety_holds_on_two_parts_do_not_fight():
