@@ -93,7 +93,8 @@ class HealthReporter:
         self._admin_key: Final = admin_folder() / "key.pem"
         self._code: Final = admin_folder() / RECOVERY_FILE
         self._written: HostHealth | None = None
-        self._due = 0.0
+        self._written_at = 0.0
+        """By the wall clock, which readers use to tell whether the report is overdue."""
         self._relapses: Final = Relapses()
 
     async def run(self) -> None:
@@ -130,9 +131,10 @@ class HealthReporter:
         programs = self._relapses.mark(programs, now)
         backup = None if self._backups is None else self._backups.health
         found = self._describe(programs, backup)
-        if found == self._written and now < self._due:
+        wall = SYSTEM.wall()
+        if found == self._written and 0 <= wall - self._written_at < REPORT_EVERY_S:
             return
-        report = msgspec.structs.replace(found, seen=SYSTEM.now().timestamp(), installed=version_on_disk())
+        report = msgspec.structs.replace(found, seen=wall, installed=version_on_disk())
         errors = {Path(name.split("/")): message for name, message in problems.items()}
         if backup is not None and backup.problem:
             errors[_BACKUP] = backup.problem
@@ -141,7 +143,7 @@ class HealthReporter:
         writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
         writes.append(Put(HEALTH / (self._watched.host,), report.value()))
         await self._client.batch(writes, ack="memory" if changed else "lazy", idempotent=True)
-        self._written, self._due = found, now + REPORT_EVERY_S
+        self._written, self._written_at = found, wall
 
     def _describe(self, programs: dict[str, ProgramHealth], backup: BackupHealth | None) -> HostHealth:
         """Return the report without the fields that are filled in only when it is written."""

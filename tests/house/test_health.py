@@ -11,15 +11,18 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
+import anyio
 import pytest
 
 from kvhouse.host.lineup import Watched
-from kvhouse.upkeep.health import Relapses, judge
+from kvhouse.upkeep.health import HealthReporter, Relapses, judge
 from kvhouse.upkeep.processes import SETTLED_S, Process
 from kvhouse.upkeep.services import Services
 from kvnode.cli.ports import free_port
-from kvnode.client import sync
-from kvnode.model.health import ProgramHealth
+from kvnode.client import connect, sync
+from kvnode.data.clock import Clock, running_on
+from kvnode.model.health import HEALTH, REPORT_EVERY_S, ProgramHealth
+from tests.support.agents import house_node
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
 
@@ -49,6 +52,22 @@ def test_a_task_that_fails_in_a_sound_process_is_a_problem() -> None:
     guests = {"mqtt/house": Process(failure="failed (a bug)"), "web": Process(failure="left by an earlier run")}
     _, problems = judge(WATCHED, {"broker": Process(7), "web": Process(8)}, guests, 1)
     assert problems == {"mqtt/house": "the agent mqtt/house on attic failed (a bug), and is not running"}
+
+
+@pytest.mark.anyio
+async def test_the_report_is_renewed_when_the_clock_jumps(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kvhouse.upkeep.health.LOOK_S", 0.01)
+    wall = time.time()
+    with house_node() as node:
+        node.start()
+        async with connect(node.address) as client, anyio.create_task_group() as tasks:
+            with running_on(Clock(lambda: wall)):
+                tasks.start_soon(HealthReporter(client, str(tmp_path / "socket"), WATCHED).run)
+            for jump in (0, 3600, -7200):
+                wall += jump
+                with anyio.fail_after(REPORT_EVERY_S / 3):
+                    await client.wait_for(HEALTH / ("attic",), lambda report, wall=wall: report["seen"] == wall)
+            tasks.cancel_scope.cancel()
 
 
 def test_a_program_keeps_failing_once_a_restart_has_not_helped() -> None:
