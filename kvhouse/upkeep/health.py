@@ -143,7 +143,8 @@ class HealthReporter:
         writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
         writes.append(Put(HEALTH / (self._watched.host,), report.value()))
         await self._client.batch(writes, ack="memory" if changed else "lazy", idempotent=True)
-        self._written, self._written_at = found, wall
+        self._written = found
+        self._written_at = wall
 
     def _describe(self, programs: dict[str, ProgramHealth], backup: BackupHealth | None) -> HostHealth:
         """Return the report without the fields that are filled in only when it is written."""
