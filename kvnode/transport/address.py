@@ -60,6 +60,8 @@ class Address:
 
 def parse_address(text: str, default_port: int | None = None) -> Address:
     """Parse an address. The port is required unless there is a `default_port`. Raises AddressError."""
+    if _is_list(text):
+        raise AddressError(f"{text!r} is not one address; give each separately, as by repeating the option")
     for kind, prefix in _NAMED:
         if text.startswith(prefix):
             if not text[len(prefix) :]:
@@ -75,6 +77,12 @@ def parse_address(text: str, default_port: int | None = None) -> Address:
     if not (port.isascii() and port.isdigit() and int(port) < 65536):
         raise AddressError(f"{port!r} in {text!r} is not a port; use a number from 0 to 65535")
     return Address("tcp", host, int(port))
+
+
+def _is_list(text: str) -> bool:
+    """Return True for addresses that are joined by commas. The name of a socket's file may contain a comma."""
+    first, comma, rest = text.partition(",")
+    return ":" in rest if first.startswith("unix:") else bool(comma)
 
 
 def parse_peer(text: str) -> Address:

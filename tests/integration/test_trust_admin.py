@@ -225,6 +225,10 @@ def test_a_code_admits_each_name_once_and_a_damaged_key_is_replaced(kv, attic, t
     cellar.data.mkdir(mode=0o700)
     (cellar.data / "key.pem").write_text("damaged")
     with code_of("cluster", "invite", "cellar", "shed") as code:
+        join = f"node join --name cellar {code} --peer {attic.listen} --data"
+        assert f"did you mean {cellar.data}?" in kv(join, tmp_path / "celar", expect=2)
+        assert f"did you mean {cellar.data}?" in kv(join, tmp_path, expect=2)
+        assert "has the key of attic" in kv(join, attic.data, expect=4)
         kv("node join --name cellar", code, "--peer", attic.listen, "--data", cellar.data)
         for name in ("cellar", "garage"):
             kv("node join --name", name, code, "--peer", attic.listen, "--data", tmp_path / "other", expect=3)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -16,7 +17,7 @@ from kvnode.cli.session import CommandSession
 @command("join", examples=("kv node join 7QW2KM-4HXT9B-3M8ZRC", "sudo kv node join --peer attic.lan:27590"))
 @click.argument("code", required=False)
 @click.option("--peer", "peers", multiple=True, metavar="HOST:PORT", help="A node of that cluster. Can be repeated.")
-@click.option("--new", is_flag=True, help="Replace this node's existing key.")
+@click.option("--new", is_flag=True, help="Replace this node's existing key, or start a new --data folder.")
 @click.option("--name", metavar="NAME", help="With --data: the name of the stopped node.")
 @click.option("--data", type=click.Path(file_okay=False, path_type=Path), metavar="DIR", help="Its data folder.")
 async def join(
@@ -33,6 +34,8 @@ async def join(
 
     if (name or data) and not (name and data and peers):
         raise usage("to join a stopped node, give --name, --data and --peer together")
+    if name and data:
+        _check_folder(data, name, is_new=new)
     secret = await read_code(code)
     if name and data:
         Identity.create(data, *await knock(peers, secret, name))
@@ -51,6 +54,53 @@ async def join(
             if is_alone and peers:
                 complain(f"{name} has no peers to replicate with: add {peers[0]} to its peers, and restart it")
     console.output().one({"joined": name}, lambda: f"{name} has joined the cluster")
+
+
+def _check_folder(data: Path, name: str, *, is_new: bool) -> None:
+    """Raise CliError if `data` is the wrong place for the key of the node `name`, since the code works only once."""
+    nearest = next(folder for folder in (data, *data.absolute().parents) if os.path.exists(folder))
+    if not nearest.is_dir() or not os.access(nearest, os.W_OK):
+        raise CliError(f"cannot write to {data}; check --data, or use sudo")
+    if is_new:
+        return
+    if (owner := _owner(data)) not in (None, name):
+        raise CliError(f"{data} has the key of {owner}; check --data, or replace it with --new", Exit.REFUSED)
+    if _has_node(data):
+        return
+    for folder in _similar_folders(data.absolute(), nearest.absolute(), name):
+        if _has_node(folder) and _owner(folder) in (None, name):
+            raise usage(f"{data} has no node's data; did you mean {folder}? For a new node, add --new")
+    advice = f"if {name} has its data elsewhere, move the new files there"
+    complain(f"warning: {data} has no node's data, but gets the key; {advice}")
+
+
+def _similar_folders(data: Path, nearest: Path, name: str) -> list[Path]:
+    """Return the folders that may have been meant by `data`, of whose path only `nearest` exists."""
+    from difflib import get_close_matches
+
+    if data == nearest:
+        return [data / name]
+    missing, *rest = data.relative_to(nearest).parts
+    return [nearest.joinpath(match, *rest) for match in get_close_matches(missing, os.listdir(nearest))]
+
+
+def _has_node(folder: Path) -> bool:
+    from kvnode.security.identity import KEY
+    from kvnode.store.sqlite import FILE_NAME
+
+    return os.path.exists(folder / FILE_NAME) or os.path.exists(folder / KEY)
+
+
+def _owner(folder: Path) -> str | None:
+    """Return the name that the key in a folder belongs to, or None if the key is missing or damaged."""
+    from kvnode.security.identity import Identity, IdentityError
+
+    try:
+        identity = Identity.load(folder)
+    except (IdentityError, OSError):
+        return None
+    holder = None if identity is None else identity.trust.whose(identity.key.public)
+    return None if holder is None else holder[1]
 
 
 async def _announced(link: CommandSession, name: str, seen: str) -> list[str]:

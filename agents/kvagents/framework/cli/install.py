@@ -13,7 +13,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.admitting import Candidate, Prepared, before_install, may_admit
-from kvagents.framework.cli.console import Console, command, console_of, parameters, usage_errors
+from kvagents.framework.cli.console import Console, address_option, command, console_of, parameters, usage_errors
 from kvagents.framework.cli.host_needs import needs_of_agent
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.systemd import (
@@ -93,6 +93,8 @@ async def _install(
         attributes = options_of(kind, given)
     _refuse_on_house(places, kind, name, attributes, is_for_other_node=bool(given["node"] or console.node))
     addresses = given["node"] or ([console.node] if console.node else [])
+    for address in addresses:
+        address_option("--node", address, None)
     what = Service(kind.kind, name, (), kind.devices)
     refuse_own_files(places, what, {"--data": given["data"], "--secrets": given["secrets"]})
     folder = folder_of(places, kind.kind, name)
