@@ -82,6 +82,9 @@ RULES: Final = """\
 4. `127.0.0.1:27590`.
 5. If nothing listens there and `XDG_RUNTIME_DIR` is not set, the house that you have started with `kv up`.
 
+With [`KV_SANDBOX`](../agents/index.md#quick-starts), `kv` looks only for a socket in that folder, and refuses a
+`KV_NODE` that is outside it.
+
 ### Global options
 
 These can appear before or after the command. If an option is repeated, the last one wins.

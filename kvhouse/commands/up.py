@@ -63,10 +63,14 @@ async def up(
     """
     from kvhouse.host.lineup import Request
     from kvhouse.runtime import foreground
+    from kvnode.cli.address import node_variable
+    from kvnode.service.install import Places, refuse_in_sandbox
 
+    node_variable()  # jobs would inherit one that leads out of the sandbox
+    if install or stop or uninstall:
+        refuse_in_sandbox()
     if stop or uninstall:
         from kvhouse.runtime import units
-        from kvnode.service.install import Places
 
         if install or simulate or dry_run or not start:
             raise usage("--stop and --uninstall cannot be combined with --install, --simulate, --no-start or --dry-run")

@@ -17,6 +17,7 @@ from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
 from kvnode.client import Address, parse_address
 from kvnode.core.path import ROOT, Path
+from kvnode.data.system.user_folders import socket_folder
 from kvnode.data.text.host_port import join_host
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.applied import digest
@@ -59,8 +60,8 @@ class Layout:
     @classmethod
     def of(cls, name: str, environ: Mapping[str, str], *, user: bool = True) -> Layout:
         """Return the layout for the current user, or for the system."""
-        runtime = environ.get("XDG_RUNTIME_DIR") if user else None
-        return cls(name, Places.of(user, environ), FilePath(runtime, "kvnode") if runtime else None)
+        places = Places.of(user, environ)
+        return cls(name, places, socket_folder(environ) if places.user else None)
 
     @property
     def data(self) -> FilePath:

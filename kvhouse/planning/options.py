@@ -23,6 +23,7 @@ from kvhouse.runtime.launching import FILES, MANAGED, BadOption, launch_of, node
 from kvnode.cli.errors import complain
 from kvnode.client import AddressError
 from kvnode.data.system.extras import install_command
+from kvnode.data.system.user_folders import SANDBOX, sandbox
 from kvnode.service import mosquitto
 from kvnode.service.install import Places
 
@@ -91,7 +92,8 @@ def check_here(host: Host, programs: Lineup, layout: Layout, listening: Mapping[
     users = [user_of_program(one) for one in programs.programs.values() if one.kind != NODE]
     for path in (layout.socket, *map(layout.socket_of, users)):
         if len(os.fsencode(path)) > MAX_SOCKET_BYTES:
-            yield f"{path} is too long for a socket; set XDG_STATE_HOME or XDG_RUNTIME_DIR to a shorter folder"
+            variable = SANDBOX if sandbox(os.environ) else "XDG_STATE_HOME or XDG_RUNTIME_DIR"
+            yield f"{path} is too long for a socket; set {variable} to a shorter folder"
             break
     if listening is not None and (refusal := taken_port(programs, listening)):
         yield refusal

@@ -29,6 +29,7 @@ from kvhouse.upkeep import processes
 from kvnode.cli.address import is_served
 from kvnode.cli.errors import Exit
 from kvnode.cli.house_sockets import simulation_link
+from kvnode.data.system.user_folders import SANDBOX, sandbox
 from kvnode.data.system.versions import installed_version
 from kvnode.service.manager import PIPE_VARIABLE
 from kvnode.service.unit import PROGRAM_START_S, PROGRAM_WATCHDOG_S, SHARED_WATCHDOG_S, WATCHDOG_S
@@ -147,6 +148,9 @@ def run(request: Request) -> int:
             parent = _SHORT if len(tempfile.gettempdirb()) > MAX_SCRATCH_BYTES else None
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="kv-", dir=parent))
             stack.enter_context(simulation_link(FilePath(scratch), os.environ))
+            if folder := sandbox(os.environ):  # only the socket goes there
+                os.environ["XDG_RUNTIME_DIR"] = str(folder)
+                del os.environ[SANDBOX]
             os.environ.update(XDG_STATE_HOME=scratch, XDG_CONFIG_HOME=scratch)
             for name in [name for name in os.environ if name.startswith("KVNODE_")]:  # such as peers
                 del os.environ[name]

@@ -26,6 +26,7 @@ from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.key_files import admin_folder
 from kvnode.client import Unavailable
 from kvnode.data.system.private_files import write_private
+from kvnode.data.system.user_folders import SANDBOX, sandbox
 from kvnode.service.unit import Unit
 
 POLL_S: Final = 0.05
@@ -179,6 +180,8 @@ def _announce(programs: Lineup, layout: Layout) -> None:
     if sys.stdout.isatty():
         agents = [name.removesuffix("/house") for name, one in programs.programs.items() if one.name]
         lines.append(f"agents: {', '.join(agents) or 'none'}")
+        if folder := sandbox(os.environ):
+            lines.append(f"this is a sandbox in {folder}; for your real house, first run: unset {SANDBOX}")
         if link.exists():
             lines.append(f"log in at {link.read_text(encoding='utf-8').strip()}")
     elif link.exists():

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
+from kvnode.data.system.user_folders import SANDBOX, sandbox, socket_folder
 from kvnode.data.text.host_port import split_host
 
 from .errors import CliError, Exit, usage
@@ -20,9 +21,12 @@ _PROBE_TIMEOUT_S: Final = 0.2
 
 
 def socket_dirs(environ: Mapping[str, str]) -> list[Path]:
-    """Return the folders for local node sockets: the user's first, then the service's."""
-    runtime = environ.get("XDG_RUNTIME_DIR")
-    return ([Path(runtime) / "kvnode"] if runtime else []) + [Path(SERVICE_DIR)]
+    """Return the folders for local node sockets: the user's first, then the service's, except in a sandbox."""
+    own = socket_folder(environ)
+    folders = [] if own is None else [own]
+    if sandbox(environ) is None:
+        folders.append(Path(SERVICE_DIR))
+    return folders
 
 
 def is_served(path: Path) -> bool:
@@ -67,10 +71,13 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
 
     Raises CliError if the choice is ambiguous, or no local node is accessible to this user.
     """
-    chosen = given or environ.get("KV_NODE")
+    chosen = given or node_variable(environ)
     if chosen:
         return chosen
-    served = local_sockets(socket_dirs(environ))
+    folders = socket_dirs(environ)
+    served = local_sockets(folders)
+    if sandbox(environ) is not None:  # the default port may be the real house's
+        return _only(served or [folders[0] / "house.sock"])
     found = [path for path in served if os.access(path, os.W_OK)]
     if served and not found and not answers(DEFAULT_ADDRESS):
         raise CliError(_other_user_hint(served[0]), Exit.UNREACHABLE)
@@ -78,10 +85,25 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
         houses = local_sockets(house_socket_dirs(environ))
         if houses and not answers(DEFAULT_ADDRESS):
             found = houses
-    if len(found) > 1:
-        names = ", ".join(f"unix:{path}" for path in found)
+    return _only(found) if found else DEFAULT_ADDRESS
+
+
+def node_variable(environ: Mapping[str, str] = os.environ) -> str | None:
+    """Return ``KV_NODE``. Raises CliError if it leads out of the sandbox."""
+    address = environ.get("KV_NODE")
+    folder = sandbox(environ)
+    if address and folder is not None:
+        file = Path(address.removeprefix("unix:")).resolve()
+        if not address.startswith("unix:") or not file.is_relative_to(folder.resolve()):
+            raise usage(f"KV_NODE is {address}, which is outside {SANDBOX}; unset one of the two")
+    return address
+
+
+def _only(sockets: Sequence[Path]) -> str:
+    if len(sockets) > 1:
+        names = ", ".join(f"unix:{path}" for path in sockets)
         raise usage(f"several nodes run here; choose one with --node or KV_NODE: {names}")
-    return f"unix:{found[0]}" if found else DEFAULT_ADDRESS
+    return f"unix:{sockets[0]}"
 
 
 def answers(address: str) -> bool:

@@ -12,12 +12,14 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from kvnode.data.system.user_folders import socket_folder
+
 _LINK_PREFIX: Final = "kvsimulation-"
 
 
 def _state_home(environ: Mapping[str, str]) -> Path | None:
     """Return the user's state folder, or None if sockets are not kept there."""
-    if environ.get("XDG_RUNTIME_DIR"):
+    if socket_folder(environ) is not None:
         return None
     if state := environ.get("XDG_STATE_HOME"):
         return Path(state)

@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from kvnode.data.system.user_folders import config_home
+
 from .errors import Exit, reported
 
 if TYPE_CHECKING:
@@ -16,17 +18,9 @@ RECOVERY_FILE: Final = "recovery-code"
 """The file beside the admin key in which a new cluster's recovery code waits to be written down."""
 
 
-def _home() -> Path:
-    try:
-        return Path.home()
-    except RuntimeError:  # a user id without an account, as in containers
-        return Path("/nonexistent")
-
-
 def admin_folder(environ: Mapping[str, str] = os.environ) -> Path:
     """Return the admin key's folder. It belongs to the user who secured the cluster, out of the node's reach."""
-    config = environ.get("XDG_CONFIG_HOME") or Path(environ.get("HOME") or _home()) / ".config"
-    return Path(config) / "kvnode" / "admin"
+    return config_home(environ) / "kvnode" / "admin"
 
 
 def own_folder(environ: Mapping[str, str] = os.environ) -> Path:

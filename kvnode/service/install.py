@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path as FilePath
 from typing import Any, Final
 
+from kvnode.data.system.user_folders import SANDBOX, config_home, sandbox, state_home
 from kvnode.service.errors import NOT_FOUND, REFUSED, USAGE, ServiceError
 from kvnode.service.unit import AGENT_STATE, HOMES, HOUSE_MARK, PROGRAM_START_S, STATE
 from kvnode.service.whereabouts import barrier, code, source, sudo
@@ -35,13 +36,11 @@ class Places:
 
     @classmethod
     def of(cls, user: bool, env: Mapping[str, str]) -> Places:
-        """Return the system locations or, with `user`, the current user's XDG base directories."""
-        if not user:
+        """Return the system locations or, with `user`, the current user's. A sandbox takes the place of both."""
+        if not user and sandbox(env) is None:
             return cls(False, SYSTEM_UNITS, SYSTEM_CONFIGS, FilePath(STATE))
-        home = FilePath(env.get("HOME") or FilePath.home())
-        config = FilePath(env.get("XDG_CONFIG_HOME") or home / ".config")
-        state = FilePath(env.get("XDG_STATE_HOME") or home / ".local/state")
-        return cls(True, config / "systemd/user", config / "kvnode", state / "kvnode")
+        config = config_home(env)
+        return cls(True, config / "systemd/user", config / "kvnode", state_home(env) / "kvnode")
 
     @classmethod
     def chosen(cls, user: bool | None) -> Places:
@@ -120,6 +119,12 @@ def refuse_on_house(places: Places, instead: str, unit: str | None = None) -> No
         raise ServiceError(f"the services of this host belong to a house; instead, {instead}", REFUSED)
 
 
+def refuse_in_sandbox() -> None:
+    """Raise ServiceError in a sandbox, since services belong to the real host."""
+    if sandbox(os.environ) is not None:
+        raise ServiceError(f"a sandbox has no services; first run: unset {SANDBOX}", REFUSED)
+
+
 def carry_out(plan: InstallPlan, places: Places, *, start: bool, words: Sequence[str] = ("node", "install")) -> None:
     """Write the files and notify systemd. `words` is the invoking command, used in hints. Raises ServiceError."""
     write(plan, places, words)
@@ -129,6 +134,7 @@ def carry_out(plan: InstallPlan, places: Places, *, start: bool, words: Sequence
 
 def check_writable(plan: InstallPlan, places: Places, words: Sequence[str]) -> None:
     """Raise ServiceError for the usual reasons for which :func:`write` would fail, without writing."""
+    refuse_in_sandbox()
     for path, text in plan.files:
         folder = next(parent for parent in path.parents if parent.exists())
         if not _is_kept(path, text, places) and not os.access(folder, os.W_OK):
@@ -145,6 +151,7 @@ def _is_kept(path: FilePath, text: str, places: Places) -> bool:
 
 def write(plan: InstallPlan, places: Places, words: Sequence[str]) -> None:
     """Write the files, so that the service can read them whatever the umask is; an existing configuration is kept."""
+    refuse_in_sandbox()
     for path, text in plan.files:
         if _is_kept(path, text, places):
             continue
@@ -161,6 +168,7 @@ def write(plan: InstallPlan, places: Places, words: Sequence[str]) -> None:
 
 def run(commands: Sequence[Sequence[str]]) -> None:
     """Run systemctl. If systemd is not running, as in a container, report that only the files are in place."""
+    refuse_in_sandbox()
     if not RUNNING.is_dir():
         raise ServiceError("systemd is not running; the files were written, but nothing was started")
     for words in commands:
@@ -185,6 +193,7 @@ def remove(places: Places, unit: str, what: str, keep: Sequence[FilePath]) -> tu
 
     Returns a report, as data and as text, of the removed unit and of the files in `keep` that remain.
     """
+    refuse_in_sandbox()
     file = places.units / unit
     if not file.exists():
         raise ServiceError(f"no service is installed for {what}: {file} does not exist", NOT_FOUND)

@@ -55,7 +55,9 @@ def home() -> Iterator[Path]:
 @pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS.get(name, ())) for name in PAGES])
 def test_examples(name: str, home: Path) -> None:
     run_steps(name, steps_of(ROOT / name), home)
-    if name == "docs/tutorial.md":  # it must stay apart from the keys and data of a real house
+    if "$ kv up" in (ROOT / name).read_text(
+        encoding="utf-8"
+    ):  # a sample must stay apart from the keys and data of a real house
         assert not (home / ".config").exists()
         assert not (home / ".local/state").exists()
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from kvagents.framework.errors import Failed
+from kvnode.data.system.user_folders import state_home
 
 SECRETS: Final = "secrets.yaml"
 """The default secrets file, in the data folder."""
@@ -76,8 +77,7 @@ def default_data(kind: str, name: str, environ: Mapping[str, str] = os.environ) 
     service = environ.get("STATE_DIRECTORY")
     if service:
         return Path(service)
-    state = environ.get("XDG_STATE_HOME") or Path(environ.get("HOME") or Path.home()) / ".local/state"
-    return Path(state) / "kvagents" / f"{kind}-{name}"
+    return state_home(environ) / "kvagents" / f"{kind}-{name}"
 
 
 def _with_texts(secret: Mapping[str, Any], where: str) -> dict[str, Any]:

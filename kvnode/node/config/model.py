@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
+from kvnode.data.system.user_folders import socket_folder
 from kvnode.transport.address import DEFAULT_PORT, Address, parse_address, parse_peer
 
 Compress = Literal["auto", "always", "never"]
@@ -107,13 +108,12 @@ class NodeConfig:
 
     @property
     def socket_path(self) -> Path | None:
-        """The Unix socket for local clients, if any. Reads XDG_RUNTIME_DIR from the environment."""
+        """The Unix socket for local clients, if any. Reads the environment."""
         if self.socket == "none":
             return None
         if self.socket != "auto":
             return Path(self.socket)
-        runtime = os.environ.get("XDG_RUNTIME_DIR")
-        folder = Path(runtime) / "kvnode" if runtime else SERVICE_SOCKET_DIR
+        folder = socket_folder(os.environ) or SERVICE_SOCKET_DIR
         return folder / f"{self.name}.sock"
 
     @property

@@ -38,6 +38,7 @@ from kvnode.cli.session import CommandSession
 from kvnode.cli.text import cell_text as cell_text
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
+from kvnode.data.system.user_folders import sandbox
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.value_text import parse_value
 
@@ -86,6 +87,8 @@ def lazily(where: str, kind: str | None = None) -> Callback:
 def nodes_of(ctx: click.Context, given: Sequence[str]) -> list[str]:
     """Return the nodes for a program that runs for good: its own ``--node``, the global one, or the default."""
     general = getattr(ctx.find_root().obj, "node", None)
+    if not given and sandbox(os.environ) is not None:
+        return [address.node_address(general)]
     return list(given) or [general or os.environ.get("KV_NODE") or address.DEFAULT_ADDRESS]
 
 

@@ -1,0 +1,43 @@
+"""Locates a user's settings, data and sockets: in the XDG base directories, or all in the folder ``KV_SANDBOX``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+SANDBOX: Final = "KV_SANDBOX"
+
+
+def sandbox(environ: Mapping[str, str]) -> Path | None:
+    """Return the folder that keeps an experiment apart from the real house, if one is set."""
+    folder = environ.get(SANDBOX)
+    return Path(folder).expanduser().absolute() if folder else None
+
+
+def config_home(environ: Mapping[str, str]) -> Path:
+    """Return the base folder of settings and keys."""
+    return _chosen(environ, "XDG_CONFIG_HOME") or _home(environ) / ".config"
+
+
+def state_home(environ: Mapping[str, str]) -> Path:
+    """Return the base folder of data."""
+    return _chosen(environ, "XDG_STATE_HOME") or _home(environ) / ".local/state"
+
+
+def socket_folder(environ: Mapping[str, str]) -> Path | None:
+    """Return the folder of the nodes' sockets, or None if the session has no runtime folder."""
+    runtime = _chosen(environ, "XDG_RUNTIME_DIR")
+    return None if runtime is None else runtime / "kvnode"
+
+
+def _chosen(environ: Mapping[str, str], variable: str) -> Path | None:
+    folder = sandbox(environ) or environ.get(variable)
+    return Path(folder) if folder else None
+
+
+def _home(environ: Mapping[str, str]) -> Path:
+    try:
+        return Path(environ.get("HOME") or Path.home())
+    except RuntimeError:  # a user id without an account, as in containers
+        return Path("/nonexistent")
