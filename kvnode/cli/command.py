@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, overload
 import asyncclick as click
 from asyncclick.parser import _OptionParser, _ParsingState
 
+from kvnode.cli.durations import Seconds
 from kvnode.data.system.after_loop import AfterLoop as AfterLoop
 
 from .console import console_of
@@ -60,18 +61,6 @@ def _store(field: str) -> Callable[[click.Context, click.Parameter, Any], None]:
     return store
 
 
-class _Timeout(click.FloatRange):
-    """Seconds, or a duration with a unit."""
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """Parse a timeout."""
-        if isinstance(value, str) and value[:1].isdigit() and value[-1].isalpha():
-            from .durations import DURATION
-
-            return DURATION.convert(value, param, ctx)
-        return super().convert(value, param, ctx)
-
-
 def common_options(hidden: bool) -> list[click.Parameter]:
     """Create the global options for one command."""
     return [
@@ -93,8 +82,8 @@ def common_options(hidden: bool) -> list[click.Parameter]:
         ),
         click.Option(
             ["--timeout", COMMON[2]],
-            type=_Timeout(min=0, min_open=True),
-            metavar="SECONDS",
+            type=Seconds(min=0, min_open=True),
+            metavar="DURATION",
             help=f"How long to wait for the node (default {DEFAULT_TIMEOUT_S:g}).",
             expose_value=False,
             callback=_store("timeout_s"),

@@ -11,6 +11,7 @@ from typing import Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, DurationParam, command, lazily
+from kvnode.cli.durations import Days
 
 _CALENDAR: Final = click.Argument(["name"], metavar="CALENDAR")
 
@@ -40,7 +41,7 @@ cal: Final = AgentGroup(
             examples=("kv cal list --days 7", "kv cal list family --from 2027-01-01 --days 31"),
             params=(
                 click.Argument(["name"], metavar="[CALENDAR]", required=False),
-                click.Option(["--days"], type=click.IntRange(1, 366), default=7, metavar="N", help="Days to show."),
+                click.Option(["--days"], type=Days(1, 366), default=7, metavar="N", help="Days to show."),
                 click.Option(["--from", "start"], default="now", metavar="TIME", help="The start of the period."),
             ),
         ),

@@ -74,6 +74,7 @@ class Search(NamedTuple):
 
 def read_plan(config: Config) -> Plan[Board | Search]:
     """Plan a binding for each board, and one for the search."""
+    config = checker_for(SCHEMA).in_seconds(config)
     plan = plan_bindings(config, checker_for(SCHEMA), _read, '{"adopt_device": "porch"}')
     entries = {path: config.own(path) for path in config if KNOWN not in path}
     used = {board.memory for board in plan.bindings.values()}

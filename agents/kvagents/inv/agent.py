@@ -194,6 +194,7 @@ class Inv(AgentKind[Spec | Person]):
 
     def plan(self, config: Config) -> Plan[Spec | Person]:
         """A binding at the agent's own entry, and the persons below it. Positions stay off the disk unless wanted."""
+        config = checker_for(SCHEMA).in_seconds(config)
         people = read_bindings(config, _read_person, checker_for(SCHEMA).problems(config))
         own = config.own(config.root)
         bindings: dict[Path, Spec | Person] = {}

@@ -187,6 +187,7 @@ def plan(config: Config, checker: Checker) -> Plan[Binding]:
     """Turn the configuration entries into bindings."""
     if not list(config):
         return not_configured(config, HINT)
+    config = checker.in_seconds(config)
     problems = checker.problems(config)
     bad = {problem.path for problem in problems}
     good = config

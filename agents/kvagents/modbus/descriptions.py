@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from kvagents.framework import Checker, Problem, checker_for
 from kvnode.core.path import Path, PathError
+from kvnode.data.checking.durations import read_durations
 from kvnode.data.schemas import read_schema
 
 FOLDER: Final = FilePath(__file__).parent / "devices"
@@ -114,14 +115,14 @@ def read_yaml(text: str, name: str) -> Any:
 def describe(data: Any, name: str) -> Description:
     """Validate a description, and resolve its includes, defaults and repeats. Raises :class:`DescriptionError`."""
     here = Path((name,))
+    data = read_durations(data, read_schema("modbus-device"))
     if problem := _first_problem(checker_for("modbus-device"), here, data):
         raise DescriptionError(str(problem))
     missing = [key for key in ("title", "manual", "revision") if key not in data]
     if missing:
         raise DescriptionError(f"{name}: {missing[0]} is missing")
-    line, defaults = data.get("line", {}), data.get("defaults", {})
-    _check(name, "line", line, LINE)
-    _check(name, "defaults", defaults, PACE | VALUE | {WRITE})
+    line = _checked(name, "line", data.get("line", {}), LINE)
+    defaults = _checked(name, "defaults", data.get("defaults", {}), PACE | VALUE | {WRITE})
     points: dict[Path, Mapping[str, Any]] = {}
     writable: set[Path] = set()
     unreadable: set[Path] = set()
@@ -135,8 +136,7 @@ def describe(data: Any, name: str) -> Description:
     own = {key: value for key, value in defaults.items() if key in VALUE}
     for text, given in _points(data, name):
         path = _path(text, name)
-        _check(name, text, given, PACE | VALUE | {WRITE, "unit_id"})
-        attributes = {**own, **given}
+        attributes = own | _checked(name, text, given, PACE | VALUE | {WRITE, "unit_id"})
         if "register" not in attributes and "sunspec" not in attributes:
             raise DescriptionError(f"{name}: {text}: register is missing")
         write = attributes.pop(WRITE, defaults.get(WRITE, False))
@@ -165,25 +165,28 @@ def describe(data: Any, name: str) -> Description:
 def _chores(data: Mapping[str, Any], name: str) -> tuple[Mapping[str, Any], ...]:
     own = (*data.get("on_connect", ()), *data.get("keep_alive", ()))
     for chore in own:
-        _check(name, "a write", {k: v for k, v in chore.items() if k not in CHORE}, GROUP_REGISTER)
+        _checked(name, "a write", {k: v for k, v in chore.items() if k not in CHORE}, GROUP_REGISTER)
     return (*(chore for other in data.get("include", ()) for chore in named(other).chores), *own)
 
 
 def _groups(data: Mapping[str, Any], name: str) -> dict[str, Mapping[str, Any]]:
     """Validate and return a description's groups, including those of included descriptions."""
     groups = {key: group for other in data.get("include", ()) for key, group in named(other).groups.items()}
-    for key, group in data.get("groups", {}).items():
-        checker = Checker(read_schema("modbus-device")["$defs"]["group"])
-        if problem := _first_problem(checker, Path((name, key)), group):
+    schema = read_schema("modbus-device")["$defs"]["group"]
+    for key, given in data.get("groups", {}).items():
+        group = read_durations(given, schema)
+        if problem := _first_problem(Checker(schema), Path((name, key)), group):
             raise DescriptionError(str(problem))
         if "commands" in group and not {"write", "device_timeout"} <= group.keys():
             raise DescriptionError(f"{name}: {key}: commands need write and device_timeout (null if it has none)")
         for register in (*group.get("read", {}).values(), *group.get("write", ())):
-            _check(name, key, {k: v for k, v in register.items() if k != "expr"}, GROUP_REGISTER)
+            _checked(name, key, {k: v for k, v in register.items() if k != "expr"}, GROUP_REGISTER)
             if "register" not in register and "sunspec" not in register:
                 raise DescriptionError(f"{name}: {key}: register is missing")
-        for text, value in group.get("values", {}).items():
-            _check(name, text, value, GROUP_VALUE)
+        if "values" in group:
+            group["values"] = {
+                text: _checked(name, text, value, GROUP_VALUE) for text, value in group["values"].items()
+            }
         groups[key] = group
     return groups
 
@@ -219,13 +222,15 @@ def _path(text: str, name: str) -> Path:
         raise DescriptionError(f"{name}: {text}: {error}") from None
 
 
-def _check(name: str, place: str, given: Any, allowed: frozenset[str]) -> None:
-    """Validate attributes against the `allowed` keys and the agent's schema."""
+def _checked(name: str, place: str, given: Any, allowed: frozenset[str]) -> dict[str, Any]:
+    """Validate attributes against the `allowed` keys and the agent's schema. Return them with durations in seconds."""
     for key in _as_map(given, name, place):
         if key not in allowed:
             raise DescriptionError(f"{name}: {place}: {key}: unknown key; known are {', '.join(sorted(allowed))}")
     if given.get(WRITE, False) not in (True, False, ONLY):
         raise DescriptionError(f"{name}: {place}: {WRITE}: expected true, false or {ONLY}")
-    plain = {key: value for key, value in given.items() if key != WRITE}
+    attributes = {**given, **checker_for("agent-modbus").durations(given)}
+    plain = {key: value for key, value in attributes.items() if key != WRITE}
     if problem := _first_problem(checker_for("agent-modbus"), Path((name, place)), plain):
         raise DescriptionError(f"{name}: {place}: {problem.key}: {problem.message}")
+    return attributes

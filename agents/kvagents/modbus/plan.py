@@ -29,6 +29,7 @@ DEVICE_TYPES: Final = {"meter": "meter", "wallbox": "charger"}
 
 def read_plan(config: Config, checker: Checker) -> Plan[Spec]:
     """Build the plan for a configuration."""
+    config = checker.in_seconds(config)
     devices, problems = find_devices(config)
     served = served_units(config)
     entries: dict[Path, Any] = {

@@ -32,13 +32,14 @@ from kvagents.onewire.bindings import Polled, Reads, bindings
 from kvagents.onewire.config import parse_server, plan
 from kvagents.onewire.owserver import Owserver
 from kvnode.core.path import Path
+from kvnode.data.text.times import parse_duration
 
 
 def _read_seconds(text: str) -> float:
     try:
         return float(text)
     except ValueError:
-        raise ValueError(f"expected seconds, not {text!r}") from None
+        return parse_duration(text)
 
 
 class OneWire(AgentKind[Reads]):
@@ -51,7 +52,7 @@ class OneWire(AgentKind[Reads]):
     options: ClassVar[tuple[Option, ...]] = (
         Option("server", "HOST:PORT", "the owserver to read (default port 4304)", valid_text(parse_server)),
         Option("dest", "PATH", "write every sensor found below this path, under its id", path_text),
-        Option("interval", "SECONDS", "time from one measurement to the next", _read_seconds),
+        Option("interval", "DURATION", "time from one measurement to the next", _read_seconds),
     )
 
     schema: ClassVar[str] = "agent-onewire"

@@ -16,6 +16,7 @@ from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
 from kvagents.onewire.model import Family, ReadingError, Rom, family_of
 from kvagents.onewire.scratchpad import chip_of
+from kvnode.cli.durations import Seconds
 from kvnode.client import ABSENT, Client, Expect
 from kvnode.core.path import Path
 
@@ -112,7 +113,7 @@ def _listed(names: list[str]) -> str:
 @click.option("--src", type=PATH, help="Read commands for a switch from this path.")
 @click.option("--state", type=PATH, help="Write the switch's read-back to this path.")
 @click.option("--server", metavar="HOST:PORT", help="The owserver, if it differs from the agent's.")
-@click.option("--interval", type=float, metavar="SECONDS", help="Time between readings.")
+@click.option("--interval", type=Seconds(min=0), metavar="DURATION", help="Time between readings.")
 async def _bind(console: Console, agent: str, device: Rom, dest: Path, name: Path | None, **options: Any) -> None:
     """Configure agent AGENT to write the values of DEVICE to DEST. The entry is validated first, and a running agent
     applies it immediately.

@@ -159,7 +159,7 @@ def plan(config: Config, checker: Checker) -> Plan[ServerPlan]:
     """Build the plan for a configuration."""
     if not list(config):
         return not_configured(config, '{"server": "127.0.0.1:4304", "dest": "home.sensors"}')
-    return _Planner(config, checker).plan()
+    return _Planner(checker.in_seconds(config), checker).plan()
 
 
 class _Planner:

@@ -90,6 +90,7 @@ def plan_boards(config: Config, checker: Checker) -> Plan[Board]:
     """One binding for each board."""
     if not list(config):
         return not_configured(config, HINT)
+    config = checker.in_seconds(config)
     problems = checker.problems(config)
     bad = {problem.path for problem in problems}
     members: dict[Path, list[Path]] = {}

@@ -14,6 +14,7 @@ import asyncclick as click
 from kvnode.cli.admin import own_label
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.durations import Seconds
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.session import CommandSession
 from kvnode.client import ABSENT, CasFailed, Del, KvError, NotFound, Unavailable
@@ -41,9 +42,9 @@ _STDERR: Final = 2
 @click.option("--force", is_flag=True, help="Restart even if the version is the same.")
 @click.option(
     "--wait",
-    type=click.FloatRange(min=0, min_open=True),
+    type=Seconds(min=0, min_open=True),
     default=600,
-    metavar="SECONDS",
+    metavar="DURATION",
     help="How long each node may take to come back (default 600).",
 )
 @click.option("--dry-run", is_flag=True, help="List the nodes in order, and change nothing.")

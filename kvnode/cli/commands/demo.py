@@ -18,6 +18,7 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.durations import Seconds
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
 from kvnode.data.system.entry_points import DEMOS, installed
@@ -35,7 +36,12 @@ DEFAULT: Final = "house"
 @click.option("--keep", is_flag=True, help="Leave everything running at the end, until Ctrl-C.")
 @click.option("--simulated", is_flag=True, help="With --cluster: simulate the bus even if owserver is installed.")
 @click.option(
-    "--limit", type=float, default=LIMIT_S, show_default=True, metavar="SECONDS", help="Give up after this time."
+    "--limit",
+    type=Seconds(min=0),
+    default=LIMIT_S,
+    show_default=True,
+    metavar="DURATION",
+    help="Give up after this time.",
 )
 async def demo(
     console: Console, keep: bool, simulated: bool, limit: float, agent: str | None = None, cluster: bool = False

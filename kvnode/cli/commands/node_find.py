@@ -6,17 +6,18 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Columns, Console
+from kvnode.cli.durations import Seconds
 from kvnode.cli.errors import Exit, reported
 
 
 @command("find", local=True, examples=("kv node find", "kv node find --seconds 10 --cluster house --format jsonl"))
 @click.option(
     "--seconds",
-    type=click.FloatRange(min=0.1, max=600),
+    type=Seconds(min=0.1, max=600),
     default=3.0,
     show_default=True,
-    metavar="N",
-    help="Listen for N seconds.",
+    metavar="DURATION",
+    help="How long to listen.",
 )
 @click.option("--cluster", metavar="NAME", help="Only nodes of this cluster.")
 @click.option("--interface", "interfaces", multiple=True, metavar="ADDRESS", help="Listen only on this local address.")

@@ -10,6 +10,7 @@ import msgspec
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.durations import Seconds
 from kvnode.cli.errors import Exit
 from kvnode.cli.render import Output
 from kvnode.cli.rows import below_argument
@@ -47,10 +48,10 @@ _CODES: Final = {
 @click.option(
     "--wait",
     "wait_s",
-    type=click.FloatRange(min=0, max=60),
+    type=Seconds(min=0, max=60),
     default=WAIT_S,
     show_default=True,
-    metavar="SECONDS",
+    metavar="DURATION",
     help="How long to wait for changes in transit.",
 )
 async def verify(console: Console, path: Path, peer: str | None, wait_s: float) -> int:

@@ -20,6 +20,7 @@ import msgspec
 
 from kvnode.core.path import PathError
 from kvnode.data.checking.conforms import Mistake, mistakes
+from kvnode.data.checking.durations import read_durations
 from kvnode.data.schemas import read_schema
 from kvnode.data.text.scalars import ScalarError, plain_scalar
 from kvnode.transport.address import AddressError, parse_address, parse_peer
@@ -72,6 +73,8 @@ def load(
     sources = [_env_source(env), _flag_source(flags or {})]
     if file is not None:
         sources.insert(0, _file_source(file))
+    for source in sources:
+        source.document = read_durations(source.document, read_schema("node"))
     errors = [line for source in sources for line in _schema_errors(source)]
     if errors:
         raise ConfigError(errors)

@@ -11,6 +11,7 @@ import asyncclick as click
 
 from kvagents.energy.words import CAR_MODES, MODES, REPORTS, TARIFFS
 from kvagents.framework.cli.console import AgentGroup, DurationParam, command, lazily
+from kvnode.cli.durations import Days
 
 NAME: Final = click.Argument(["name"])
 TARIFF: Final = click.Option(
@@ -72,9 +73,7 @@ COMMANDS: Final = (
             "kv ems simulate --seed 6 --car pv",
         ),
         params=(
-            click.Option(
-                ["--days"], type=click.IntRange(1, 366), default=7, show_default=True, help="Days to simulate."
-            ),
+            click.Option(["--days"], type=Days(1, 366), default=7, show_default=True, help="Days to simulate."),
             click.Option(
                 ["--seed"],
                 type=int,

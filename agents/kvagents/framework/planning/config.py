@@ -95,6 +95,11 @@ class Config:
         """The value of an entry, None if there is none."""
         return self._entries.get(path)
 
+    def with_entries(self, changed: Mapping[Path, Any]) -> Config:
+        """Return the configuration with other values for some of its entries."""
+        entries = {path: changed.get(path, self._entries[path]) for path in self.oldest_first}
+        return Config(self.root, entries, self.tree, self.written)
+
     def own(self, path: Path) -> Mapping[str, Any]:
         """Return the entry's own attributes; empty if it is not a map."""
         return self._maps.get(path, _NO_ATTRIBUTES)

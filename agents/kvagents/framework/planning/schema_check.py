@@ -16,6 +16,7 @@ from kvagents.framework.errors import shown
 from kvagents.framework.planning.config import Config, Problem
 from kvnode.core.path import Path
 from kvnode.data.checking.conforms import conforms, mistakes, without_annotations
+from kvnode.data.checking.durations import DURATION, duration_hint, has_durations, read_durations
 from kvnode.data.schemas import read_schema
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.kinds import kind as find_kind
@@ -33,6 +34,20 @@ class Checker:
         self._rules = {key: without_annotations(found) for key, found in self._schema["properties"].items()}
         self._free_texts = {key for key, rule in self._rules.items() if rule.keys() <= _LENGTH_RULES}
         """The attributes for which only the length of a text matters."""
+        self._durations = {key: rule for key, rule in self._schema["properties"].items() if has_durations(rule)}
+
+    def in_seconds(self, config: Config) -> Config:
+        """Return the configuration with seconds in place of durations such as ``2 h``. Call it before a check."""
+        changed = {}
+        for path in config:
+            if seconds := self.durations(config.own(path)):
+                changed[path] = {**config.own(path), **seconds}
+        return config.with_entries(changed) if changed else config
+
+    def durations(self, entry: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the attributes that have a duration as text, with seconds in its place."""
+        read = {key: read_durations(entry[key], self._durations[key]) for key in entry if key in self._durations}
+        return {key: value for key, value in read.items() if value != entry[key]}
 
     def reworded(self, entry: Mapping[str, Any]) -> dict[str, Any]:
         """Return the attributes whose text stands for a boolean or a number, such as ``no`` or ``10s``, as those."""
@@ -41,7 +56,7 @@ class Checker:
             for key, text in entry.items()
             if isinstance(text, str) and key in self._rules
         }
-        return {key: meaning for key, meaning in meanings.items() if meaning is not None}
+        return self.durations(entry) | {key: meaning for key, meaning in meanings.items() if meaning is not None}
 
     def problems(self, config: Config) -> list[Problem]:
         """Return the problems of all entries, in path order."""
@@ -85,6 +100,7 @@ class Checker:
         for key in sorted(wrong):
             expected = properties[key].get("x-expected", "something else")
             hint = did_you_mean(plain[key], properties[key].get("enum", ())) if isinstance(plain[key], str) else ""
+            hint += duration_hint(plain[key], properties[key])
             yield Problem(path, f"expected {expected}, not {shown(plain[key])}{hint}", str(key))
 
 
@@ -97,7 +113,7 @@ def _meaning(text: str, rule: Mapping[str, Any]) -> bool | float | None:
     if "string" in types or not {"number", "integer"} & set(types):
         return None
     try:
-        number: float = Domain(find_kind("count"), "s" if "seconds" in expected else None).fit(text)
+        number: float = Domain(find_kind("count"), "s" if DURATION in rule else None).fit(text)
     except Misfit:
         return None
     return number

@@ -30,7 +30,13 @@ from kvnode.data.schemas import read_schema
 
 DEFAULT_INTERVAL_S: Final = 5.0
 MISSED_POLLS: Final = 2.2
-_INTERVAL: Final = {"type": "number", "minimum": 0.05, "maximum": 86_400, "x-expected": "seconds, from 0.05 to 86400"}
+_INTERVAL: Final = {
+    "type": "number",
+    "minimum": 0.05,
+    "maximum": 86_400,
+    "x-duration": "s",
+    "x-expected": "seconds, from 0.05 to 86400",
+}
 
 
 @dataclass(frozen=True, slots=True)

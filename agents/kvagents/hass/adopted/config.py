@@ -104,6 +104,7 @@ def is_allowed(service: str, allowed: Iterable[str]) -> bool:
 
 def read_plan(config: Config) -> Plan[Adopted | ServiceCalls]:
     """Plan a binding for each part, and one for services. The root of `config` is the entry ``adopted``."""
+    config = checker_for(SCHEMA).in_seconds(config)
     plan = read_bindings(config, _read, checker_for(SCHEMA).problems(config))
     bindings = {(path / SERVICES if path == config.root else path): spec for path, spec in plan.bindings.items()}
     return Plan({path: spec for path, spec in bindings.items() if not _is_taken_over(spec, config)}, plan.problems)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvagents.framework.cli.console import failures_as
+from kvnode.cli.durations import Seconds
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
@@ -28,7 +29,7 @@ LINE: Final = (
     click.Option(["--baud"], type=int, help="Speed of a serial line (default: 19200)."),
     click.Option(["--parity"], type=click.Choice(["N", "E", "O"], case_sensitive=False), help="Serial parity."),
     click.Option(["--stop-bits"], type=int, metavar="1|2", help="Stop bits of a serial line (default: 1)."),
-    click.Option(["--wait"], type=float, metavar="SECONDS", help="The reply timeout (default: 1)."),
+    click.Option(["--wait"], type=Seconds(min=0), metavar="DURATION", help="The reply timeout (default: 1)."),
 )
 VALUE: Final = (
     click.Option(

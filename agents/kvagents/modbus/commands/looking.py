@@ -10,6 +10,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import Console, command, parameters
 from kvagents.modbus import sunspec
 from kvagents.modbus.commands.lines import ADDRESS, LINE, connected, line_of
+from kvnode.cli.durations import Seconds
 
 if TYPE_CHECKING:
     from kvagents.modbus.bus import Master
@@ -26,7 +27,7 @@ COMMON: Final = (("vendor", 2, 16), ("model", 18, 16), ("options", 34, 8), ("rev
 @parameters(ADDRESS)
 @click.option("--units", metavar="A-B", default="1-247", show_default=True, help="The unit IDs to try.")
 @parameters(*LINE[1:-1])
-@click.option("--wait", type=float, metavar="SECONDS", help=f"The reply timeout (default: {SCAN_WAIT_S}).")
+@click.option("--wait", type=Seconds(min=0), metavar="DURATION", help=f"The reply timeout (default: {SCAN_WAIT_S}).")
 async def scan(console: Console, address: str, units: str, **given: Any) -> None:
     """Find the units that answer at ADDRESS, a gateway or a serial line. Each is asked for holding register 0. Ctrl-C
     shows those found so far.

@@ -22,6 +22,7 @@ from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
+from kvnode.cli.durations import Seconds
 from kvnode.client import Address
 from kvnode.data.system.prompts import ask
 
@@ -186,8 +187,8 @@ async def _payloads(message: str | None, file: str | None, *, lines: bool) -> As
 @click.option(
     "-W",
     "--wait",
-    type=click.FloatRange(0, min_open=True),
-    metavar="SECONDS",
+    type=Seconds(0, min_open=True),
+    metavar="DURATION",
     help="Exit after this time. The exit code is 1 if fewer messages arrived than -C asked for.",
 )
 @parameters(*_SHARED)

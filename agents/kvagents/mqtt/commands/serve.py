@@ -9,6 +9,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.console import LOG_LEVEL, Console, address_option, command, nodes_of, parameters
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
+from kvnode.cli.durations import Seconds
 from kvnode.client import Address
 from kvnode.data.system.after_loop import AfterLoop
 
@@ -50,8 +51,8 @@ def _listen(option: str, text: str) -> click.Option:
 @click.option("--name", metavar="NAME", help="The broker's name on all hosts (default: that of its node).")
 @click.option(
     "--will-grace",
-    metavar="SECONDS",
-    type=click.FloatRange(0, 3600),
+    metavar="DURATION",
+    type=Seconds(0, 3600),
     help="Give a lost client this long to reconnect, to any host, before its will is published (default 0).",
 )
 @parameters(LOG_LEVEL)

@@ -76,7 +76,7 @@ async def test_help_of_a_kind(monkeypatch: pytest.MonkeyPatch, capsys: pytest.Ca
     ("args", "complaint"),
     [
         (["run", "onewire", "attic", "--server", "a:b:c"], "--server: expected HOST, HOST:PORT"),
-        (["run", "onewire", "attic", "--interval", "often"], "--interval: expected seconds, not 'often'"),
+        (["run", "onewire", "attic", "--interval", "often"], "--interval: 'often' is not a duration"),
         (["run", "onewire", "attic", "--node", "nonsense"], "'nonsense' lacks a port"),
         (["run", "onewire", ""], "must not be empty"),
         (["run", "onewire"], "Missing argument"),
