@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final
+from typing import Any, Final
 
 from kvagents.framework.planning.use import WRITES, Role, Tie
 from kvagents.framework.running.survey import Survey, survey
@@ -61,9 +61,16 @@ def what_stops(house: House, gateways: Mapping[str, Sequence[Gateway]] | None = 
 def _survey(house: House) -> Survey:
     """Plan the agents. The rules take longest, and matter only if there is a pinned agent for them to follow."""
     if any(host.agents for host in house.hosts.values()):
-        return survey(house.entries, house.agents)
+        return survey({path: _as_enabled(path, entry) for path, entry in house.entries.items()}, house.agents)
     entries = {path: value for path, value in house.entries.items() if not path.is_below(HOUSE_RULES)}
     return survey(entries, house.agents.keys() - {HOUSE_RULES})
+
+
+def _as_enabled(path: Path, entry: Any) -> Any:
+    """A disabled rule is placed like a running one. In another agent, it would lose its state and its holds."""
+    if path.is_below(HOUSE_RULES) and isinstance(entry, dict):
+        return {key: value for key, value in entry.items() if key != "enabled"}
+    return entry
 
 
 def _needs_a_host(found: Survey, root: Path) -> bool:

@@ -20,6 +20,7 @@ class Plugs:
         self._client = client
         self.names: dict[str, str] = {}
         self.switched: set[str] = set()
+        self.commands: list[bytes] = []
         client.on_message = self._obey
         client.subscribe("zigbee2mqtt/+/set")
 
@@ -50,6 +51,7 @@ class Plugs:
         for address, name in self.names.items():
             if message.topic == f"zigbee2mqtt/{name}/set":
                 client.publish(f"zigbee2mqtt/{name}", message.payload, retain=True)
+                self.commands.append(message.payload)
                 self.switched.add(address)
 
 

@@ -15,6 +15,7 @@ from kvagents.framework.planning.use import WRITES, Role, Use
 from kvagents.framework.running.survey import Survey
 from kvnode.building.access.agent_rights import agent_rules
 from kvnode.core.path import Path, Pattern
+from kvnode.model.holds import HOLDS
 from kvnode.security.rights import READ, WRITE, Rights, rules_in
 
 _CONFIGURATION: Final = ["agent.#"]
@@ -107,6 +108,20 @@ def _cut(target: _Target, depth: int) -> tuple[tuple[Any, ...], str]:
 def _text(target: tuple[tuple[Any, ...], str]) -> str:
     prefix, rest = target
     return Pattern.exact(prefix).text + rest if prefix else rest
+
+
+def dormant_holds(found: Survey, held: Mapping[str, Rules]) -> Iterator[Use]:
+    """Yield the `held` rights on safety holds of each agent that has a broken or disabled entry.
+
+    Such an entry has no uses, but its holds go on, and it must be able to hold again as soon as it runs.
+    """
+    for root, result in found.plans.items():
+        has_mistakes = any(not problem.is_warning for problem in result.plan.problems)
+        entries = [entry for entry in found.configs[root].values() if isinstance(entry, dict)]
+        if has_mistakes or any(not entry.get("enabled", True) for entry in entries):
+            for rule in rules_in({"rules": held.get(user_of(root), [])}):
+                if rule.mode == WRITE and rule.pattern.prefix.is_below(HOLDS):
+                    yield Use(root, WRITES, rule.pattern)
 
 
 def orphaned(paths: Iterable[Path], held: Mapping[str, Rules], wanted: Mapping[str, Rules]) -> list[Path]:
