@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import anyio
@@ -81,7 +82,24 @@ class SimulatedDevice(Program):
         channel = Channel(path, role, self.name, len(self.channels), dict(attributes))
         self.channels.append(channel)
         self.record(channel, _AT_FIRST.get(role, False), "power")
+        self._show(channel)
         return channel
+
+    def replace(self, channel: Channel) -> Channel:
+        """Continue a channel's history on a new output, and return the former one. Raises ValueError."""
+        if len(self.channels) == CHANNELS:
+            raise ValueError(f"all {CHANNELS} channels are in use")
+        former = deepcopy(channel)
+        former.path = f"former.{channel.path}"
+        self.channels[channel.number] = former
+        channel.number = len(self.channels)
+        self.channels.append(channel)
+        self.record(channel, _AT_FIRST.get(channel.role, False), "power")
+        self._show(channel)
+        return former
+
+    def _show(self, channel: Channel) -> None:
+        """Make the value of a new channel known to the bus."""
 
     def record(self, channel: Channel, value: Any, cause: Cause) -> None:
         """Note a channel's new value."""
@@ -254,12 +272,6 @@ class Knx(SimulatedDevice):
                 await anyio.sleep(POLL_S)
                 for channel in [channel for channel in self.channels if channel.role == "sensor"]:
                     await gateway.say(self._STATES + channel.number, self._payload(channel))
-
-    def wire(self, path: str, role: Role, attributes: Mapping[str, Any]) -> Channel:
-        """Add a channel that answers read requests."""
-        channel = super().wire(path, role, attributes)
-        self._show(channel)
-        return channel
 
     async def turn(self, channel: Channel, value: Any) -> None:
         """Change a value, and send it to the bus."""

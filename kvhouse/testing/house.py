@@ -114,6 +114,7 @@ class House:
         """By the path of their point."""
         self.host_of: Final[dict[str, str]] = {}
         """The host on which each device's agent runs."""
+        self._former: Final[dict[str, Channel]] = {}
         self._loop: Final = loop
         self._tasks: Final = tasks
         self._folder: Final = folder
@@ -230,11 +231,21 @@ class House:
 
     async def wire(self, role: Role, path: str, device: str, attributes: Mapping[str, Any] | None = None) -> Channel:
         """Connect something to a device, and configure it as the point `path`, with extra `attributes`."""
-        found = self.device(device)
-        self.channels[path] = channel = found.wire(path, role, attributes or {})
-        entry = Path(("agent", found.kind, device, "_".join(map(str, Path.parse(path)))))
-        await self.load(found.entries(str(entry), channel), self.host_of[device])
-        return channel
+        self.channels[path] = self.device(device).wire(path, role, attributes or {})
+        await self._configure(self.channels[path])
+        return self.channels[path]
+
+    async def replace(self, path: str) -> None:
+        """Give a point the address of a new output of its device. The old one becomes the channel ``former.PATH``."""
+        channel = self.channel(path)
+        former = self.devices[channel.device].replace(channel)
+        self._former[former.path] = former
+        await self._configure(channel)
+
+    async def _configure(self, channel: Channel) -> None:
+        device = self.devices[channel.device]
+        entry = Path(("agent", device.kind, device.name, "_".join(map(str, Path.parse(channel.path)))))
+        await self.load(device.entries(str(entry), channel), self.host_of[device.name])
 
     async def add(self, program: Program) -> None:
         """Add a program of any other sort, such as a server, and start it."""
@@ -310,7 +321,7 @@ class House:
 
     def channel(self, path: str) -> Channel:
         """Return what is wired to a point."""
-        return _find(self.channels, path, "wired point")
+        return self._former.get(path) or _find(self.channels, path, "wired point")
 
     def device(self, name: str) -> SimulatedDevice:
         """Return a device."""

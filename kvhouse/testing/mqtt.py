@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
@@ -15,7 +14,7 @@ from . import mechanisms
 from .devices import POLL_S, STALE_AFTER_S, SimulatedDevice
 from .network import HOST
 from .programs import Place, Program
-from .wiring import Channel, Move, Role
+from .wiring import Channel, Move
 
 if TYPE_CHECKING:
     from kvagents.mqtt.io.client import MqttClient
@@ -110,11 +109,8 @@ class Mqtt(SimulatedDevice):
             entries[f"@.about.{door}.{name}"] = {"kind": "open"}
         return entries | {f"@.about.{door}": {"type": "door", "contacts": [f"{door}.{name}" for name, _ in contacts]}}
 
-    def wire(self, path: str, role: Role, attributes: Mapping[str, Any]) -> Channel:
-        """Add a channel, and publish its state."""
-        channel = super().wire(path, role, attributes)
+    def _show(self, channel: Channel) -> None:
         self._report(channel)
-        return channel
 
     async def turn(self, channel: Channel, value: Any) -> None:
         """Change a value, and publish it."""

@@ -419,6 +419,10 @@ class _Player:
     async def _rename(self, old: str, new: str, entry: str | None) -> None:
         await editing.rename_rule(self._house, old, new, _value(entry or ""))
 
+    @_step("replace NAME")
+    async def _replace(self, path: str) -> None:
+        await self._house.replace(path)
+
     @_step("rename all rules")
     async def _rename_all(self) -> None:
         await editing.rename_rules(self._house)

@@ -47,14 +47,22 @@ def expected(dots: tuple[Dot, ...], absent: bool) -> Expect:
 
 
 async def warn_of_dependents(link: CommandSession, path: Path, value: Any) -> None:
-    """Warn of the rules that a device's new name, room or request would affect, and of what a rule leaves on."""
-    is_request = (
-        path[:1] == ("agent",) and isinstance(value, dict) and not value.keys().isdisjoint(("adopt_device", "enabled"))
-    )
-    if is_request or path[:2] in (("@", "about"), ("agent", "rules")):
+    """Warn of the rules that a device's new name, room or request would affect, and of what an edit leaves on."""
+    if path[:2] in (("@", "about"), ("agent", "rules")) or await _may_change_bindings(link, path, value):
         from kvnode.cli.dependents import warn_of_edit
 
         await warn_of_edit(link, {path: value})
+
+
+async def _may_change_bindings(link: CommandSession, path: Path, value: Any) -> bool:
+    """Return False for an agent's entry that is merely added, which spares planning all agents."""
+    if path[:1] != ("agent",):
+        return False
+    if isinstance(value, dict) and not value.keys().isdisjoint(("adopt_device", "enabled")):
+        return True
+    from kvnode.cli.dependents import known_to_agents
+
+    return bool(await known_to_agents(link, path, below=True))
 
 
 async def warn_of_mistakes(link: CommandSession, path: Path, value: Any) -> None:

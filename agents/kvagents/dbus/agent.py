@@ -23,6 +23,7 @@ from kvagents.framework import (
     Link,
     Machine,
     Option,
+    Output,
     Plan,
     Role,
     Tie,
@@ -102,6 +103,13 @@ class Dbus(AgentKind[Binding]):
     def tie_of(self, spec: Binding) -> Tie:
         """A bus without a host name is this machine's."""
         return super().tie_of(spec) if spec.address.host else Tie.HOST
+
+    def output_address(self, spec: Binding, output: Output) -> str | None:
+        """The bus, and the item or property there."""
+        bus = spec.address.host or spec.address.transport
+        if isinstance(spec, Member):
+            return f"{bus} {spec.service} {spec.object} {spec.name} {spec.args}"
+        return f"{bus} {spec.name}" if isinstance(spec, GxItem) else None
 
     def in_trial(self, path: Path, spec: Binding) -> Binding | Withheld:
         """Read items and properties."""

@@ -44,6 +44,12 @@ class Esphome(AgentKind[Board | Search]):
         """Leave out what the boards have said about themselves."""
         return {path: entry for path, entry in entries.items() if KNOWN not in path}
 
+    def output_address(self, spec: Board | Search, output: Output) -> str:
+        """The board and its entity."""
+        assert isinstance(spec, Board)
+        channel = next(channel for channel in spec.channels if channel.output is output)
+        return f"{spec.label} {channel.name}"
+
     def in_trial(self, path: Path, spec: Board | Search) -> Board | Search:
         """Read the boards, and leave it to the old controller to tell them the time."""
         return spec

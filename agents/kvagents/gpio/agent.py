@@ -96,6 +96,10 @@ class Gpio(AgentKind[Pin]):
             raise AttributeProblem("mode", "an output needs set: true beside its kind")
         return "state"
 
+    def output_address(self, spec: Pin, output: Output) -> str | None:
+        """The chip and the line. A timed output goes off with its binding."""
+        return f"{spec.chip} {spec.line}" if spec.mode == "write" else None
+
     def in_trial(self, path: Path, spec: Pin) -> Withheld:
         """Request no line: that alone sets its level or its bias."""
         return Withheld("only one program can have a GPIO line")

@@ -19,6 +19,7 @@ from kvagents.framework import (
     Link,
     Machine,
     Option,
+    Output,
     Plan,
     Role,
     Tie,
@@ -128,6 +129,10 @@ class Hass(AgentKind[Binding]):
             yield Use(path, READS, Pattern.below(adopted.CALLS))
             yield Use(path, WRITES, Pattern.below(adopted.EVENTS))
             yield from (Use(path, READS, adopted.NOTIFY / (name,)) for name in spec.notify)
+
+    def output_address(self, spec: Binding, output: Output) -> str | None:
+        """The entity. Its id stays when it is renamed."""
+        return f"{spec.id or spec.entity} {spec.part_name}" if isinstance(spec, adopted.Adopted) else None
 
     def in_trial(self, path: Path, spec: Binding) -> Binding | Withheld:
         """Follow the adopted entities, and call no service."""

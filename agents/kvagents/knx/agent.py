@@ -16,6 +16,7 @@ from kvagents.framework import (
     Link,
     Machine,
     Option,
+    Output,
     Plan,
     Role,
     Terms,
@@ -83,6 +84,10 @@ class Knx(AgentKind[Binding]):
         """Write the telegrams of one group address to the tree."""
         assert isinstance(spec, KnxPoint)
         return ServedPoint(spec, link, link.shared).begin()
+
+    def output_address(self, spec: Binding, output: Output) -> str | None:
+        """The group address. Another gateway leads to the same device."""
+        return str(spec.address) if isinstance(spec, KnxPoint) else None
 
     def in_trial(self, path: Path, spec: Binding) -> Binding:
         """Leave read requests to the old controller."""

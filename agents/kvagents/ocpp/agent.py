@@ -81,6 +81,9 @@ class Ocpp(AgentKind[Charger]):
         assert isinstance(connection.spec, Address)
         return serve(connection.spec, machine.options.get("certfile"), machine.options.get("keyfile"))
 
+    def output_address(self, spec: Charger, output: Output) -> None:
+        """A wallbox falls back to its safe current, and is sent its limit at each connection."""
+
     def in_trial(self, path: Path, spec: Charger) -> Withheld:
         """Accept no wallbox."""
         return Withheld("a wallbox talks OCPP to only one server")

@@ -81,6 +81,11 @@ class OneWire(AgentKind[Reads]):
         assert isinstance(connection.spec, Polled)
         return Owserver.polling(connection.spec)
 
+    def output_address(self, spec: Reads, output: Output) -> str:
+        """The chip and its pin, on whichever server."""
+        device = next(device for device in spec.devices if device.output is output)
+        return f"{device.rom} {device.quantity.name}"
+
     def in_trial(self, path: Path, spec: Reads) -> Reads:
         """Read the devices, and leave their settings and latches as they are."""
         return replace(spec, may_write=False)

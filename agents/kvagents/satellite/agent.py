@@ -72,6 +72,9 @@ class Satellite(AgentKind[Board]):
             raise Failed("listen", "boards on TCP need an agent that listens; start it with --listen 0.0.0.0")
         return listening(machine.options["listen"])
 
+    def output_address(self, spec: Board, output: Output) -> None:
+        """A board resets its outputs for a new configuration, and is then sent their values again."""
+
     def in_trial(self, path: Path, spec: Board) -> Withheld:
         """Leave the boards alone."""
         return Withheld("a board sets its outputs as soon as it gets its configuration")

@@ -29,7 +29,7 @@ from kvagents.framework import (
 )
 from kvagents.framework.toolbox.counter import Counter, Totals
 from kvagents.wago.bus import ControllerLink, connect
-from kvagents.wago.config import ControllerConfig, LevelInput, Metering, WagoPoint, read_point
+from kvagents.wago.config import ControllerConfig, LevelInput, Metering, Switching, WagoPoint, read_point
 from kvagents.wago.outputs import Switch
 from kvagents.wago.protocol import PORT, parse_host
 from kvnode.core.path import Path
@@ -82,6 +82,11 @@ class Wago(AgentKind[WagoPoint]):
         host = connection.spec
         assert isinstance(host, ControllerConfig)
         return connect(str(host.address), poll_s=host.poll_s if host.may_write else None, ping_s=host.ping_s)
+
+    def output_address(self, spec: WagoPoint, output: Output) -> str | None:
+        """The controller and the channel. A timed output goes off with its binding."""
+        is_level = isinstance(spec.job, Switching) and spec.job.mode == "write"
+        return f"{spec.host.address} {spec.channel}" if is_level else None
 
     def in_trial(self, path: Path, spec: WagoPoint) -> WagoPoint:
         """Leave the sampling rate alone, which all clients of a controller share."""

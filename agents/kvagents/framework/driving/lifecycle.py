@@ -75,6 +75,21 @@ def remove(device: DeviceState, key: Path) -> None:
         _link_parts(device)
 
 
+def replace_device(device: DeviceState, key: Path, traits: Traits, record: Record) -> Record:
+    """Forget the former device of an output, and return the record to start with. Wishes and holds are sent anew."""
+    remove(device, key)
+    if device.choices.current.by == DEVICE and device.choices.current.via == traits.src:
+        device.choices.end(device.choices.current.since)
+    decision = record.decision
+    if decision is None:
+        return record
+    if decision.by == DEVICE and decision.via is None:
+        decision = replace(decision, choice=None, by=None, goal=None)
+    needs_goal = decision.hold or decision.safety or decision.safety_due or traits.is_set_at_start
+    goal = decision.goal if needs_goal else None
+    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None))
+
+
 def _link_parts(device: DeviceState) -> None:
     parts = device.parts.values()
     main = next((part for part in parts if part.traits.habits.name == MAIN), None)

@@ -41,6 +41,7 @@ class DeviceMachine(DeviceState):
     # The binding starts and stops
     start = lifecycle.start
     remove = lifecycle.remove
+    replace_device = lifecycle.replace_device
     describe = lifecycle.describe
     caught_up = lifecycle.caught_up
     stop = lifecycle.stop

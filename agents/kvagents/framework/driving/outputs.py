@@ -15,6 +15,7 @@ from typing import Any, Final, Protocol
 import anyio
 from anyio.abc import TaskGroup
 
+from kvagents.framework.driving.addresses import Addresses
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_turns import DeviceTurns
 from kvagents.framework.driving.followed_devices import FollowedDevices
@@ -108,6 +109,7 @@ class Outputs:
         """The readings of groups that follow from their members. They are shown in place of those from the bus."""
         self.doors: Final[dict[Path, DoorWiring | None]] = {}
         """The doors of the relays that a trial has held back."""
+        self.addresses: Final = Addresses()
         self.trial: Final = FollowedTrial()
         self.holds: Final = FollowedHolds()
         self.devices: Final = FollowedDevices()
@@ -125,6 +127,7 @@ class Outputs:
     def _take(self, src: Path, value: Any) -> None:
         if isinstance(value, dict):
             self._records.setdefault(src, _record(value))
+            self.addresses.recall(src, value)
 
     async def merge(self) -> None:
         """Take the choices and holds from the records of other hosts, and write ours over those. Raises KvError."""
@@ -176,6 +179,14 @@ class Outputs:
                 await anyio.sleep(AGAIN_S)
         return None
 
+    def note_address(self, output: Output) -> bool:
+        """Record the address at which an output starts. Return True if it had another one."""
+        before = self.addresses.value(output.src)
+        is_replaced = self.addresses.start(output)
+        if output.src in self._records and self.addresses.value(output.src) != before:
+            self._writer.tell(*self.entry(output.src))
+        return is_replaced
+
     def save(self, src: Path, record: Record) -> None:
         """Queue the record for a command path."""
         if record != self._records.get(src):
@@ -188,7 +199,7 @@ class Outputs:
         known = {"time": record.time, "dot": record.dot, "last": record.last and record.last.value()}
         value = {key: field for key, field in known.items() if field}
         if record.decision:
-            value |= record.decision.value()
+            value |= record.decision.value() | self.addresses.value(src)
         return self._place / src, value or ABSENT
 
     async def store(self, src: Path) -> bool:
@@ -272,6 +283,7 @@ class Outputs:
                 self._machines.pop(key, None)
             if ("src", src) not in in_use and self._records.pop(src, None) is not None:
                 self._forgotten.add(src)
+                self.addresses.forget(src)
                 self._writer.tell(*self.entry(src))
 
     def turns(self, path: Path) -> DeviceTurns:

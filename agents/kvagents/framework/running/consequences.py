@@ -24,6 +24,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.use import ADOPTS, WRITES, Role, Use
 from kvagents.framework.running import registry
+from kvagents.framework.running.abandoned import abandoned
 from kvagents.framework.running.edits import Affected, Consequences, Edit, Unowned, read_surroundings, still_affected
 from kvagents.framework.running.survey import Survey, by_agent, survey
 from kvagents.framework.running.trial import split_for_trial
@@ -121,6 +122,10 @@ def consequences(
     for entry, outputs in _left_on(before, after):
         if entry not in following:
             affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(leaves=outputs)
+    for entry, point, value, is_unbound in abandoned(before.survey, after.survey, HouseTrial.of(entries)):
+        user = affected.get(entry, Affected(entry, entry_name(entry), [], []))
+        output = Unowned(point, before.wording.name_of(point), value)
+        affected[entry] = user._replace(leaves=(*user.leaves, output), unbinds=is_unbound)
     return Consequences(
         [affected[entry] for entry in sorted(affected, key=str) if affected[entry].is_changed], following
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
+from enum import Enum, auto
 from typing import Any, Final, NamedTuple, Self
 
 from kvagents.framework.errors import shown
@@ -47,8 +48,17 @@ class Edit(NamedTuple):
         return bool(self.deleted) or any(path[:2] != ("agent", "rules") for path in providers)
 
 
+class Unread(Enum):
+    """Stands for the present value of an output, until :func:`still_affected` has read it."""
+
+    SWITCH = auto()
+    """It matters only if it is on."""
+    LEVEL = auto()
+    """Any number but 0 matters too."""
+
+
 class Unowned(NamedTuple):
-    """An output that keeps a rule's value, although nothing will set it back."""
+    """An output that keeps its value, although nothing will set it back."""
 
     path: Path
     name: str
@@ -68,6 +78,8 @@ class Affected(NamedTuple):
     stops: bool = False
     """True if it will not run at all."""
     leaves: tuple[Unowned, ...] = ()
+    unbinds: bool = False
+    """True if it is a driver's entry, and what it `leaves` is the device that it has had so far."""
 
     @property
     def sort(self) -> str:
@@ -77,6 +89,7 @@ class Affected(NamedTuple):
     def row(self) -> dict[str, Any]:
         """Return it as JSON."""
         row = self._asdict() | {"entry": str(self.entry), "sort": self.sort}
+        del row["unbinds"]
         if row.pop("leaves"):
             row["leaves"] = [{"path": str(path), "name": name, "value": value} for path, name, value in self.leaves]
         return row
@@ -93,8 +106,13 @@ class Affected(NamedTuple):
         if self.gains:
             changes.append(f"also use {listed(self.gains)}")
         if self.leaves:
-            changes.append(f"not finish, so {listed(list(map(str, self.leaves)))}")
+            changes.append(self._leaving(listed(list(map(str, self.leaves)))))
         return f"{self.entry}: the {self.sort} “{self.name}” will {', and '.join(changes)}"
+
+    def _leaving(self, staying: str) -> str:
+        if self.unbinds:
+            return f"let go of its present device, so {staying} at the old address"
+        return f"not finish, so {staying}" if self.sort == "rule" else f"give up control, so {staying}"
 
 
 class Consequences(NamedTuple):
@@ -146,9 +164,21 @@ async def still_affected(kv: Client, affected: Iterable[Affected]) -> list[Affec
     """Leave out the outputs that have been switched back already."""
     checked = []
     for user in affected:
-        leaves = [output for output in user.leaves if await is_still(kv, output.path, output.value)]
-        checked.append(user._replace(leaves=tuple(leaves)))
+        leaves = [await _as_it_stays(kv, output) for output in user.leaves]
+        checked.append(user._replace(leaves=tuple(filter(None, leaves))))
     return [user for user in checked if user.is_changed]
+
+
+async def _as_it_stays(kv: Client, output: Unowned) -> Unowned | None:
+    """Return an output with the value that it keeps, or None if that needs no warning."""
+    if not isinstance(output.value, Unread):
+        return output if await is_still(kv, output.path, output.value) else None
+    with suppress(Refused):
+        value = await value_at(kv, output.path)
+        is_level = output.value is Unread.LEVEL and isinstance(value, (int, float))
+        if value is True or (is_level and value):
+            return output._replace(value=value)
+    return None
 
 
 async def _visible_below(kv: Client, tops: Iterable[Path]) -> dict[Path, Any]:

@@ -100,6 +100,10 @@ class PolledDriver(AgentKind[PolledPoint]):
             input = replace(input, stale_after_s=max(input.stale_after_s, MISSED_POLLS * attributes["interval"]))
         return PolledPoint(attributes, input, output)
 
+    def output_address(self, spec: PolledPoint, output: Output) -> str:
+        """The values of the required attributes."""
+        return " ".join(str(spec[key]) for key, schema in self.attributes.items() if "default" not in schema)
+
     async def run(self, path: Path, spec: PolledPoint, link: Link) -> None:
         """Poll one value, and carry out its commands in between."""
         point, feed, turn = replace(spec, machine=link.machine), Feed(link, spec.input), anyio.Lock()

@@ -1,0 +1,57 @@
+"""Notices that an output has been given another device. Pure.
+
+A record describes one device: what it was sent, and what it has reported. If the owner corrects the address, the new
+device's first reading differs from that, and would count as a manual change. So a record has a checksum of its
+address, which also reveals an edit that was made while the agent was down.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable
+from typing import Any, Final
+
+from kvagents.framework.planning.attributes import Output
+from kvnode.core.path import Path
+
+_KEY: Final = "addresses"
+
+
+class Addresses:
+    """The checksums of an agent's addresses, by command path. Several outputs may share one."""
+
+    def __init__(self) -> None:
+        self._planned: dict[Path, dict[Path, int]] = {}
+        self._recorded: Final[dict[Path, list[int]]] = {}
+        self._replaced: Final[set[Path]] = set()
+        """The entries that have yet to start with their new device."""
+
+    def plan(self, addresses: Iterable[tuple[Output, str]]) -> None:
+        """Set the addresses of a new configuration."""
+        self._planned = {}
+        for output, address in addresses:
+            if address:
+                self._planned.setdefault(output.src, {})[output.path] = zlib.crc32(address.encode())
+
+    def recall(self, src: Path, record: dict[str, Any]) -> None:
+        """Take the addresses from the record of an earlier run."""
+        if isinstance(record.get(_KEY), list):
+            self._recorded.setdefault(src, record[_KEY])
+
+    def start(self, output: Output) -> bool:
+        """Note that an output starts at its planned address. Return True if its record is that of another device."""
+        planned = self._planned.get(output.src, {})
+        if recorded := self._recorded.get(output.src):
+            self._replaced.update(entry for entry, checksum in planned.items() if checksum not in recorded)
+        self._recorded[output.src] = sorted(planned.values())
+        is_replaced = output.path in self._replaced
+        self._replaced.discard(output.path)
+        return is_replaced
+
+    def forget(self, src: Path) -> None:
+        """Note that a record has been deleted."""
+        self._recorded.pop(src, None)
+
+    def value(self, src: Path) -> dict[str, Any]:
+        """Return the keys of a record."""
+        return {_KEY: self._recorded[src]} if self._recorded.get(src) else {}

@@ -1,0 +1,79 @@
+"""Finds the devices that an edit takes away from their driver or their controller. Pure.
+
+Unlike a rule, these keep no account of what they have set. So this names the candidates, and
+:func:`~.edits.still_affected` keeps those that are on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from kvagents.framework.planning.attributes import Output
+from kvagents.framework.planning.output_rules import NOTHING
+from kvagents.framework.planning.use import WRITES, Role, Use
+from kvagents.framework.running.edits import Unread
+from kvagents.framework.running.survey import Survey
+from kvnode.core.path import Path
+from kvnode.model.trial import HouseTrial
+
+
+class Abandoned(NamedTuple):
+    """The `entry` no longer sets the device that is now behind `point`."""
+
+    entry: Path
+    point: Path
+    value: Unread
+    is_unbound: bool
+    """True if it loses its driver, and False if it loses its controller."""
+
+
+class _Bound(NamedTuple):
+    output: Output
+    device: tuple[str, str]
+    """The kind of its agent, and its address."""
+
+
+def abandoned(before: Survey, after: Survey, trial: HouseTrial) -> Iterator[Abandoned]:
+    """Yield the devices that nothing will set back. Those that the present `trial` holds back were never set."""
+    was_bound = _bound(before)
+    now_bound = _bound(after)
+    was_controlled = _controlled(before)
+    now_controlled = _controlled(after)
+    points_by_device = {bound.device: point for point, bound in now_bound.items()}
+    for point, (output, device) in was_bound.items():
+        if trial.holds_back(output.path, point):
+            continue
+        is_unchanged = point in now_bound and now_bound[point].device == device
+        heir = point if is_unchanged else points_by_device.get(device)
+        controllers = was_controlled.get(point, [])
+        successors = [] if heir is None else now_controlled.get(heir, [])
+        is_renamed = heir is not None and point not in now_bound
+        if not (is_unchanged or is_renamed or successors):
+            yield Abandoned(output.path, point, Unread.LEVEL if controllers else Unread.SWITCH, is_unbound=True)
+        elif output.rules.fail_safe is NOTHING and not any(use.is_exclusive for use in successors):
+            for use in controllers:
+                if use.is_exclusive:
+                    yield Abandoned(use.entry, point, Unread.LEVEL, is_unbound=False)
+
+
+def _bound(survey: Survey) -> dict[Path, _Bound]:
+    """Return the outputs that keep their values, by their points."""
+    points = {(source.config, source.set): point for point, source in survey.points.items()}
+    bound = {}
+    for root, planned in survey.plans.items():
+        for output, address in planned.addresses:
+            if (point := points.get((output.path, output.src))) is not None:
+                bound[point] = _Bound(output, (survey.kinds[root].kind, address or str(output.path)))
+    return bound
+
+
+def _controlled(survey: Survey) -> dict[Path, list[Use]]:
+    """Return the writes of rules and controllers, by their points."""
+    commanded = {source.set: point for point, source in survey.points.items()}
+    controllers = {root for root, kind in survey.kinds.items() if kind.role is Role.CONTROLLER}
+    writes: dict[Path, list[Use]] = {}
+    for use in survey.uses:
+        if use.mode == WRITES and isinstance(use.target, Path) and use.entry[:3] in controllers:
+            writes.setdefault(commanded.get(use.target, use.target), []).append(use)
+    return writes
