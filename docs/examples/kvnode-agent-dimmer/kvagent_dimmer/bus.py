@@ -14,6 +14,7 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.toolbox.tcp import discard_late_data
 
 TIMEOUT_S = 3.0
+PROBE_EVERY_S = 2.0
 MAX_LINE = 80
 
 
@@ -48,6 +49,7 @@ class Box:
             if pin is not None:
                 await stream.send(f"pin {pin}\n".encode())
             tasks.start_soon(box._listen)
+            tasks.start_soon(box._probe)
             yield box
             tasks.cancel_scope.cancel()
 
@@ -65,17 +67,29 @@ class Box:
 
     async def set(self, lamp: int, level: object) -> int:
         """Set a lamp's level, and return the level that the box reports back."""
+        answer = await self._ask(f"set {lamp} {level}", wanted=f"{lamp} {level}")
+        if answer.startswith("?"):
+            raise Failed("refused", f"{self._where} says to 'set {lamp} {level}': {answer}")
+        return self.levels[lamp]
+
+    async def _probe(self) -> None:
+        """Fail the connection if the box hangs. It reports only changes, so its silence alone means nothing."""
+        while True:
+            await anyio.sleep(PROBE_EVERY_S)
+            await self._ask("ping", wanted="? what")  # the box rejects any unknown word, which shows that it works
+
+    async def _ask(self, command: str, wanted: str) -> str:
+        """Send a command, and return the `wanted` line or the box's refusal."""
         async with self._one_at_a_time:
-            self._wanted, self._answered = f"{lamp} {level}", anyio.Event()
+            self._wanted = wanted
+            self._answered = anyio.Event()
             try:
                 with anyio.fail_after(TIMEOUT_S):
-                    await self._stream.send(f"set {lamp} {level}\n".encode())
+                    await self._stream.send(f"{command}\n".encode())
                     await self._answered.wait()
             except (TimeoutError, anyio.BrokenResourceError):
                 raise Failed("timeout", f"{self._where} does not answer") from None
-        if self._answer.startswith("?"):
-            raise Failed("refused", f"{self._where} says to 'set {lamp} {level}': {self._answer}")
-        return self.levels[lamp]
+            return self._answer
 
     async def _listen(self) -> None:
         lines = BufferedByteReceiveStream(self._stream)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import socket
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from kvagent_dimmer.box import SimulatedBox
 
 from kvagents.framework.planning.config import Config
 from kvagents.framework.testing.contract import CONTRACT
+from kvagents.framework.testing.freshness import DEVICE_CONTRACT
 from kvhouse.testing import HouseNode
 from kvnode.core.path import Path
 from kvnode.testing.processes import free_port
@@ -28,6 +30,7 @@ class Bench:
         self.node, self.name, self.address = node, name, node.address
         self.apply = node.apply
         self.environ: dict[str, str] = {}
+        self.prompt: dict[str, object] = {}
         self.reading = Path(("lamps", name))
         self.port, self.level = free_port(), 0
         self.good = {"box": f"127.0.0.1:{self.port}", "lamp": 3, "dest": str(self.reading)}
@@ -46,6 +49,17 @@ class Bench:
             box.sendall(f"set 3 {self.level}\n".encode())
             assert f"3 {self.level}\n" in lines
         return self.level
+
+    def truth(self) -> int:
+        return self.level
+
+    def fall_silent(self) -> None:
+        self.box.send_signal(signal.SIGSTOP)  # its connections stay open
+
+    def power_on(self) -> None:
+        self.lose_bus()
+        self.restore_bus()
+        self.level = 0
 
     def restore_bus(self) -> None:
         box = [sys.executable, "-m", "kvagent_dimmer.box", str(self.port)]
@@ -67,7 +81,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[HouseNode]:
 
 @pytest.mark.anyio
 @pytest.mark.parametrize("anyio_backend", ["asyncio"])
-@pytest.mark.parametrize("check", CONTRACT, ids=lambda check: check.__name__)
+@pytest.mark.parametrize("check", [*CONTRACT, *DEVICE_CONTRACT], ids=lambda check: check.__name__)
 async def test_contract(node: HouseNode, check) -> None:
     bench = Bench(node, check.__name__[:24])
     bench.restore_bus()
