@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Mapping
-from importlib.resources import files
 from pathlib import Path as FilePath
 from tempfile import TemporaryDirectory
 from typing import Any, Final
@@ -72,7 +71,9 @@ async def init(
         lines.append("the house starts as a trial, which switches nothing; kv trial report compares its rules")
         lines.append(f"next: {found.command or _how_to_start(folder)}")
     elif not only_schema:
-        starter = (files("kvhouse") / "starter.yaml").read_text(encoding="utf-8")
+        from kvhouse.editing.samples import starter_text
+
+        starter = starter_text()
         if any(unit.name == "kvagent-series-house.service" for unit in Installation.of_this_host().outside_house):
             # The installed agent keeps its settings.
             starter = starter.replace("  series:", "  # series:").replace("    pattern:", "  #   pattern:")

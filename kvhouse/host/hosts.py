@@ -150,6 +150,8 @@ class Settings(msgspec.Struct, frozen=True):
     own_digest: str = ""
     applied_digest: str = ""
     """The digests of the options in its own files, and in the last apply that it has seen."""
+    former_folder: str = ""
+    """Another folder from which the host ran before, until the files in `folder` are found to be the applied ones."""
 
     @classmethod
     def of(cls, house: House, host: Host, folder: FilePath) -> Settings:

@@ -24,6 +24,7 @@ from typing import Any, Final
 from kvagents.framework.cli.into import flow_text
 from kvagents.framework.running import registry
 from kvhouse.editing.host_options import with_host
+from kvhouse.editing.samples import samples_in, without_samples
 from kvhouse.files.compiling import SERVERS, House, agent_path, compile_house
 from kvhouse.files.folder import merge, read_texts, write_texts
 from kvhouse.host import agreeing, founding
@@ -83,6 +84,10 @@ class Takeover:
         """Say what the house takes over, and return the text that its files then have."""
         name = self.layout.name
         texts = read_texts(self._folder)
+        if samples := samples_in(texts):
+            names = ", ".join(sample.where.key for sample in samples)
+            complain(f"in the house's file, the samples of kv init are removed, so that they switch nothing: {names}")
+            texts = without_samples(texts)
         house = compile_house(merge(texts))
         if name not in house.hosts and len(house.hosts) > 1:
             raise self._lacks_host()
