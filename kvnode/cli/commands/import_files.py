@@ -38,7 +38,7 @@ def _importer(name: str, reader: Reader, sample: str, about: str, *options: Call
     @click.argument("file", metavar="FILE", type=click.Path(allow_dash=True))
     @below_option
     @dry_run_option
-    @click.option("--separator", metavar="TEXT", help="Split keys at this text.")
+    @click.option("--separator", metavar="TEXT", help="Split keys into the elements of a path at this text.")
     @click.option("--encoding", metavar="NAME", help="The file's encoding, such as cp850. Default: detect it.")
     @ack_option
     async def run(console: Console, /, file: str, dry_run: bool, ack: str, **given: Any) -> None:
@@ -70,6 +70,8 @@ async def _read(file: str, reader: Reader, options: Options, limit_mib: int) -> 
         raise usage(f"{name}: {error}") from None
     except RecursionError:
         raise usage(f"{name}: nested too deeply") from None
+    if found.options.separator and not found.has_split:
+        found.notes.append(f"--separator {found.options.separator!r} has split no key")
     return found
 
 

@@ -38,6 +38,8 @@ class Imported:
     values: dict[Path, Any] = field(default_factory=dict)
     skipped: list[Skipped] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    has_split: bool = False
+    """True once a key has contained the separator."""
 
     @contextmanager
     def entry(self, name: str) -> Iterator[None]:
@@ -75,7 +77,9 @@ class Imported:
 
     def split(self, key: str, separator: str) -> list[str]:
         """Split a key into elements. Leading, trailing and doubled separators are ignored."""
-        return [one for one in key.split(self.options.separator or separator) if one]
+        elements = key.split(self.options.separator or separator)
+        self.has_split |= len(elements) > 1
+        return [element for element in elements if element]
 
     def value(self, raw: str | bytes) -> Any:
         """Convert a stored string to a value: JSON if it is valid JSON, otherwise text, otherwise bytes."""

@@ -7,6 +7,7 @@ import io
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
@@ -55,6 +56,12 @@ def read_csv(data: bytes, into: Imported) -> None:
         into.notes.append(f"values are taken as they stand; these columns are ignored: {', '.join(layout.others)}")
     with into.records() as skip:
         rows = _rows(lines, layout, skip)
+        given = into.options.separator or ""
+        if given in (*csv_text.DELIMITERS, r"\t") and not any(given in row.path for row in rows):
+            into.notes.append(
+                f"--separator {given!r} is ignored: it splits paths, and the columns are found without it"
+            )
+            into.options = replace(into.options, separator=None)
         separator = into.options.separator or _separator(rows)
         decimal = ""
         if not into.options.text:
@@ -115,6 +122,7 @@ def _separator(rows: list[_Row]) -> str:
 def _elements(path: str, separator: str, into: Imported) -> Iterable[str | int]:
     if separator != ".":
         return into.split(path, separator)
+    into.has_split |= "." in path
     return Path.parse(path if into.options.separator else _IPV4.sub(lambda ip: ip[0].replace(".", ":."), path))
 
 
