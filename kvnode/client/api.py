@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing
 from datetime import datetime
-from functools import partial
 from os import PathLike
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 from weakref import WeakValueDictionary
@@ -42,7 +41,7 @@ from .items import ABSENT, NO_DOT, OMITTED, AnyPath, Del, Put, Reading, Sibling,
 from .liveness import while_node_answers
 from .options import LOCK_TTL_S
 from .posted import PostedBatch
-from .records import converted
+from .records import Record, converted
 from .session import LinkChanges, Session
 from .streams import RESUME_WAIT_S, BackupStream, DumpStream, EventStream, TreeStream, WatchStream
 from .time_limits import time_limit
@@ -423,7 +422,7 @@ class Client:
     async def update(
         self,
         path: AnyPath,
-        change: Mapping[Any, Any] | Callable[[Any], Any],
+        change: Mapping[Any, Any] | Record | Callable[[Any], Any],
         *,
         ack: str = "disk",
         timeout: float = WRITE_TIMEOUT_S,  # noqa: ASYNC109  # the node needs to know it
@@ -431,17 +430,16 @@ class Client:
     ) -> tuple[Any, Written]:
         """Change a value by compare-and-set on this node, and return the new value and the write.
 
-        `change` is a map of the keys to set, in which ``ABSENT`` removes a key. Or it is a function from the old value,
-        or ``ABSENT``, to the new one, which is called again if another writer gets in between. A lease keeps its
-        remaining time. Raises Refused (``ambiguous``, ``unsuitable``, ``contended``) and the errors of :meth:`set`.
+        `change` is a map of the keys to set, in which ``ABSENT`` removes a key. A dataclass or struct sets the keys of
+        all its fields. Or it is a function from the old value, or ``ABSENT``, to the new one, which is called again if
+        another writer gets in between. A lease keeps its remaining time.
+        Raises Refused (``ambiguous``, ``unsuitable``, ``contended``) and the errors of :meth:`set`.
         """
         from . import updates
 
         where = path_of(path)
-        if isinstance(change, Mapping):
-            change = partial(updates.with_keys, where, keys=change)
         with time_limit(timeout):
-            return await updates.update(self, where, change, ack, timeout, author)
+            return await updates.update(self, where, updates.as_function(where, change), ack, timeout, author)
 
     async def increment(
         self,

@@ -12,8 +12,10 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.values import ValueCodecError, ValueTypeError, pack
 from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.core.ticks import Dot
+from kvnode.data.text.wildcards import star_advice
 from kvnode.transport.address import Address, parse_address
 
+from .advice import warn_once
 from .errors import refused
 from .items import Absent, AnyPath, Del, Put, Reading
 from .records import plain
@@ -73,7 +75,7 @@ def scope_of(path: AnyPath, pattern: Pattern | str | None, depth: int | None) ->
     """Build the scope of a stream."""
     if isinstance(pattern, str):
         try:
-            pattern = Pattern(typed(pattern))
+            pattern = _pattern_of(pattern)
         except PathError as err:
             raise refused("bad_path", str(err)) from None
     return Scope(path_of(path), None if pattern is None else pattern.text, depth)
@@ -91,6 +93,8 @@ def patterns_of(patterns: Patterns) -> list[Pattern]:
 
 def _pattern_of(pattern: AnyPath | Pattern) -> Pattern:
     if isinstance(pattern, str):
+        if advice := star_advice(pattern):
+            warn_once(advice)
         return Pattern(typed(pattern))
     return pattern if isinstance(pattern, Pattern) else Pattern.exact(path_of(pattern))
 

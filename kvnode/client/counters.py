@@ -14,6 +14,7 @@ from kvnode.core.path import Path
 from kvnode.data.counters import counter_of_run_share, is_number, node_of_run, share_among
 
 from .additions import AdditionQueue
+from .advice import warn_once
 from .entries import Entries, reading_or_none
 from .errors import NOT_DONE, CasFailed, Unavailable, refused
 from .items import ABSENT, Put, Reading, Written
@@ -49,6 +50,7 @@ async def counter_shares(client: RunEntries, path: Path) -> dict[Path, Any]:
     """Read the entries of a counter. A number at `path` itself counts too, so a plain number can become a counter."""
     with time_limit(READ_S):
         _, readings = await _read(client, path)
+    _warn_of_strays(path, readings)
     return _shares_in(path, readings)
 
 
@@ -78,6 +80,7 @@ async def _add_all(
     """Add in one write. The totals are computed first, so that nothing can fail once the addition is made."""
     while True:
         run, readings = await _read(client, path)
+        _warn_of_strays(path, readings)
         own = path / (run,)
         shares = _shares_in(path, readings)
         totals = []
@@ -100,15 +103,27 @@ async def stored_entries(client: RunEntries, path: Path) -> dict[Path, Reading]:
     """Read the stored entries that listings show as the counter at `path`, each with the amount that it counts."""
     with time_limit(READ_S):
         _, readings = await _read(client, path)
-    nodes = {node_of_run(share[-1]) for share in readings} - {None}
-    entries = {}
-    for share, amount in _shares_in(path, readings).items():
-        reading = readings[share]
-        is_named_after_node = bool(nodes) and share[-1] in (*nodes, reading.node)
-        is_own = share == path or is_named_after_node or counter_of_run_share(share)
-        if is_own and is_number(amount):
-            entries[share] = msgspec.structs.replace(reading, value=amount)
-    return entries
+    is_counter = any(map(counter_of_run_share, readings))
+    strays = _strays(path, readings) if is_counter else readings.keys() - {path}
+    return {
+        share: msgspec.structs.replace(readings[share], value=amount)
+        for share, amount in _shares_in(path, readings).items()
+        if share not in strays and is_number(amount)
+    }
+
+
+def _strays(counter: Path, readings: Mapping[Path, Reading]) -> set[Path]:
+    """Return the entries below a counter that are named after neither a run nor a node."""
+    below = readings.keys() - {counter}
+    nodes = {node_of_run(path[-1]) for path in below}
+    others = [path for path in below if not counter_of_run_share(path)]
+    return {path for path in others if path[-1] not in (*nodes, readings[path].node)}
+
+
+def _warn_of_strays(counter: Path, readings: Mapping[Path, Reading]) -> None:
+    numbers = [str(path) for path in _strays(counter, readings) if is_number(readings[path].value)]
+    if numbers:
+        warn_once(f"the counter {counter} includes each number directly below it, such as {min(numbers)}")
 
 
 async def _read(client: RunEntries, path: Path) -> tuple[str, dict[Path, Reading]]:

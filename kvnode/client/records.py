@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from datetime import datetime
-from typing import Any
+from typing import Any, ClassVar, Protocol
 
 import msgspec
 
@@ -12,6 +12,13 @@ from kvnode.core.path import Path
 
 from .errors import refused
 from .items import Reading, Undecodable
+
+
+class _Dataclass(Protocol):
+    __dataclass_fields__: ClassVar[dict[str, Any]]
+
+
+Record = _Dataclass | msgspec.Struct
 
 
 def plain(value: Any, *, is_typed: bool = False) -> Any:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import anyio
@@ -15,6 +16,7 @@ from kvnode.data.counters import decimal_sum, is_finite, is_number
 from .entries import NodeEntries, reading_or_none, wait_for_start
 from .errors import CasFailed, refused
 from .items import ABSENT, Absent, Put, Reading, Written
+from .records import plain
 
 if not TYPE_CHECKING:
     from kvnode.moved import names_of
@@ -57,6 +59,17 @@ async def update(
             await anyio.sleep(random.uniform(0, MAX_PAUSE_S))
         else:
             return put.value, written
+
+
+def as_function(path: Path, change: object) -> Callable[[Any], Any]:
+    """Convert a map or a record to the function that sets its keys. Raises Refused."""
+    keys = change if isinstance(change, Mapping) else plain(change)
+    if isinstance(keys, Mapping):
+        return partial(with_keys, path, keys=keys)
+    if callable(change):
+        return change
+    expected = "update takes a map, a dataclass, a struct or a function"
+    raise refused("bad_value", f"{expected}, not {type(change).__name__}; set replaces a whole value")
 
 
 def with_keys(path: Path, value: Any, keys: Mapping[Any, Any]) -> dict[Any, Any]:

@@ -32,6 +32,20 @@ def as_read(totals: TotalsTree, change: Change) -> Change:
     return Change(counter, totals.total_with(change.path, amount), change.author)
 
 
+def refuse_stray(totals: TotalsTree, changes: Sequence[Change], node: str) -> None:
+    """Raise RefusedError for a single write that would change a total by putting a new number below its counter.
+
+    A batch may load or move a counter with whatever it had, and a mistaken counter must not stop a device's readings.
+    """
+    change = changes[0]
+    if len(changes) > 1 or change.lazy or not totals.would_join_total(change.key):
+        return
+    if change.path[-1] != node and number_in(change.value) is not None:
+        counter = change.path.parent
+        why = f"{counter} is a counter, and a number directly below it would add to its total; choose a path beside it"
+        raise RefusedError(Refused("unsuitable", change.path, why))
+
+
 def expand(totals: TotalsTree, changes: Sequence[Change]) -> Expansion:
     """Make each write at a counter's path delete its shares, unless the batch names one. Raises RefusedError."""
     expansion = Expansion([], [], [])

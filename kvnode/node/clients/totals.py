@@ -84,6 +84,16 @@ class TotalsTree:
             return True
         return self._is_named_after_node(term) and self.is_counter(_parent_key(key))
 
+    def would_join_total(self, key: bytes) -> bool:
+        """Return whether a number at this key would newly count towards a counter, without being one of its shares."""
+        parent = _parent_key(key)
+        if parent not in self._candidates:
+            return False
+        path = Path.from_key(key)
+        if counter_of_run_share(path) or self._has_runs(key):
+            return False
+        return self._term_at(key) is None and self.is_counter(parent)
+
     def terms_below(self, key: bytes) -> Iterator[Term]:
         """Yield the numbers directly below a key."""
         levels = len(Path.from_key(key)) + 1
@@ -119,7 +129,10 @@ class TotalsTree:
     def _is_named_after_node(self, term: Term) -> bool:
         if any(name_of(version.inc) == term.path[-1] for version in term.versions):
             return True
-        runs = term.path.key[:-1] + b"~"
+        return self._has_runs(term.path.key)
+
+    def _has_runs(self, key: bytes) -> bool:
+        runs = key[:-1] + b"~"
         return bool(self._tree.first_keys(runs, key_range_end(runs), 1))
 
     def _index(self, keys: Iterable[bytes]) -> None:

@@ -80,3 +80,23 @@ async def test_a_caller_that_is_cancelled_still_writes_for_the_others() -> None:
         tasks.start_soon(add_first)
         tasks.start_soon(queue.add, 2, None, add_all, 0)
     assert writes == [[1, 2]]
+
+
+async def test_a_new_number_below_a_counter_is_refused() -> None:
+    async with served_client("attic") as (_, kv):
+        await kv.increment("pump.starts", 3)
+        with pytest.raises(Refused, match="would add to its total"):
+            await kv.set("pump.starts.limit", 1000)
+        await kv.set("pump.limit", 1000)
+        await kv.set("pump.starts.limits.daily", 1000)
+        await kv.set("pump.starts.attic", 2)
+        assert await kv.counter("pump.starts") == (await kv.get("pump.starts")).value == 5
+
+
+async def test_a_number_that_was_there_first_draws_one_warning(caplog) -> None:
+    async with served_client() as (_, kv):
+        await kv.set("fan.starts.limit", 1000)
+        await kv.increment("fan.starts")
+        await kv.set("fan.starts.limit", 0)
+        assert await kv.increment("fan.starts") == 2
+    assert caplog.text.count("such as fan.starts.limit") == 1
