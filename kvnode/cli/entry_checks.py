@@ -16,6 +16,7 @@ from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.policy import KINDS, Policy
 from kvnode.data.system.entry_points import AGENTS, declared_kinds, installed
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.data.text.wildcards import star_advice
 from kvnode.model.about import About
 from kvnode.model.kinds import kind
 from kvnode.model.locale import EXPECTED, LOCALE, Locale
@@ -32,6 +33,7 @@ KEYS: Final[Mapping[str, tuple[str, ...]]] = {
     "volatile": ("pattern",),
 }
 """The subtrees of ``@`` that users write and nodes accept unchecked, with the keys of their entries."""
+WITH_PATTERNS: Final = ("history", "policy", "types", "volatile")
 _OTHERS: Final = [
     "acknowledged",
     "allowed",
@@ -92,6 +94,7 @@ def system_mistakes(path: Path, value: Any) -> Iterator[str]:
         if Locale.from_value(value) is None:
             yield f"{path} is ignored: {EXPECTED}"
         return
+    yield from star_mistakes(path, value)
     if subtree not in KEYS:
         if subtree not in _OTHERS and not _is_declared(subtree):
             yield f"nothing reads @.{subtree}{did_you_mean(subtree, (*KEYS, 'types'))}"
@@ -107,6 +110,13 @@ def system_mistakes(path: Path, value: Any) -> Iterator[str]:
     except ValueError as error:
         if not unknown:
             yield f"{path}: {error}"
+
+
+def star_mistakes(path: Path, value: Any) -> Iterator[str]:
+    """Yield the advice for an entry below ``@`` whose pattern has a ``*``."""
+    has_pattern = len(path) > 1 and path[0] == "@" and path[1] in WITH_PATTERNS and isinstance(value, dict)
+    if has_pattern and (advice := star_advice(str(value.get("pattern")))):
+        yield f"{path}: {advice}"
 
 
 def _is_declared(subtree: str) -> bool:

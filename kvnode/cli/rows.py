@@ -16,6 +16,7 @@ from kvnode.core.path import Path, PathError, Pattern, typed
 from kvnode.core.ticks import Dot, check_name, is_incarnation
 from kvnode.data.text.times import age
 from kvnode.data.text.value_text import ValueTextError, parse_text, parse_value
+from kvnode.data.text.wildcards import star_advice
 
 from .errors import complain, reported, usage
 from .parsed import ParsedParam
@@ -74,6 +75,9 @@ class PatternType(click.ParamType[Pattern]):
         """Parse a pattern, or fail with the reason."""
         if isinstance(value, Pattern):
             return value
+        is_completing = ctx is not None and ctx.resilient_parsing
+        if not is_completing and (advice := star_advice(value)):
+            complain(f"warning: {advice}")
         try:
             return Pattern(typed(value))
         except PathError as exc:

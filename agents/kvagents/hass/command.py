@@ -9,7 +9,16 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, command, lazily, parameters, usage_errors
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    Console,
+    PathParam,
+    command,
+    lazily,
+    parameters,
+    usage_errors,
+    warn_of_stars,
+)
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.systemd import DRY_RUN, MODE, START
 from kvagents.hass.adopted.command import adopt
@@ -133,6 +142,7 @@ async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: s
     attributes: dict[str, Any] = {key: value for key, value in given.items() if value is not None}
     if pattern:
         attributes["pattern"] = pattern[0] if len(pattern) == 1 else list(pattern)
+    warn_of_stars(pattern)
     with usage_errors("the pattern"):
         for text in pattern:
             Pattern(text)

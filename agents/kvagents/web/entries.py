@@ -27,6 +27,7 @@ from kvagents.web.visitors import Visitor
 from kvnode.client import Del, Put, Written
 from kvnode.client.rows import details_row, reading_row, written_row
 from kvnode.core.path import Path, Pattern, typed
+from kvnode.data.text.wildcards import star_advice
 
 MAX_BATCH: Final = 1_000
 
@@ -82,7 +83,10 @@ async def select(request: web.Request, visitor: Visitor) -> web.Response:
                 following = rows[-1]["path"]
                 break
             rows.append(reading_row(reading) if keys else details_row(reading))
-    return answer({"rows": rows, "next": following})
+    page: dict[str, Any] = {"rows": rows, "next": following}
+    if advice := star_advice(text or ""):
+        page["warning"] = advice
+    return answer(page)
 
 
 async def children(request: web.Request, visitor: Visitor) -> web.Response:

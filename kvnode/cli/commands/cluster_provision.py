@@ -25,6 +25,7 @@ from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
 from kvnode.data.system.folder_lock import FolderLock
 from kvnode.data.system.private_files import write_private
+from kvnode.data.text.wildcards import star_advice
 from kvnode.security.codes import RECOVERY_BYTES, written
 from kvnode.security.identity import KEY, TRUST, Identity
 from kvnode.security.keys import PrivateKey
@@ -129,6 +130,8 @@ def _rules(users: Sequence[tuple[str, str, Path]], grants: Sequence[tuple[str, s
         for name, mode, pattern in grants:
             if name not in rules:
                 raise ValueError(f"--grant {name}: there is no such --user")
+            if advice := star_advice(pattern):
+                complain(f"warning: --grant {name}: {advice}")  # a Compose file repeats this at every start
             rules[name].append([[Pattern(typed(pattern)).text], [], mode])
     return rules
 

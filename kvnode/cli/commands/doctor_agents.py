@@ -6,7 +6,8 @@ from collections.abc import AsyncIterator, Collection
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
-from kvnode.cli.entry_checks import KEYS, system_mistakes
+from kvnode.cli.commands.doctor_grants import grant_findings
+from kvnode.cli.entry_checks import KEYS, WITH_PATTERNS, star_mistakes, system_mistakes
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
@@ -37,7 +38,16 @@ Finding = tuple[str, str, str, str]
 
 async def agent_findings(client: Client) -> list[Finding]:
     """Find missing hosts, open errors, configuration that nothing reads, and outputs that a cut leaves as they are."""
-    checks = (_missing_hosts, open_error_findings, _unread, _ignored, _far_rules, _stale_files, _backups)
+    checks = (
+        _missing_hosts,
+        open_error_findings,
+        _unread,
+        _ignored,
+        grant_findings,
+        _far_rules,
+        _stale_files,
+        _backups,
+    )
     return [found for check in checks async for found in check(client)]
 
 
@@ -135,13 +145,12 @@ async def _unread(client: Client) -> AsyncIterator[Finding]:
 
 async def _ignored(client: Client) -> AsyncIterator[Finding]:
     for child in await client.children(_SYSTEM):
-        if child.path[1] not in KEYS:
+        if child.path[1] not in (*KEYS, *WITH_PATTERNS):
             lines = list(system_mistakes(child.path, None))
-        elif child.path[1] in ("about", "volatile"):  # nodes report their invalid policies and retention rules
+        else:  # nodes report their invalid types, policies and retention rules
+            check = system_mistakes if child.path[1] in ("about", "volatile") else star_mistakes
             async with client.tree(child.path) as rows:
-                lines = [line async for row in rows for line in system_mistakes(row.path, row.value)]
-        else:
-            continue
+                lines = [line async for row in rows for line in check(row.path, row.value)]
         for line in lines:
             yield "warning", "configuration", line, "correct or delete the entry"
 

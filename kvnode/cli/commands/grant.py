@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
@@ -12,10 +13,12 @@ from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
 from kvnode.cli.rows import PATH, checked_user_name
-from kvnode.core.path import Path, PathError, Pattern, typed
+from kvnode.core.path import Path, PathError, Pattern, Wildcard, typed
 from kvnode.data.text.plural import counted
+from kvnode.data.text.wildcards import star_advice
 
 if TYPE_CHECKING:
+    from kvnode.cli.session import CommandSession
     from kvnode.security.trustset import TrustSet
 
 _MODE = click.Choice(["read", "write", "as"])
@@ -49,9 +52,12 @@ async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...
         return
     patterns, left_out = tuple(map(typed, patterns)), tuple(map(typed, left_out))
     _check(*patterns, *left_out)
-    async with administering(console) as (_, admin):
+    _warn_of_idle_exceptions(patterns, left_out)
+    async with administering(console) as (link, admin):
         _warn_if_unknown(admin.trust, name)
+        await _warn_of_leaks(link, left_out)
         rules = await admin.grant(name, [[list(patterns), list(left_out), mode]])
+    _warn_of_wider_rules(name, mode, rules, left_out)
     text = f"{name} may {mode} {', '.join(patterns)}" + (f", but not {', '.join(left_out)}" if left_out else "")
     console.output().one({"name": name, "rules": rules}, lambda: text)
 
@@ -153,3 +159,40 @@ def _check(*patterns: str) -> None:
     for text in patterns:
         with reported(PathError, subject=text):
             Pattern(text)
+        if advice := star_advice(text):
+            raise usage(f"nothing was granted: {advice}")
+
+
+def _warn_of_idle_exceptions(patterns: tuple[str, ...], left_out: tuple[str, ...]) -> None:
+    tops = [Pattern(text).prefix for text in patterns]
+    for text in left_out:
+        prefix = Pattern(text).prefix
+        if not any(prefix.is_below(top) or top.is_below(prefix) for top in tops):
+            complain(f"warning: --except {text} has no effect, since it is outside {', '.join(patterns)}")
+
+
+async def _warn_of_leaks(link: CommandSession, left_out: tuple[str, ...]) -> None:
+    """Warn of an exception that seems misspelt, or that leaves out the values below its path."""
+    from kvnode.cli.hints import similar
+    from kvnode.client import Refused
+
+    for pattern in map(Pattern, left_out):
+        with link.limit(), suppress(Refused):
+            if meant := await similar(link, pattern.prefix):
+                complain(f"warning: --except {pattern.text} matches nothing yet; did you mean {meant}?")
+            elif pattern.is_exact and await link.client.children(pattern.prefix, limit=1):
+                complain(f"warning: --except {pattern.text} does not cover the values below it; {pattern.text}.# does")
+
+
+def _warn_of_wider_rules(name: str, mode: str, rules: list[Any], left_out: tuple[str, ...]) -> None:
+    """Rights add up, so an exception takes nothing from an earlier grant."""
+    from kvnode.security.rights import Rights, rules_in
+
+    rights = Rights(rules_in({"rules": rules}))
+    for text in left_out:
+        example = Path(
+            element.value if isinstance(element, Wildcard) else element for element in Pattern(text).elements
+        )
+        if rule := rights.rule_for(example, mode):
+            advice = "revoke that, and repeat this grant"
+            complain(f"warning: {name} may still {mode} {text}, by an earlier grant of {rule.pattern.text}; {advice}")

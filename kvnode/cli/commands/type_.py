@@ -83,8 +83,8 @@ async def set_(console: Console, /, name: Path, pattern: Pattern, ack: str, **gi
         return await link.client.set(path, definition, ack=ack, timeout=link.timeout_s)
 
     await write_one(console, path, write, f"type {name} applies to {pattern.text}")
-    if "*" in pattern.text or "/" in pattern.text:
-        complain(f"* and / match only themselves: the wildcards are + and #, and {DOTS}")
+    if "/" in pattern.text:
+        complain(f"/ matches only itself: {DOTS}")
 
 
 async def _schema(text: str) -> Any:

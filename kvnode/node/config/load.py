@@ -23,6 +23,7 @@ from kvnode.data.checking.conforms import Mistake, mistakes
 from kvnode.data.checking.durations import read_durations
 from kvnode.data.schemas import read_schema
 from kvnode.data.text.scalars import ScalarError, plain_scalar
+from kvnode.data.text.wildcards import star_advice
 from kvnode.transport.address import AddressError, parse_address, parse_peer
 
 from .model import NodeConfig
@@ -214,7 +215,8 @@ def _combine(sources: list[_Source], warnings: list[str]) -> Settings:
     errors = [f"{origins.get(key, DEFAULT_ORIGIN)}: {key}: {text}" for key, text in _cross_checks(config)]
     if errors:
         raise ConfigError(errors)
-    return Settings(config, origins, tuple(warnings))
+    stars = [f"{origins['view']}: view: {advice}" for advice in map(star_advice, config.view) if advice]
+    return Settings(config, origins, (*warnings, *stars))
 
 
 def _required(merged: Mapping[str, Any]) -> tuple[str, ...]:

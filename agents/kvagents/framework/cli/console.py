@@ -15,7 +15,7 @@ A command is an entry point of the group ``kvnode.commands``. Its module imports
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
@@ -31,7 +31,7 @@ from kvnode.cli.command import parameters as parameters
 from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
-from kvnode.cli.errors import unwrap
+from kvnode.cli.errors import complain, unwrap
 from kvnode.cli.parsed import ParsedParam as ParsedParam
 from kvnode.cli.session import WRITE_GRACE_S as WRITE_GRACE_S
 from kvnode.cli.session import CommandSession
@@ -41,6 +41,7 @@ from kvnode.core.path import Path
 from kvnode.data.system.user_folders import sandbox
 from kvnode.data.text.times import parse_duration
 from kvnode.data.text.value_text import parse_value
+from kvnode.data.text.wildcards import star_advice
 
 if TYPE_CHECKING:
     from kvagents.framework.kind import AgentKind
@@ -82,6 +83,13 @@ def lazily(where: str, kind: str | None = None) -> Callback:
         return await getattr(import_module(module), name)(console_of(ctx), **given)
 
     return run
+
+
+def warn_of_stars(patterns: Iterable[str]) -> None:
+    """Explain each ``*`` in these patterns."""
+    for pattern in patterns:
+        if advice := star_advice(pattern):
+            complain(f"warning: {advice}")
 
 
 def nodes_of(ctx: click.Context, given: Sequence[str]) -> list[str]:

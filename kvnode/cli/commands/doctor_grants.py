@@ -1,0 +1,39 @@
+"""The findings of ``kv doctor`` about stored grants."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING
+
+from kvnode.client import Refused
+from kvnode.data.text.wildcards import star_advice
+from kvnode.security.rights import rules_in
+from kvnode.security.statements import GRANT
+
+if TYPE_CHECKING:
+    from kvnode.client import Client
+
+
+async def grant_findings(client: Client) -> AsyncIterator[tuple[str, str, str, str]]:
+    """Yield a finding for each granted pattern or exception with a ``*``, which releases up to 0.8 accepted."""
+    try:
+        trust = await client.trust.get()
+    except Refused:
+        return
+    if trust is None:
+        return
+    for name in trust.names(GRANT):
+        for pattern, exceptions, mode in rules_in(trust.value(GRANT, name) or {}):
+            revoke = shlex.join(("kv", "revoke", name, mode, pattern.text))
+            way = f"run {revoke}, and grant it again"
+            if advice := star_advice(pattern.text):
+                yield "warning", "security", f"in a right of {name} to {mode}, {advice}", way
+            for exception in exceptions:
+                if advice := star_advice(exception.text):
+                    yield (
+                        "warning",
+                        "security",
+                        f"{name} may {mode} {pattern.text} despite its exception: {advice}",
+                        way,
+                    )
