@@ -12,6 +12,7 @@ from typing import Any
 
 from generate_cli import Row, options_of, sections_of, table
 
+from kvagents.framework.planning.dependencies import declared_dependencies
 from kvnode.data.schemas import read_schema
 
 DOCS = Path(__file__).parent
@@ -42,11 +43,15 @@ def text(name: str) -> str:
     if name == "index":
         title = "Attributes that agents share"
         parts = ["Each agent's reference page says which of these it takes.", *_tables(read_schema("agent-binding"))]
+        parts += _dependencies("agent-binding")
         parts += ["## Durations", DURATIONS, "## Shared options", table(_shared_options())]
     else:
         title = name
         parts = [f"The [guide](../../agents/{name}.md) explains this agent and has a quick start."]
-        if tables := [block for schema in schemas_of(name) for block in _titled_tables(name, schema)]:
+        tables: list[str] = []
+        for schema in schemas_of(name):
+            tables += [*_titled_tables(name, schema), *_dependencies(schema)]
+        if tables:
             parts += ["## Attributes", *tables]
         shared = dict.fromkeys(_shared_options(), "[shared options](index.md#shared-options)")
         parts += ["## Commands", re.sub(r"(?m)^## ", "### ", sections_of(name, shared)).rstrip("\n")]
@@ -80,6 +85,14 @@ def _titled_tables(name: str, schema_name: str) -> Iterator[str]:
     own = {key: attribute for key, attribute in ours.items() if key not in same}
     yield from _tables(schema | {"properties": own})
     yield f"It also takes these [attributes of {other}]({other}.md#attributes): {_listed(same)}."
+
+
+def _dependencies(schema_name: str) -> Iterator[str]:
+    """A table of the attributes that depend on others."""
+    dependencies = [dependency for dependency in declared_dependencies(schema_name) if dependency.when_idle]
+    if dependencies:
+        rows = [f"| {_listed(list(dependency.attributes))} | {dependency.when_idle} |" for dependency in dependencies]
+        yield "\n".join(["| attributes | have [no effect](../../agents/index.md#warnings) |", "|---|---|", *rows])
 
 
 def _tables(schema: dict[str, Any]) -> Iterator[str]:

@@ -41,6 +41,13 @@ async def uses(console: Console, path: Path) -> Exit:
     return Exit.OK if found else Exit.NOT_FOUND
 
 
+async def configuration_warnings(client: Client, top: Path) -> list[str]:
+    """Return a line for each likely mistake in the entries around `top`. :mod:`kvnode.cli.entry_checks` calls this."""
+    from kvagents.framework.running.lint_tree import lint_tree
+
+    return [str(warning) for warning in await lint_tree(client, top)]
+
+
 async def affected_entries(client: Client, written: Mapping[Path, Any], deleted: Collection[Path]) -> list[str]:
     """Return a line for each entry that an edit would affect. :mod:`kvnode.cli.dependents` calls this."""
     from kvagents.framework.running.consequences import affected_by

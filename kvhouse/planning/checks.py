@@ -5,6 +5,7 @@ Entries that are only in the tree take part, because they provide values too. Th
 
 from __future__ import annotations
 
+import platform
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -13,8 +14,10 @@ from kvagents.framework.claims.buses import network_bus
 from kvagents.framework.planning.attributes import Output
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.hints import LIST_IT, UNPROVIDED
+from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.running import registry
+from kvagents.framework.running.lint import known_names, lint
 from kvagents.framework.running.survey import BOARDS, Survey, Use, survey
 from kvagents.framework.toolbox.adoption import requested_places
 from kvagents.framework.toolbox.moved_in import UNCONNECTED
@@ -130,6 +133,11 @@ def check(
         raise Invalid(list(dict.fromkeys(errors)))
     doubts += [*_rival_controllers(found), *_rival_rules(found), *_far_rules(house, found), *_empty_tiles(house, found)]
     doubts += [*device_warnings(entries, found), *_thermostats(found)]
+    known = KnownNames()
+    if is_complete:
+        known = known_names(found, entries, values=[*house.values, *declared], hosts={*house.hosts, platform.node()})
+    said = {(problem.path, problem.key) for problem in (*problems, *doubts)}
+    doubts += [warning for warning in lint(found, known) if (warning.path, warning.key) not in said]
     for problem in (*doubts, *_formulas_as_text(house, found)):
         where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
         warnings.append(str(problem) if where is None else where.says(problem.message))

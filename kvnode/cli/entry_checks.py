@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import fields
+from importlib import import_module
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
@@ -14,7 +15,7 @@ from kvnode.client import KvError
 from kvnode.core.history import Keep
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.core.policy import KINDS, Policy
-from kvnode.data.system.entry_points import AGENTS, declared_kinds, installed
+from kvnode.data.system.entry_points import AGENTS, COMMANDS, declared_kinds, installed
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.wildcards import star_advice
 from kvnode.model.about import About
@@ -34,6 +35,7 @@ KEYS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The subtrees of ``@`` that users write and nodes accept unchecked, with the keys of their entries."""
 WITH_PATTERNS: Final = ("history", "policy", "types", "volatile")
+_LINT_S: Final = 60.0
 _OTHERS: Final = [
     "acknowledged",
     "allowed",
@@ -67,12 +69,21 @@ async def review(link: CommandSession, path: Path, value: Any) -> list[str]:
     """Return one line for each mistake in an entry that has just been written. What cannot be read is not checked."""
     if path[0] == "@":
         return list(system_mistakes(path, value))
-    with anyio.move_on_after(link.timeout_s):
-        try:
-            return await _agent_mistakes(link.client, path)
-        except KvError:
-            pass
-    return []
+    lines = []
+    with anyio.move_on_after(link.timeout_s), suppress(KvError):
+        lines += await _agent_mistakes(link.client, path)
+    with anyio.move_on_after(_LINT_S), suppress(KvError):
+        lines += [f"warning: {line}" for line in await configuration_warnings(link.client, path)]
+    return lines
+
+
+async def configuration_warnings(client: Client, top: Path) -> list[str]:
+    """Return the warnings of ``kv plan`` for the entries around `top`, from the plug-in behind ``kv uses``."""
+    lines = []
+    for entry in installed(COMMANDS):
+        if entry.name == "uses":
+            lines += await import_module(entry.module).configuration_warnings(client, top)
+    return lines
 
 
 async def breakage(link: CommandSession, path: Path, value: Any) -> list[str]:

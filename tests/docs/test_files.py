@@ -11,6 +11,8 @@ from typing import Any
 
 import pytest
 
+from kvagents.framework.planning.known_names import KnownNames
+from kvagents.framework.running.lint import lint
 from kvagents.framework.running.survey import survey
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
@@ -71,7 +73,8 @@ def test_houses_that_no_page_runs_have_no_mistakes() -> None:
     ]
     assert houses
     for name, block in houses:
-        check(compile_house(merge({name: block})), is_complete=False)
+        checked = check(compile_house(merge({name: block})), is_complete=False)
+        assert lint(checked.survey, KnownNames()) == [], name
 
 
 @pytest.mark.integration
@@ -84,7 +87,16 @@ def test_kv_load_takes_the_entries_that_pages_show(node, kv_here, tmp_path) -> N
         loaded = kv_here("--node", node.address, "load", str(tmp_path / "entries.yaml"))
         assert loaded.code == 0, loaded.err
         (entries,) = native_documents(block)
-        assert survey({Path.parse(path): value for path, value in entries.items()}).problems == []
+        surveyed = survey({Path.parse(path): value for path, value in entries.items()})
+        assert [*surveyed.problems, *lint(surveyed, KnownNames())] == []
+
+
+@pytest.mark.slow
+def test_no_demo_raises_a_warning() -> None:
+    demos = list((ROOT / "agents").rglob("demo.yaml"))
+    assert demos
+    for demo in demos:
+        assert check(compile_house(merge({str(demo): demo.read_text(encoding="utf-8")}))).warnings == []
 
 
 def test_the_example_house_has_no_mistakes() -> None:
@@ -98,7 +110,7 @@ def test_values_that_pages_show_alone_have_no_mistakes() -> None:
         assert values
         for block in values:
             text = f"agents: {{{kind}: {connection}}}\nvalues:\n{textwrap.indent(block, '  ')}"
-            check(compile_house(merge({kind: text})), is_complete=False)
+            assert check(compile_house(merge({kind: text})), is_complete=False).warnings == []
 
 
 def test_no_page_installs_the_project_from_an_index() -> None:

@@ -24,6 +24,9 @@ agents:
     capacity: 10
     inverter_max: 10000
 values:  # the simulator writes these
+  home.grid.power: {}
+  home.pv.power: {}
+  home.battery.power: {}
   home.tariff.buy: {}
   home.tariff.sell: {}
   home.forecast.clearness: {}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import ClassVar, Final
 
@@ -17,6 +18,7 @@ from kvagents.framework import (
     Link,
     Option,
     Plan,
+    Problem,
     Role,
     Tie,
     Withheld,
@@ -29,6 +31,7 @@ from kvagents.framework import (
     read_meaning,
     read_path,
 )
+from kvagents.framework.planning.dependencies import UNUSED
 from kvagents.meter.line import TIMEOUT_S, MeterLine, listen
 from kvagents.meter.telegram import Telegram, kind_of
 from kvnode.core.path import Path, Pattern
@@ -80,6 +83,12 @@ class Meter(AgentKind[MeterSpec]):
         plan = plan_bindings(config, checker_for(self.schema), _read_meter, HINT)
         volatile = (f"{Pattern.exact(spec.dest / kind).text}.#" for spec in plan.bindings.values() for kind in LIVE)
         return Plan(plan.bindings, plan.problems, tuple(volatile))
+
+    def warnings(self, config: Config, plan: Plan[MeterSpec]) -> Iterable[Problem]:
+        """A speed for a meter on the network."""
+        for path, spec in plan.bindings.items():
+            if "baud" in config.own(path) and self.bus(spec)[0] == "tcp":
+                yield Problem(path, "has no effect on a network adapter; set it there", "baud", UNUSED, is_warning=True)
 
     def flows(self, spec: MeterSpec) -> tuple[Input]:
         """Its power. The other readings are declared when the meter sends them."""

@@ -19,6 +19,7 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Problem,
     Role,
     Terms,
     Tie,
@@ -28,6 +29,7 @@ from kvagents.framework import (
     valid_text,
 )
 from kvagents.framework.driving.drive import drive
+from kvagents.framework.planning.dependencies import UNUSED
 from kvagents.onewire.bindings import Polled, Reads, bindings
 from kvagents.onewire.config import parse_server, plan
 from kvagents.onewire.owserver import Owserver
@@ -63,6 +65,12 @@ class OneWire(AgentKind[Reads]):
         """Turn the configuration entries into bindings."""
         found = plan(config, checker_for(self.schema))
         return Plan(bindings(found.bindings, config), found.problems)
+
+    def warnings(self, config: Config, plan: Plan[Reads]) -> Iterable[Problem]:
+        """Commands for a device that only measures."""
+        for path, spec in plan.bindings.items():
+            if config.own(path).get("src") and spec.devices and not any(device.output for device in spec.devices):
+                yield Problem(path, "has no effect on a device without an output", "src", UNUSED, is_warning=True)
 
     def flows(self, spec: Reads) -> Iterable[Input | Output | None]:
         """The configured quantities. Those of other devices are declared when they are found."""

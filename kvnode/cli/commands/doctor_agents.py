@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.commands.doctor_grants import grant_findings
-from kvnode.cli.entry_checks import KEYS, WITH_PATTERNS, star_mistakes, system_mistakes
+from kvnode.cli.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.errors import ERRORS, ErrorRecord, Severity
@@ -43,6 +43,7 @@ async def agent_findings(client: Client) -> list[Finding]:
         open_error_findings,
         _unread,
         _ignored,
+        _doubtful,
         grant_findings,
         _far_rules,
         _stale_files,
@@ -153,6 +154,12 @@ async def _ignored(client: Client) -> AsyncIterator[Finding]:
                 lines = [line async for row in rows for line in check(row.path, row.value)]
         for line in lines:
             yield "warning", "configuration", line, "correct or delete the entry"
+
+
+async def _doubtful(client: Client) -> AsyncIterator[Finding]:
+    if await client.children(_CONFIGURATION, limit=1):
+        for line in await configuration_warnings(client, _CONFIGURATION):
+            yield "warning", "configuration", line, "correct it in the house's files, or with kv edit"
 
 
 async def _far_rules(client: Client) -> AsyncIterator[Finding]:

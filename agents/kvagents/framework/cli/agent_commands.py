@@ -28,7 +28,7 @@ from kvagents.framework.cli.overview import read_status
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.simulate import simulate
 from kvagents.framework.cli.take import take
-from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
 from kvagents.framework.running.bindings import planned
@@ -154,7 +154,7 @@ async def _check(
     console: Console, kind: str, name: str, entry: tuple[tuple[Path, str], ...], file: str | None, alone: bool
 ) -> int:
     """Check the configuration of agent NAME without running it. Prints the path and key of each problem, and exits with
-    1 unless all are warnings. Also warns of paths that it needs and that nothing provides.
+    1 unless all are warnings. It warns of attributes without an effect, and of names that match nothing.
     """
     with usage_errors(sorts=(registry.RegistryError,)):
         loaded = registry.load(kind)
@@ -166,14 +166,27 @@ async def _check(
             given[root / below] = json.loads(text)
     entries = {path: value for path, value in entries.items() if path not in given} | given
     plan = planned(loaded, Config(root, entries, others)).plan
-    if not alone and not plan.problems:
+    problems = [*plan.problems, *await _warnings(console, root, given, is_alone=alone)]
+    if not alone and not problems:
         await _warn_of_unknown_paths(console, root, entries)
     console.show(
         {"PATH": "path", "KEY": lambda row: row["key"] or "-", "PROBLEM": "message"},
-        [{"path": str(one.path), "key": one.key, "code": one.code, "message": one.message} for one in plan.problems],
+        [{"path": str(one.path), "key": one.key, "code": one.code, "message": one.message} for one in problems],
         empty=f"{root}: no problems, {counted(len(plan.bindings), 'binding')}",
     )
     return 0 if all(problem.is_warning for problem in plan.problems) else 1
+
+
+async def _warnings(console: Console, root: Path, given: dict[Path, Any], *, is_alone: bool) -> list[Problem]:
+    from kvagents.framework.planning.known_names import KnownNames
+    from kvagents.framework.running.lint import lint
+    from kvagents.framework.running.lint_tree import lint_tree
+    from kvagents.framework.running.survey import survey
+
+    if is_alone:
+        return lint(survey(given), KnownNames())
+    async with console.client() as client:
+        return await lint_tree(client, root, given)
 
 
 async def _warn_of_unknown_paths(console: Console, root: Path, entries: dict[Path, Any]) -> None:

@@ -29,6 +29,8 @@ from kvnode.model.about import ABOUT, About
 from kvnode.model.sources import SOURCES, Source
 
 BOARDS: Final = Path(("web", "board"))
+SHARED_DEST: Final = "writers"
+"""The code of a problem with two entries that write one value."""
 
 
 @dataclass
@@ -49,6 +51,11 @@ class Survey:
         """Return the ties of an agent's kind and of its bindings."""
         kind = self.kinds[root]
         return {kind.tie, *map(kind.tie_of, self.plans[root].plan.bindings.values())}
+
+    def role_of(self, entry: Path) -> Role | None:
+        """Return the role of the agent that an entry belongs to."""
+        kind = self.kinds.get(Path(entry[:3]))
+        return None if kind is None else kind.role
 
     def touching(self, path: Path, existing: Collection[Path] = ()) -> list[Use]:
         """Return the uses of `path` or anything below it. Wildcards count for points, and for `existing` paths."""
@@ -129,7 +136,7 @@ def survey(entries: Mapping[Path, Any], more: Iterable[Path] = (), *, earlier: S
             for path, source in points.items():
                 first = found.points.setdefault(path, source)
                 if first.config != source.config:
-                    found.problems.append(Problem(source.config, f"{first.config} writes {path} too", code="writers"))
+                    found.problems.append(Problem(source.config, f"{first.config} writes {path} too", code=SHARED_DEST))
         for entry, spec in result.plan.bindings.items():
             found.uses += [*uses_of(*kind.flows(spec)), *kind.uses(entry, spec)]
         found.uses += _below_dests(agents[root], found.points, ADOPTS if kind.role in (Role.DRIVER, Role.RELAY) else "")

@@ -1,0 +1,118 @@
+"""Finds the names in attributes that match nothing. Pure.
+
+``x-names`` in a schema says what an attribute names; ``schema/README.md`` lists the sorts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass
+from difflib import get_close_matches
+from functools import cached_property
+from string import digits
+from typing import Any, Final
+
+from kvagents.framework.planning.hints import MOST_HINTS
+from kvnode.core.path import Element, Path, PathError, Pattern
+from kvnode.data.text.spelling import did_you_mean
+from kvnode.data.text.wildcards import star_advice
+
+NAMES: Final = "x-names"
+UNKNOWN_NAME: Final = "unknown_name"
+PATH_SORTS: Final = ("value", "target", "pattern", "devices")
+_ANY_HOST: Final = ("any", "each")
+_TYPO_SIMILARITY: Final = 0.75
+
+
+def names_in(value: Any, rule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the sort and the text of each name in the value of an attribute."""
+    if isinstance(value, list):
+        for item in value:
+            yield from names_in(item, rule if NAMES in rule else rule.get("items", {}))
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield from names_in(item, rule if NAMES in rule else rule.get("properties", {}).get(key, {}))
+    elif NAMES in rule and isinstance(value, (str, Path)):
+        yield rule[NAMES], str(value)
+
+
+@dataclass
+class KnownNames:
+    """The things that an attribute may name. While there are no `values` or no `hosts`, any such name passes."""
+
+    values: Collection[Path] = ()
+    open_subtrees: Collection[Path] = ()
+    """The subtrees in which agents may yet create values."""
+    hosts: Collection[str] = ()
+    find_devices: Callable[[], Collection[Path]] = tuple
+    _hints_left: int = MOST_HINTS
+
+    def mismatch(self, sort: str, text: str) -> str:
+        """Say why a name matches nothing, or return an empty text."""
+        if sort in ("node", "host"):
+            return self._host_mismatch(sort, text)
+        if sort in ("pattern", "devices", "events") and (advice := star_advice(text)):
+            return advice
+        if sort == "events" or not self.values:
+            return ""
+        try:
+            if sort == "devices" and any(map(Pattern(text).matches, self.find_devices())):
+                return ""
+            if sort in ("pattern", "devices"):
+                return self._pattern_mismatch(Pattern(text))
+            return self._path_mismatch(Path.parse(text), may_be_new=sort == "target")
+        except PathError:  # the plan reports it
+            return ""
+
+    def _host_mismatch(self, sort: str, name: str) -> str:
+        if not self.hosts or name in self.hosts:
+            return ""
+        labels = {host.lower().partition(".")[0] for host in self.hosts}
+        if sort == "host" and name.lower().partition(".")[0] in (*_ANY_HOST, *labels):
+            return ""
+        hint = did_you_mean(name, self.hosts) or f"; known are {', '.join(sorted(self.hosts))}"
+        return f"there is no {sort} {name}{hint}"
+
+    def _path_mismatch(self, path: Path, *, may_be_new: bool) -> str:
+        if path in self._children:
+            return ""
+        hint = self._hint(path)
+        if not hint and (may_be_new or self._may_appear(path)):
+            return ""
+        return f"nothing provides {path}{hint}"
+
+    def _pattern_mismatch(self, pattern: Pattern) -> str:
+        if any(map(pattern.matches, self.values)):
+            return ""
+        if pattern.is_exact and self._children.get(pattern.prefix):
+            return f"no value matches {pattern.text}; for the values below it, write {pattern.text}.#"
+        hint = self._hint(pattern.prefix)
+        if not hint and self._may_appear(pattern.prefix):
+            return ""
+        return f"no value matches {pattern.text}{hint}"
+
+    def _may_appear(self, path: Path) -> bool:
+        return any(path.is_below(top) or top.is_below(path) for top in self.open_subtrees)
+
+    def _hint(self, path: Path) -> str:
+        """Suggest a known path that differs in the spelling of one element."""
+        if path in self._children or not self._hints_left:
+            return ""
+        self._hints_left -= 1
+        depth = next(depth for depth in range(len(path)) if path[: depth + 1] not in self._children)
+        candidates = {str(name): (*path[:depth], name, *path[depth + 1 :]) for name in self._children[path[:depth]]}
+        known = [name for name, candidate in candidates.items() if candidate in self._children]
+        close = get_close_matches(str(path[depth]).lower(), known, n=1, cutoff=_TYPO_SIMILARITY)
+        if not close or close[0].rstrip(digits) == str(path[depth]).rstrip(digits):  # lamp2 is not a typo for lamp1
+            return ""
+        return f"; did you mean {Path(candidates[close[0]])}?"
+
+    @cached_property
+    def _children(self) -> Mapping[tuple[Element, ...], Collection[Element]]:
+        """The elements directly below each known path, and below each path above one."""
+        children: dict[tuple[Element, ...], set[Element]] = {(): set()}
+        for path in (*self.values, *self.open_subtrees):
+            children.setdefault(path, set())
+            for depth, element in enumerate(path):
+                children.setdefault(path[:depth], set()).add(element)
+        return children

@@ -1,0 +1,135 @@
+"""Warns of configuration that is well formed, and wrong only in relation to something else. Pure.
+
+It finds attributes without an effect, names that match nothing, and inputs that share a path. ``kv plan`` asks here,
+and the commands that work on the tree do so through :mod:`.lint_tree`. These warnings are not among the problems of a
+plan, so they stop no binding and open no error.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
+from functools import cache, partial
+from typing import Any, Final
+
+from kvagents.framework.kind import AgentKind
+from kvagents.framework.planning.attributes import Input
+from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.dependencies import SHARED_SCHEMA, attributes_of, idle_attributes
+from kvagents.framework.planning.known_names import PATH_SORTS, UNKNOWN_NAME, KnownNames, names_in
+from kvagents.framework.planning.use import WRITES, Role
+from kvagents.framework.running.survey import SHARED_DEST, Survey
+from kvnode.core.path import Path
+from kvnode.data.schemas import read_schema, schema_file
+from kvnode.model.about import ABOUT
+from kvnode.model.device_model import find_devices
+from kvnode.model.points import Points
+from kvnode.model.sources import SOURCES
+
+_UNDECLARED: Final = frozenset(Path((top,)) for top in ("mqtt", "inv", "@"))
+"""The subtrees whose values no configuration announces."""
+
+
+def lint(survey: Survey, known: KnownNames) -> list[Problem]:
+    """Return the warnings for all agents of a survey."""
+    warnings = list(_shared_dests(survey))
+    for root, kind in survey.kinds.items():
+        config = Config(root, survey.configs[root])
+        plan = survey.plans[root].plan
+        if not _refused(plan):
+            warnings += kind.warnings(config, plan)
+        for path, schema in _checked_entries(survey, config):
+            warnings += idle_attributes(config, path, schema)
+            for key, sort, name in _names(config, path, schema):
+                if message := known.mismatch(sort, name):
+                    warnings.append(Problem(path, message, key, UNKNOWN_NAME, is_warning=True))
+    return list(dict.fromkeys(warnings))
+
+
+def known_names(
+    survey: Survey, entries: Mapping[Path, Any], *, values: Collection[Path], hosts: Collection[str]
+) -> KnownNames:
+    """Join the paths that the agents of a survey provide with those that the `entries` declare, and other `values`."""
+    paths = {*values, *survey.points}
+    paths.update(Path(path[2:]) for path in entries if path.is_below(ABOUT) or path.is_below(SOURCES))
+    subtrees = {*survey.awaiting, *_UNDECLARED}
+    for use in survey.uses:
+        is_provider = use.takes_commands or (use.mode == WRITES and not use.is_exclusive)
+        if not is_provider or not isinstance(use.target, Path):
+            continue
+        if use.below:
+            subtrees.add(use.target)
+        elif use.takes_commands or use.is_needed or survey.role_of(use.entry) is not Role.CONTROLLER:
+            paths.add(use.target)
+    for root, planned in survey.plans.items():
+        for spec in planned.plan.bindings.values():
+            paths.update(survey.kinds[root].computed(spec))
+    return KnownNames(paths, subtrees, hosts, find_devices=cache(partial(_device_paths, survey, entries)))
+
+
+def _device_paths(survey: Survey, entries: Mapping[Path, Any]) -> list[Path]:
+    points = Points()
+    declarations = {SOURCES / path: source.value() for path, source in survey.points.items()}
+    for path, value in {**entries, **declarations}.items():
+        points.take(path, value)
+    return [device.path for device in find_devices(points).values()]
+
+
+def named_paths(survey: Survey) -> Iterator[str]:
+    """Yield the paths and patterns that :func:`lint` will look up."""
+    for root in survey.kinds:
+        config = Config(root, survey.configs[root])
+        for path, schema in _checked_entries(survey, config):
+            yield from (name for _, sort, name in _names(config, path, schema) if sort in PATH_SORTS)
+
+
+def _names(config: Config, path: Path, schema: str) -> Iterator[tuple[str, str, str]]:
+    for key, value in config.own(path).items():
+        for sort, name in names_in(value, attributes_of(schema).get(key, {})):
+            yield key, sort, name
+
+
+def _checked_entries(survey: Survey, config: Config) -> Iterator[tuple[Path, str]]:
+    """Yield the entries that are enabled and have no graver problem, each with the name of its schema."""
+    schema = _schema_of(survey.kinds[config.root])
+    if schema is None:
+        return
+    subtrees = read_schema(schema).get("x-subtrees", {})
+    refused = _refused(survey.plans[config.root].plan)
+    for path in config:
+        if config.attribute(path, "enabled") is False or not refused.isdisjoint(config.chain(path)):
+            continue
+        if path != config.root:
+            yield path, subtrees.get(path[len(config.root)], schema)
+        elif config.has_below(path) or survey.plans[path].plan.bindings:  # otherwise its entries are still to come
+            yield path, schema
+
+
+def _refused(plan: Plan[Any]) -> set[Path]:
+    return {problem.path for problem in plan.problems if not problem.is_warning}
+
+
+def _schema_of(kind: AgentKind[Any]) -> str | None:
+    """Return the name of a kind's schema. Of a driver from a plug-in, only the shared attributes are known."""
+    if kind.schema is not None and schema_file(f"{kind.schema}.schema.json").is_file():
+        return kind.schema
+    return SHARED_SCHEMA if kind.role is Role.DRIVER else None
+
+
+def _shared_dests(survey: Survey) -> Iterator[Problem]:
+    """Warn at each entry whose value another one overwrites. Several buttons may send their events to one path."""
+    writers: defaultdict[Path, dict[Path, None]] = defaultdict(dict)
+    for root, planned in survey.plans.items():
+        for spec in planned.plan.bindings.values():
+            for flow in survey.kinds[root].flows(spec):
+                if isinstance(flow, Input):
+                    if not flow.is_event:
+                        writers[flow.dest][flow.path] = None
+                elif flow is not None and flow.state is not None:
+                    writers[flow.state][flow.path] = None
+    for dest, entries in writers.items():
+        first, *others = entries
+        if others:
+            yield Problem(first, f"{others[0]} writes {dest} too", code=SHARED_DEST, is_warning=True)
+        for entry in others:
+            yield Problem(entry, f"{first} writes {dest} too", code=SHARED_DEST, is_warning=True)
