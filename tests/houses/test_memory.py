@@ -1,4 +1,4 @@
-"""Controllers count the time without power, and keep what another host has seen. The house starts at 12:00 UTC."""
+"""Controllers allow for the time without power, and keep what another host has seen. The house starts at 12:00 UTC."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ SITE = """
     relay washer.on on plc
     entry agent.ems.home {dest: energy, zone: UTC}
     entry agent.ems.home.grid {type: grid, at: grid}
-    entry agent.ems.home.washer {type: load, at: washer, profile: [500, 500], by: "12:20", paths: {set.on: washer.on}}
+    entry agent.ems.home.washer {type: load, at: washer, profile: [500], by: "12:10", paths: {set.on: washer.on}}
 """
 
 
@@ -48,15 +48,18 @@ def test_an_event_that_ended_without_power_is_over(clock: str) -> None:
 
 
 @pytest.mark.parametrize("clock", CLOCKS_AT_BOOT)
-def test_the_run_of_a_load_is_over_after_a_long_power_cut(clock: str) -> None:
+def test_the_run_of_a_load_goes_on_after_a_long_power_cut(clock: str) -> None:
     play(f"""
         hosts pi
         {SITE}
         entry washer.request true
         agent ems home on pi
         within 30 s expect real washer.on = true
+        run 10.5 min
         {power_cut(clock)}
-        within 20 s expect real washer.on = false
+        run 4 min
+        expect real washer.on = true
+        within 90 s expect real washer.on = false
     """)
 
 

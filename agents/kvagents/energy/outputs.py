@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 import anyio
@@ -54,9 +54,38 @@ class Leases:
             self._errors = None
         return targets
 
+    @property
+    def held(self) -> frozenset[Path]:
+        """The command paths that may have a lease."""
+        return frozenset(self._held.values())
+
+
+class DeviceLeases:
+    """The leases of all devices of a binding. It has `inherited` those that it held before an edit."""
+
+    def __init__(self, link: Link, names: Iterable[str], inherited: frozenset[Path]) -> None:
+        self._link: Final = link
+        self._inherited = inherited
+        self.devices: Final = {name: Leases(link) for name in names}
+        self.reports: Final = Leases(link)
+
+    @property
+    def held(self) -> frozenset[Path]:
+        """The command paths that may have a lease."""
+        return self._inherited.union(self.reports.held, *(leases.held for leases in self.devices.values()))
+
+    def end_cycle(self) -> None:
+        """Release the inherited leases that the cycle has not renewed."""
+        if inherited := self._inherited:
+            self._inherited = frozenset()
+            self._delete(inherited - self.held)
+
     def release(self) -> None:
         """Queue the deletion of all setpoints. If the agent is stopping, it is sent during shutdown."""
-        for target in self._held.values():
+        self._delete(self.held)
+
+    def _delete(self, targets: Iterable[Path]) -> None:
+        for target in sorted(targets, key=str):
             self._link.tell(target, ABSENT)
 
 
@@ -69,6 +98,11 @@ class Conditions:
     def __init__(self, link: Link) -> None:
         self._link: Final = link
         self._reported: Final[dict[tuple[str, ...], str]] = {}
+
+    def keep_only(self, codes: Iterable[str], parts: Iterable[str]) -> None:
+        """Drop all other records of the binding, such as those of a part that an edit has removed."""
+        places = [self._link.path, *(self._link.path / (part,) for part in parts)]
+        self._link.begin(place / (code,) for code in codes for place in places)
 
     def report(self, code: str, message: str, *part: str) -> None:
         """Open the record for this code and part, or resolve it if `message` is empty."""

@@ -96,6 +96,10 @@ class Pv(SiteDevice):
     tilt: float = 30
     azimuth: float = 180
 
+    def power(self, image: Image) -> float | None:
+        """Return its reading, if that is fresh and plausible."""
+        return image.number(self.key("power"), -self.peak / 10, 2 * self.peak)
+
 
 @dataclass(frozen=True, kw_only=True)
 class Storage(SiteDevice):
@@ -200,6 +204,11 @@ class Load(SiteDevice):
     circuit: str | None = None
     by: time = time(7)
 
+    @property
+    def switch(self) -> Path:
+        """The value that shows whether it has power: that which ``set.on`` commands."""
+        return Path(tuple(element for element in self.paths["set.on"] if element != "set"))
+
 
 @dataclass(frozen=True, kw_only=True)
 class HeatPump(SiteDevice):
@@ -286,7 +295,7 @@ class Site:
         wired = (part for part in self.parts if not isinstance(part, Meter) or part.is_metered)
         readings = {part.key(signal): part.paths[signal] for part in wired for signal in part.reads}
         prices = {f"price.{name}": path for name, path in self.prices.items() if isinstance(path, Path)}
-        return {name: self.dest / name for name in ("plan", "mode", "ongoing")} | needs | readings | prices
+        return {name: self.dest / name for name in ("plan", "mode", "ongoing", "saved")} | needs | readings | prices
 
     def units(self) -> dict[str, str | None]:
         """The unit in which each reading of the process image is needed."""

@@ -36,7 +36,7 @@ KINDS: Final = {
 }
 
 
-class Battery(EnergyKind[Pack]):
+class Battery(EnergyKind[Pack, Monitor]):
     """Agent kind ``battery``."""
 
     kind: ClassVar[str] = "battery"
@@ -61,11 +61,13 @@ class Battery(EnergyKind[Pack]):
         max_ages = self.max_ages(dict.fromkeys(spec.readings(), spec.max_age))
         async with link.inputs({**spec.readings(), "saved": spec.at / "saved", "unlock": spec.at / "unlock"}) as inputs:
             link.up()
-            monitor = Monitor(spec, inputs.image().value("saved"), link.wall().timestamp())
+            monitor = self.inherit(link) or Monitor(spec, inputs.image().value("saved"), link.wall().timestamp())
+            monitor.configure(spec)
             try:
                 await _watch(spec, monitor, inputs, link, max_ages)
             finally:
-                link.tell(spec.at / "saved", monitor.saved(link.wall().timestamp()))
+                if not self.hand_on(link, monitor):
+                    link.tell(spec.at / "saved", monitor.saved(link.wall().timestamp()))
 
 
 def _outputs(pack: Pack) -> dict[str, Path]:
@@ -82,7 +84,7 @@ async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link, max_a
     while True:
         now = anyio.current_time()
         image = inputs.image(max_ages, units)
-        trips = monitor.trips
+        alarms = monitor.trips, monitor.is_tripped
         if image.value("unlock") is True:
             monitor.unlock()
             link.tell(pack.at / "unlock", ABSENT)
@@ -90,7 +92,9 @@ async def _watch(pack: Pack, monitor: Monitor, inputs: Inputs, link: Link, max_a
         await relay.set({paths[RELAY]: values.pop(RELAY)})
         await readings.set({paths[name]: value for name, value in values.items()})
         conditions.report("battery_alarm", monitor.alarm)
-        has_changed = monitor.trips != trips or abs(monitor.soc - saved_soc) >= SAVE_EVERY_PERCENT
+        has_changed = (monitor.trips, monitor.is_tripped) != alarms or abs(
+            monitor.soc - saved_soc
+        ) >= SAVE_EVERY_PERCENT
         if has_changed or now >= saved_at + SAVE_EVERY_S:
             saved_at, saved_soc = now, monitor.soc
             link.tell(pack.at / "saved", monitor.saved(link.wall().timestamp()))

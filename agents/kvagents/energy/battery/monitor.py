@@ -76,10 +76,11 @@ class Monitor:
     """Monitors one pack. `saved` is the result of :meth:`saved` from an earlier run."""
 
     def __init__(self, pack: Pack, saved: Any, wall: float) -> None:
-        self._pack: Final = pack
-        self._paths: Final = pack.readings()
+        self.configure(pack)
         self.soc, self.soc_error = 50.0, UNKNOWN_ERROR
         self.alarm = ""
+        self.is_tripped = False
+        """True if the alarm must be gone for :data:`CLEAR_AFTER_S` before the relay closes."""
         self.trips: tuple[str, ...] = ()
         """The causes of the alarms that count towards :data:`MAX_TRIPS`."""
         self._quiet_s = 0.0
@@ -89,22 +90,41 @@ class Monitor:
         if isinstance(saved, dict):
             if isinstance(trips := saved.get("trips"), list):
                 self.trips = tuple(map(str, trips))
+            self.alarm = str(saved.get("alarm") or "")
+            self.is_tripped = bool(self.alarm)
+            self._quiet_s = finite(saved.get("quiet")) or 0.0
             soc, error = finite(saved.get("soc")), finite(saved.get("error"))
             time = timestamp(saved.get("time"))
             if soc is not None and error is not None and time is not None:
                 self.soc, self.soc_error = clamp(soc, 0, 100), error
                 self._drift(abs(wall - time))
 
+    def configure(self, pack: Pack) -> None:
+        """Go on with edited attributes."""
+        self._pack = pack
+        self._paths = pack.readings()
+
     def saved(self, wall: float) -> dict[str, Any]:
         """The state that outlives a restart."""
-        return {"soc": self.soc, "error": self.soc_error, "time": moment(wall), "trips": list(self.trips)}
+        return {
+            "soc": self.soc,
+            "error": self.soc_error,
+            "time": moment(wall),
+            "trips": list(self.trips),
+            "alarm": self.alarm if self.is_tripped else "",
+            "quiet": round(self._quiet_s),
+        }
 
     def unlock(self) -> None:
         """Forget past alarms. A current one still keeps the relay open."""
+        if len(self.trips) >= MAX_TRIPS:
+            self._alarm_seen = -math.inf
         self.trips = ()
 
     def step(self, image: Image, now: float) -> dict[str, Any]:
         """The values to publish below ``at``, by name."""
+        if self._stepped_at is None and self.is_tripped:  # nobody has watched the cause meanwhile
+            self._alarm_seen = now
         dt_s = 0 if self._stepped_at is None else now - self._stepped_at
         self._stepped_at = now
         self._drift(dt_s)
@@ -146,14 +166,17 @@ class Monitor:
                 self._alarm_since = now
                 if self._is_closed:
                     self.trips += (cause,)
-            if self._has_read:  # sensors that merely start later than the agent cause no waiting time
+            self.is_tripped |= self._has_read  # sensors that merely start later than the agent cause no waiting time
+            if self.is_tripped:
                 self._alarm_seen = now
             self.alarm = cause
             self._quiet_s = 0.0
-        elif len(self.trips) >= MAX_TRIPS:
+            return
+        self.is_tripped = now < self._alarm_seen + CLEAR_AFTER_S
+        if len(self.trips) >= MAX_TRIPS:
             unlock = self._pack.at / "unlock"
             self.alarm = f"locked after repeated alarms ({self.trips[-1]}); to unlock: kv set {unlock} true"
-        elif now >= self._alarm_seen + CLEAR_AFTER_S:
+        elif not self.is_tripped:
             self.alarm = ""
             if self._quiet_s >= DAY_S:
                 self.trips = ()

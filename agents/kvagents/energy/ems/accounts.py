@@ -67,8 +67,7 @@ class Accounts:
     """Collects what happens between two writes to the tree. `ongoing` is the entry that an earlier run left."""
 
     def __init__(self, site: Site, ongoing: object) -> None:
-        self._site: Final = site
-        self._capacity: Final = sum(one.capacity for one in site.all(Storage))
+        self.configure(site)
         saved = as_map(ongoing)
         self._sessions: Final = {name: one for name, one in as_map(saved.get("sessions")).items() if _is_open(one)}
         self._dimming: dict[str, Any] | None = saved["dimming"] if _is_open(saved.get("dimming")) else None
@@ -82,6 +81,11 @@ class Accounts:
         """The amounts to add to each period's entry, by account. The writer removes them."""
         self.records: Final[dict[Key, dict[str, Any]]] = {}
         """The sessions and episodes that have changed. The writer removes them."""
+
+    def configure(self, site: Site) -> None:
+        """Go on with an edited site."""
+        self._site = site
+        self._capacity = sum(battery.capacity for battery in site.all(Storage))
 
     def ongoing(self) -> dict[str, Any]:
         """The state from which a later run continues."""

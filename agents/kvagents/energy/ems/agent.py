@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from functools import partial
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final, NamedTuple
 
 import anyio
 
@@ -15,8 +15,9 @@ from kvagents.energy.ems.ledger import Ledger
 from kvagents.energy.ems.loads import Need
 from kvagents.energy.ems.memory import NEED
 from kvagents.energy.ems.quarters import ENERGIES, PRICES, THROTTLED
+from kvagents.energy.ems.safe_states import SITE
 from kvagents.energy.kind import EnergyKind
-from kvagents.energy.outputs import Conditions, Leases
+from kvagents.energy.outputs import Conditions, DeviceLeases
 from kvagents.energy.site import SCHEMA, Car, Load, Site, read_site
 from kvagents.energy.times import QUARTER_S
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
@@ -30,7 +31,12 @@ from kvnode.model.sources import Source, source_of
 QUARTER_STALE_S: Final = QUARTER_S + 120
 
 
-class Ems(EnergyKind[Site]):
+class _Handover(NamedTuple):
+    controller: SiteController
+    leases: frozenset[Path]
+
+
+class Ems(EnergyKind[Site, _Handover]):
     """Agent kind ``ems``. The whole site is one binding."""
 
     kind: ClassVar[str] = "ems"
@@ -59,24 +65,23 @@ class Ems(EnergyKind[Site]):
                     yield Use(path, READS, target, unit={"power": "W", "soc": "%"}.get(signal))
 
     async def run(self, path: Path, spec: Site, link: Link) -> None:
-        """Control the site until cancelled, then release its devices. A hand-over starts it afresh."""
+        """Control the site until cancelled, then release its devices. A change of its trial starts it afresh."""
         while True:
             await self._control(spec, link)
 
     async def _control(self, spec: Site, link: Link) -> None:
-        outputs = _Outputs(spec, link)
+        switches = {load.key("switch"): load.switch for load in spec.all(Load)}
         max_ages = self.max_ages(spec.max_ages())
         units = spec.units()
-        async with link.inputs(spec.inputs()) as inputs, anyio.create_task_group() as tasks:
+        async with link.inputs(spec.inputs() | switches) as inputs, anyio.create_task_group() as tasks:
             link.up()
             link.outputs.declare_manual(spec.dest / "mode")
-            controller = SiteController(
-                spec, inputs.image(max_ages, units), link.wall().timestamp(), _on_trial(spec, link)
-            )
+            controller, leases = self._begin(spec, inputs.image(max_ages, units), link)
+            outputs = _Outputs(spec, link, leases)
             ledger = Ledger(spec, controller.accounts, link)
             tasks.start_soon(ledger.run)
             with link.explaining(outputs.reasons.get), ExitStack() as stack:
-                stack.callback(outputs.release)
+                stack.callback(self._end, controller, outputs.leases, link)
                 for part in (*spec.all(Car), *spec.all(Load)):
                     stored = inputs.image().last(part.key("need")) or ABSENT
                     state = BindingState(link, spec.dest / ("need", part.name), stored, NEED)
@@ -85,10 +90,24 @@ class Ems(EnergyKind[Site]):
                 while controller.on_trial == _on_trial(spec, link):
                     next_cycle = anyio.current_time() + spec.cycle_s
                     image = inputs.image(max_ages, units)
-                    await outputs.write(controller.step(image, SYSTEM.steady(), link.wall().timestamp()), image)
-                    ledger.write_transitions()
+                    if link.kv.is_connected:
+                        await outputs.write(controller.step(image, SYSTEM.steady(), link.wall().timestamp()), image)
+                        ledger.write_transitions()
                     await anyio.sleep_until(next_cycle)
             tasks.cancel_scope.cancel()
+
+    def _begin(self, site: Site, image: Image, link: Link) -> _Handover:
+        wall = link.wall().timestamp()
+        on_trial = _on_trial(site, link)
+        earlier = self.inherit(link)
+        if earlier is not None and earlier.controller.on_trial == on_trial:
+            earlier.controller.configure(site, image, wall)
+            return earlier
+        return _Handover(SiteController(site, image, wall, on_trial), earlier.leases if earlier else frozenset())
+
+    def _end(self, controller: SiteController, leases: DeviceLeases, link: Link) -> None:
+        if not self.hand_on(link, _Handover(controller, leases.held)):
+            leases.release()
 
 
 def _on_trial(site: Site, link: Link) -> frozenset[str]:
@@ -118,15 +137,17 @@ def _slow_inputs(site: Site, config: Config) -> Iterator[Problem]:
 
 
 class _Outputs:
-    def __init__(self, site: Site, link: Link) -> None:
+    def __init__(self, site: Site, link: Link, inherited: frozenset[Path]) -> None:
         self._site: Final = site
         self._link: Final = link
-        self._devices: Final = {part.name: Leases(link) for part in site.parts}
-        self._why: Final = Leases(link)
+        names = [part.name for part in site.parts]
+        self.leases: Final = DeviceLeases(link, names, inherited)
+        self._saved: Mapping[str, Any] = {}
         self.reasons: Final[dict[Path, str]] = {}
         """The reason for each setpoint."""
         self.needs: Final[dict[str, BindingState]] = {}
         self._conditions: Final = Conditions(link)
+        self._conditions.keep_only(("safe_state", "missed", CLOCK), names)
         units = {**dict.fromkeys(ENERGIES, "kWh"), **dict.fromkeys(PRICES), THROTTLED: "%"}
         for name, unit in units.items():
             link.feeds(site.dest / ("quarter", name), link.path, QUARTER_STALE_S, unit=unit)
@@ -137,21 +158,22 @@ class _Outputs:
         for name, state in self.needs.items():
             need = decision.needs.get(name)
             state.save(need.value() if need else ABSENT)
+        if decision.saved != self._saved:
+            self._saved = decision.saved
+            self._link.tell(site.dest / "saved", decision.saved)
         for part in site.parts:
             order = orders.get(part.name)
             turn = Turn.from_value(image.last(part.key("turn")))
-            await self._devices[part.name].set(order.setpoints if order else {}, turn)
+            await self.leases.devices[part.name].set(order.setpoints if order else {}, turn)
             reason = f"{part.name} {order.state}: {order.reason}" if order else ""
             self.reasons.update((part.paths[signal], reason) for signal in part.writes)
-            self._conditions.report("safe_state", reason if order and order.problem else "", part.name)
+            self._conditions.report("safe_state", decision.safe_states.get(part.name, ""), part.name)
+        self._conditions.report("safe_state", decision.safe_states[SITE])
         for name in self.needs:
             message = f"the deadline of {name} has passed more than a day ago, so it waits for the next one"
             self._conditions.report("missed", message if name in decision.given_up else "", name)
         self._conditions.report(CLOCK, "" if SYSTEM.is_set() else "the clock has not been set, so the accounts wait")
         for name, total in decision.quarter.items():
             self._link.tell(site.dest / ("quarter", name), ABSENT if total is None else total)
-        await self._why.set({site.dest / "why": decision.why})
-
-    def release(self) -> None:
-        for leases in (*self._devices.values(), self._why):
-            leases.release()
+        await self.leases.reports.set({site.dest / "why": decision.why})
+        self.leases.end_cycle()

@@ -6,6 +6,8 @@ Each cycle, the mode gives a *wish*. The circuits then limit it, and a lost read
 from __future__ import annotations
 
 import math
+from collections.abc import Mapping
+from dataclasses import replace
 from datetime import tzinfo
 from typing import Any, Final
 
@@ -45,13 +47,13 @@ class CarControl:
     """Controls one charging point. In each cycle, call :meth:`observe`, :meth:`check_deadline` and :meth:`decide`."""
 
     def __init__(self, part: Car, zone: tzinfo | None, need: Need | None) -> None:
-        self.part: Final = part
+        self.part = part
         self.vehicle: Final = Vehicle(part)
         self.need = need
         self.is_connected: bool | None = None
         self.is_late = False
         """True if only charging at full power still meets the deadline."""
-        self._zone: Final = zone
+        self._zone = zone
         self._wishes = Wishes(part)
         self._phases = self._wanted_phases = 1 if part.switch_phases else part.phases
         self._current = 0.0
@@ -60,6 +62,8 @@ class CarControl:
         self._has_meter = False
         self._has_drawn = False
         self._on_surplus = False
+        self._is_restored = False
+        """True until the surplus has been seen after a restart."""
         self._is_on_trial = False
         self._failed_trials = 0
         self._next_trial_at = -math.inf
@@ -67,6 +71,33 @@ class CarControl:
         self._surplus_timer = Timer()
         self._phases_timer = Timer()
         self._asleep_timer = Timer()
+
+    def edited(self, part: Car, zone: tzinfo | None) -> CarControl:
+        """Return the control after an edit. With other wiring, it begins as after a restart."""
+        if (part.paths, part.phases, part.switch_phases) != (
+            self.part.paths,
+            self.part.phases,
+            self.part.switch_phases,
+        ):
+            rewired = CarControl(part, zone, self.need)
+            rewired.restore(self.saved())
+            return rewired
+        self.part = part
+        self._zone = zone
+        self.vehicle.configure(part)
+        return self
+
+    def saved(self) -> dict[str, Any]:
+        """Return the decisions that outlive a restart."""
+        return {"surplus": self._on_surplus, "late": self.is_late, "phases": self._phases}
+
+    def restore(self, saved: Mapping[str, Any]) -> None:
+        """Go on from :meth:`saved`. The car's power says nothing about that, as its wallbox has been on its own."""
+        self._is_restored = "surplus" in saved
+        self._on_surplus = saved.get("surplus") is True
+        self.is_late = saved.get("late") is True
+        if saved.get("phases") == self.part.phases:
+            self._phases = self._wanted_phases = self.part.phases
 
     @property
     def watts_per_amp(self) -> float:
@@ -128,8 +159,11 @@ class CarControl:
         """Choose current and phases. `budget` does not count what this car or later ones draw at present."""
         if obstacle := self._obstacle():
             return self._pause(obstacle)
-        wish, reason = self._wish(now, budget.surplus)
         lost = budget.blind or now.blind or self._lost_reading(now)
+        return replace(self._follow_wish(now, budget, lost), fault=lost)
+
+    def _follow_wish(self, now: Situation, budget: Budget, lost: str) -> Order:
+        wish, reason = self._wish(now, budget.surplus)
         is_at_most = wish > 0 and self._current >= self.part.max_current  # only more phases can find more sun
         if self._switches_phases(now, 0 if lost else wish + (now.hidden.power if is_at_most else 0), budget):
             return self._pause("switching phases")
@@ -185,7 +219,9 @@ class CarControl:
         part = self.part
         power = self.vehicle.power or 0
         if not self._has_started and self.vehicle.is_charging:
-            self._on_surplus = True
+            if not self._is_restored:
+                self._on_surplus = True
+            self._phases = self._wanted_phases = 1 if part.switch_phases else part.phases
             fits_one = power <= 1.05 * part.power_range(1)[1]
             fits_all = power >= 0.95 * part.power_range(part.phases)[0]
             if fits_all or not fits_one:
@@ -275,6 +311,9 @@ class CarControl:
         has_battery = now.battery_keeps_car if self._on_surplus else now.battery_starts_car
         is_certain = surplus >= lowest or has_battery
         is_enough = is_certain or (surplus + now.hidden.power >= lowest and now.now >= self._next_trial_at)
+        if self._is_restored and math.isfinite(surplus):  # the sun may have set since
+            self._is_restored = False
+            self._on_surplus &= is_enough or self.vehicle.is_charging
         if is_certain:
             self._is_on_trial = False
             self._failed_trials = 0

@@ -66,12 +66,19 @@ class CircuitControl:
     """Watches one circuit."""
 
     def __init__(self, part: Meter, name: str) -> None:
-        self.part: Final = part
+        self.part = part
         self._name: Final = name
         self._power, self._current = Rest(), Rest()
         self._heard_at: float | None = None
         self._has_phases = False
         self._rest_w = self._rest_a = 0.0
+
+    def edited(self, part: Meter) -> CircuitControl:
+        """Return the control after an edit. Another meter may have other readings, so it begins anew."""
+        if part.paths != self.part.paths:
+            return CircuitControl(part, self._name)
+        self.part = part
+        return self
 
     def room(
         self, now: Situation, max_power: float, cars_w: DrawSpan, cars_a: DrawSpan, rest_w: float | None = None

@@ -8,13 +8,14 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Final, NamedTuple
 
-from kvagents.energy.ems.accounts import Accounts
+from kvagents.energy.ems.accounts import Accounts, as_map
 from kvagents.energy.ems.cars import CarControl
 from kvagents.energy.ems.circuits import IMPORT_LIMIT, Budget, CircuitControl, Room
 from kvagents.energy.ems.deadlines import StoredDeadlines
 from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, DrawSpan, Rest, reading_age_s
-from kvagents.energy.ems.loads import UNSEEN_S, LoadControl, Need
+from kvagents.energy.ems.loads import LoadControl, Need
 from kvagents.energy.ems.quarters import THROTTLED, Quarters
+from kvagents.energy.ems.safe_states import SITE, safe_states
 from kvagents.energy.ems.situation import HiddenSun, Order, Situation, fault_of
 from kvagents.energy.ems.storage import StorageControl
 from kvagents.energy.ems.throttling import PROBE_W, SunForHeat, Throttling
@@ -47,6 +48,10 @@ class Decision(NamedTuple):
     why: Mapping[str, Any]
     needs: Mapping[str, Need | None]
     quarter: Mapping[str, float | None]
+    safe_states: Mapping[str, str]
+    """The errors, by the name of their part."""
+    saved: Mapping[str, Any]
+    """The decisions about each car that outlive a restart."""
     given_up: frozenset[str] = frozenset()
     """The cars and loads whose deadlines have passed in a long outage."""
 
@@ -58,36 +63,28 @@ class SiteController:
     """
 
     def __init__(self, site: Site, image: Image, wall: float, on_trial: frozenset[str] = frozenset()) -> None:
-        def need(part: Car | Load) -> Need | None:
-            return Need.from_value(image.value(part.key("need")), wall)
-
-        self._site: Final = site
         self.on_trial: Final = on_trial
-        self._losses: Final = site.losses
-        self._arrays: Final = site.all(Pv)
-        self._batteries: Final = [StorageControl(part, site.grid) for part in site.all(Storage)]
-        self._cars: Final = [CarControl(part, site.zone, need(part)) for part in site.all(Car)]
-        self._loads: Final = [LoadControl(part, site.zone, need(part)) for part in site.all(Load)]
+        self._batteries: list[StorageControl] = []
+        self._cars: list[CarControl] = []
+        self._loads: list[LoadControl] = []
+        self._circuits: list[CircuitControl] = []
+        self._root = CircuitControl(site.grid, IMPORT_LIMIT)
         self._times: Final = StoredTimes(moment(wall))
         parts = (*site.all(Car), *site.all(Load))
         stored = {part.name: Need.from_value(image.value(part.key("need")), 0.0) for part in parts}
         self._deadlines: Final = StoredDeadlines(stored, wall)
-        for load in self._loads:
-            if load.need is not None and load.need.started is not None:
-                self._times.recall(moment(load.need.started))
-        self._circuits: Final = [CircuitControl(part, f"circuit {part.name}") for part in site.all(Circuit)]
-        self._root: Final = CircuitControl(site.grid, IMPORT_LIMIT)
-        consumers = (part for part in site.parts if isinstance(part, (Car, Load)))
-        self._chains: Final = {part.name: site.circuits_of(part) for part in consumers}
+        for need in stored.values():
+            if need is not None and need.started is not None:
+                self._times.recall(moment(need.started))
         self._demand: Final = Rest(CAUGHT_UP)
         self._house: Final = Rest(CAUGHT_UP)
         self._without_cars: Final = Rest()
         self._supply = DrawSpan.exactly(0)
-        self._is_dimmed = False
         self._clipped_at = -math.inf
-        self._throttling: Final = Throttling(sum(array.peak for array in self._arrays))
+        self._throttling: Final = Throttling(sum(array.peak for array in site.all(Pv)))
         self._sun_for_heat: Final = SunForHeat(site.all(HeatPump))
         self.accounts: Final = Accounts(site, image.last("ongoing"))
+        _, self._is_dimmed = self.accounts.open_records
         self._quarters: Final = Quarters()
         self._clocks: tuple[float, float] | None = None
         self._plan_value: Any = None
@@ -97,6 +94,49 @@ class SiteController:
         """The meter's last reading, when it first appeared, and the power of battery and PV at that time."""
         self._meter_should_move = False
         self._operator_limits: Final[dict[str, float]] = {}
+        self.configure(site, image, wall)
+
+    def configure(self, site: Site, image: Image, wall: float) -> None:
+        """Go on with an edited site. Each part keeps the state that it had under its name."""
+        self._site = site
+        self._losses = site.losses
+        self._arrays = site.all(Pv)
+        self._batteries = [self._battery_for(part) for part in site.all(Storage)]
+        self._cars = [self._car_for(part, image, wall) for part in site.all(Car)]
+        self._loads = [self._load_for(part, image, wall) for part in site.all(Load)]
+        self._circuits = [self._circuit_for(part) for part in site.all(Circuit)]
+        self._root = self._root.edited(site.grid)
+        self._chains = {part.name: site.circuits_of(part) for part in site.parts if isinstance(part, (Car, Load))}
+        self._throttling.configure(sum(array.peak for array in self._arrays))
+        self._sun_for_heat.configure(site.all(HeatPump))
+        self.accounts.configure(site)
+
+    def _battery_for(self, part: Storage) -> StorageControl:
+        for battery in self._batteries:
+            if battery.part.name == part.name:
+                return battery.edited(part, self._site.grid)
+        return StorageControl(part, self._site.grid)
+
+    def _car_for(self, part: Car, image: Image, wall: float) -> CarControl:
+        for car in self._cars:
+            if car.part.name == part.name:
+                return car.edited(part, self._site.zone)
+        car = CarControl(part, self._site.zone, Need.from_value(image.value(part.key("need")), wall))
+        car.restore(as_map(as_map(image.last("saved")).get(part.name)))
+        return car
+
+    def _load_for(self, part: Load, image: Image, wall: float) -> LoadControl:
+        for load in self._loads:
+            if load.part.name == part.name:
+                load.configure(part, self._site.zone)
+                return load
+        return LoadControl(part, self._site.zone, Need.from_value(image.value(part.key("need")), wall))
+
+    def _circuit_for(self, part: Circuit) -> CircuitControl:
+        for circuit in self._circuits:
+            if circuit.part.name == part.name:
+                return circuit.edited(part)
+        return CircuitControl(part, f"circuit {part.name}")
 
     def take_need(self, name: str, need: Need | None) -> None:
         """Go on from a need in which another host has made progress."""
@@ -111,6 +151,8 @@ class SiteController:
         owed = self._follow_jump(situation) if situation.jump_s else {}
         for car in self._cars:
             car.observe(situation, is_owed=car.part.name in owed)
+        for load in self._loads:
+            load.observe(situation)
         orders = list(self._drive_batteries(situation))
         if situation.mode != "off":
             orders += [*self._drive_consumers(situation), *self._curtail(situation)]
@@ -136,7 +178,24 @@ class SiteController:
         measured = {**flows, **prices, THROTTLED: 100.0 if situation.hidden.power else 0.0}
         self._deadlines.follow(needs)
         quarter = self._quarters.add(wall, situation.dt_s, measured)
-        return Decision(orders, why, needs, quarter, frozenset(self._deadlines.given_up))
+        return Decision(
+            orders=orders,
+            why=why,
+            needs=needs,
+            quarter=quarter,
+            safe_states=safe_states(self._site, situation, orders) | {SITE: self._plan_fault(situation)},
+            saved={car.part.name: car.saved() for car in self._cars},
+            given_up=frozenset(self._deadlines.given_up),
+        )
+
+    def _plan_fault(self, now: Situation) -> str:
+        """Say why the site has fallen back to self-consumption, if it has."""
+        mode = mode_of(now.image.value("mode"))
+        if mode not in MODES:
+            return f"{now.advice_reason}; use {', '.join(MODES)}"
+        if mode != "auto" or now.slot is not None or self._plan_value is None:
+            return ""
+        return f"{now.advice_reason}; check the schedule agent, or delete {self._site.dest / 'plan'} if there is none"
 
     def _follow_jump(self, now: Situation) -> dict[str, float]:
         """Go on after a jump of the clock. Return the stored deadlines that its first setting shows to have passed."""
@@ -157,7 +216,7 @@ class SiteController:
         self._clocks = now, wall
         jump_s = (wall - wall_before) - (now - before)
         has_jumped = abs(jump_s) > CLOCK_JUMP_S
-        self._read_plan(image, has_jumped=has_jumped)
+        self._read_plan(image, wall, has_jumped=has_jumped)
         pv = sum(self._pv(array, image) or 0 for array in self._arrays)
         self._supply = DrawSpan.total(one.span(image, now) for one in self._batteries)
         battery = self._supply.measured
@@ -259,10 +318,10 @@ class SiteController:
         return min(demand + feed_limit, inverter_max - pv) - (max(step, PROBE_W) if is_clipping else PROBE_W)
 
     def _pv(self, array: Pv, image: Image) -> float | None:
-        power = image.number(array.key("power"), -array.peak / 10, 2 * array.peak)
+        power = array.power(image)
         return None if power is None else max(power, 0)
 
-    def _read_plan(self, image: Image, *, has_jumped: bool) -> None:
+    def _read_plan(self, image: Image, wall: float, *, has_jumped: bool) -> None:
         value = image.last("plan")
         if value is not self._plan_value and value != self._plan_value:
             self._plan_value = value
@@ -271,7 +330,8 @@ class SiteController:
                 self._why_no_plan = "the plan has expired"
             else:
                 self._why_no_plan = "no plan" if value is None else "invalid plan"
-        if has_jumped:
+        is_of_new_time = self._plan is not None and abs(wall - self._plan.made) < CLOCK_JUMP_S / 2
+        if has_jumped and not is_of_new_time:
             self._plan, self._why_no_plan = None, "the clock jumped"
 
     def _is_stuck(self, grid: float, sources: float, now: float) -> bool:
@@ -327,8 +387,7 @@ class SiteController:
             budget.take(car.vehicle.excess, car.watts_per_amp)
             surplus = budget.surplus
         for load in self._loads:
-            ages = (one.running_s(now) for one in self._loads)
-            is_starting = any(age is not None and age < UNSEEN_S for age in ages)
+            is_starting = any(other.is_starting(now) for other in self._loads)
             budget = budget_of(load.part.name)
             yield load.decide(now, budget, is_another_starting=is_starting)
             surplus = budget.surplus
@@ -381,7 +440,7 @@ class SiteController:
         peak = sum(array.peak for array in self._arrays)
         for array, power in zip(self._arrays, powers, strict=True):
             watts = int(clamp((power or 0) + spare * array.peak / peak, 0, array.peak))
-            orders.append(Order(array, f"up to {watts} W", reason, {array.paths["set.limit"]: watts}))
+            orders.append(Order(array, f"up to {watts} W", reason, {array.paths["set.limit"]: watts}, fault=now.blind))
         return orders
 
     def _flows(self, now: Situation) -> dict[str, float | None]:
@@ -420,4 +479,4 @@ def _draw(cars: Sequence[CarControl]) -> tuple[DrawSpan, DrawSpan]:
 
 
 def _held_back(order: Order) -> Order:
-    return replace(order, reason="on trial, so left to the old controller", problem=False)
+    return replace(order, reason="on trial, so left to the old controller", problem=False, fault="")

@@ -16,10 +16,12 @@ from kvagents.energy.site import VOLTAGE, Load
 from kvagents.energy.times import DAY_S, QUARTER_S, moment, next_time, timestamp
 from kvagents.framework.control import finite
 from kvagents.framework.planning.stored_times import ClockStep
+from kvnode.model.sources import Quality
 
 START_AFTER_S: Final = 60.0
 UNSEEN_S: Final = 30.0
 """The time that a meter may take to show a load that has started."""
+SAVE_EVERY_S: Final = 60
 
 
 class Need(NamedTuple):
@@ -29,6 +31,15 @@ class Need(NamedTuple):
     energy: float = 0.0
     started: float | None = None
     goal: float | None = None
+    ran_s: float | None = None
+    """The time for which a load has had power since it started. Releases up to 0.8 did not count that."""
+    is_done: bool = False
+
+    def run_time_s(self, wall: float) -> float:
+        """Return how much of its run a load has behind it."""
+        if self.started is None:
+            return 0.0
+        return max(wall - self.started, 0) if self.ran_s is None else self.ran_s
 
     @property
     def is_met(self) -> bool:
@@ -36,9 +47,11 @@ class Need(NamedTuple):
         return self.started is not None or (self.goal is not None and not self.energy)
 
     def value(self) -> dict[str, Any]:
-        """The entry. Energy is rounded up to half a kWh, so that it seldom changes."""
+        """The entry. It seldom changes: energy is rounded up to half a kWh, and the run time down to a minute."""
         started = None if self.started is None else moment(self.started)
-        entry = {"by": moment(self.by), "energy": math.ceil(self.energy * 2) / 2, "started": started}
+        entry: dict[str, Any] = {"by": moment(self.by), "energy": math.ceil(self.energy * 2) / 2, "started": started}
+        if self.ran_s is not None:
+            entry |= {"ran": int(self.ran_s // SAVE_EVERY_S) * SAVE_EVERY_S, "done": self.is_done}
         return entry if self.goal is None else entry | {"goal": self.goal}
 
     @classmethod
@@ -46,17 +59,54 @@ class Need(NamedTuple):
         """Parse an entry. Returns None if it is invalid or more than a day overdue."""
         if not isinstance(value, dict) or (by := timestamp(value.get("by"))) is None or by < now - DAY_S:
             return None
-        return cls(by, finite(value.get("energy")) or 0.0, timestamp(value.get("started")), finite(value.get("goal")))
+        return cls(
+            by,
+            energy=finite(value.get("energy")) or 0.0,
+            started=timestamp(value.get("started")),
+            goal=finite(value.get("goal")),
+            ran_s=finite(value.get("ran")),
+            is_done=value.get("done") is True,
+        )
 
 
 class LoadControl:
     """Controls one appliance. It runs once each time ``request`` turns true, and a run is never interrupted."""
 
     def __init__(self, part: Load, zone: tzinfo | None, need: Need | None) -> None:
-        self.part: Final = part
+        self.configure(part, zone)
         self.need = need
-        self._zone: Final = zone
+        self._is_switched_on = False
         self._surplus_timer: Final = Timer()
+        self._powerless_timer: Final = Timer()
+
+    def configure(self, part: Load, zone: tzinfo | None) -> None:
+        """Go on with edited attributes."""
+        self.part = part
+        self._zone = zone
+
+    def observe(self, now: Situation) -> None:
+        """Count the last cycle if the load had power. A run without power ends when its request is withdrawn."""
+        was_switched_on = self._is_switched_on
+        self._is_switched_on = False
+        if self.need is None or (ran_s := self.running_s(now)) is None:
+            self._powerless_timer.held_s(False, now.now)
+            return
+        if was_switched_on and not self._switch_fault(now):
+            ran_s += now.dt_s
+        is_cancelled = bool(self._lasting_fault(now)) and now.image.flag(self.part.key("request")) is False
+        self.need = self.need._replace(ran_s=ran_s, is_done=is_cancelled or ran_s >= len(self.part.profile) * QUARTER_S)
+
+    def _switch_fault(self, now: Situation) -> str:
+        """Say why the load may have no power, as far as its switch shows that."""
+        key = self.part.key("switch")
+        if now.image.flag(key) is False:
+            return f"{self.part.switch} is off"
+        fault = now.image.fault(key)
+        return f"{self.part.switch} is {fault}" if fault.startswith(Quality.LOST) else ""
+
+    def _lasting_fault(self, now: Situation) -> str:
+        fault = self._switch_fault(now)
+        return fault if self._powerless_timer.held_s(bool(fault), now.now) >= UNSEEN_S else ""
 
     def follow_jump(self, now: Situation, step: ClockStep) -> None:
         """After a jump of the clock, a run keeps its length, and the deadline is the next one by the new time."""
@@ -64,28 +114,33 @@ class LoadControl:
             started = self.need.started
             if started is not None and started <= now.wall - now.jump_s:  # a later one is from before a wrong boot
                 started = step.deadline(moment(started)).timestamp()
-            self.need = Need(next_time(self.part.by, now.wall, self._zone), started=started)
+            self.need = self.need._replace(by=next_time(self.part.by, now.wall, self._zone), started=started)
 
     def running_s(self, now: Situation) -> float | None:
-        """The time since its start, or None if it is not running."""
-        if self.need is None or self.need.started is None:
+        """The time for which it has run, or None if it is not running."""
+        if self.need is None or self.need.started is None or self.need.is_done:
             return None
-        elapsed_s = now.wall - self.need.started
-        return elapsed_s if elapsed_s < len(self.part.profile) * QUARTER_S else None
+        return self.need.run_time_s(now.wall)
+
+    def is_starting(self, now: Situation) -> bool:
+        """Return True if the meters may not show its power yet."""
+        ran_s = self.running_s(now)
+        return ran_s is not None and ran_s < UNSEEN_S and not self._lasting_fault(now)
 
     def decide(self, now: Situation, budget: Budget, *, is_another_starting: bool = False) -> Order:
         """Start the run when planned, or on PV surplus if there is no plan, and at the latest to meet the deadline."""
         if self.running_s(now) is not None:
-            return self._order("running", "a run is not interrupted")
+            return self._order("running", "a run is not interrupted", self._lasting_fault(now))
         self.need = need = self._need(now)
         if need is None or need.started is not None:
             return self._order("idle", "no request" if need is None else "done")
         reason = self._reason_to_start(now, need, budget.surplus + now.hidden.power)
+        blind = now.blind or budget.blind
         if not reason:
-            return self._order("waiting", "planned for later" if now.slot else "waiting for PV surplus")
+            return self._order("waiting", "planned for later" if now.slot else "waiting for PV surplus", blind)
         if obstacle := self._obstacle(now, budget, is_another_starting):
-            return self._order("waiting", obstacle)
-        self.need = need._replace(started=now.wall)
+            return self._order("waiting", obstacle, blind)
+        self.need = need._replace(started=now.wall, ran_s=0.0)
         budget.take(max(self.part.profile))
         return self._order("running", reason)
 
@@ -122,5 +177,6 @@ class LoadControl:
         is_limited = max(self.part.profile) > most or (is_another_starting and math.isfinite(most))
         return f"limited by {limit}" if is_limited else ""
 
-    def _order(self, state: str, reason: str) -> Order:
-        return Order(self.part, state, reason, {self.part.paths["set.on"]: state == "running"})
+    def _order(self, state: str, reason: str, fault: str = "") -> Order:
+        self._is_switched_on = state == "running"
+        return Order(self.part, state, reason, {self.part.paths["set.on"]: self._is_switched_on}, fault=fault)

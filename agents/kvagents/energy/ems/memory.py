@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from kvagents.energy.ems.accounts import COLUMNS, added
-from kvagents.framework.toolbox.memory import Entry, Memory, least
+from kvagents.framework.toolbox.memory import Entry, Memory, greatest, least
 
 RUN: Final = "run"
 """The item of a period that says `since` and `until` when its last writer has booked, and on which `base`."""
@@ -15,6 +15,12 @@ def _progress(name: str, own: Entry, other: Entry) -> Any:
     """A load has run, or a car has been charged, if either host has done so for the same deadline."""
     is_same_need = own["by"] == other["by"] and own.get("goal") == other.get("goal")
     return least(name, own, other) if is_same_need else own[name]
+
+
+def _run_time(name: str, own: Entry, other: Entry) -> Any:
+    """A load has run for as long as the host knows that has seen more of the run."""
+    is_same_run = own["by"] == other["by"] or own["started"] == other["started"]
+    return greatest(name, own, other) if is_same_run and name in other else own[name]
 
 
 def _accounts(name: str, own: Entry, other: Entry) -> Any:
@@ -60,5 +66,7 @@ def _larger(own: Entry, other: Entry) -> dict[str, Any]:
     return accounts
 
 
-NEED: Final = Memory(facts={"started": _progress, "energy": _progress}, decisions=("by", "goal"))
+NEED: Final = Memory(
+    facts={"started": _progress, "energy": _progress, "ran": _run_time, "done": _run_time}, decisions=("by", "goal")
+)
 PERIOD: Final = Memory(facts={"accounts": _accounts, RUN: _run}, decisions=("currency",))

@@ -70,6 +70,8 @@ class Order:
     setpoints: Mapping[Path, Any] = field(default_factory=dict)
     details: Mapping[str, Any] = field(default_factory=dict)
     problem: bool = False
+    fault: str = ""
+    """The lost reading that has put the device into a safe state."""
 
 
 class Timer:

@@ -46,8 +46,8 @@ class StorageControl:
     """Controls one battery."""
 
     def __init__(self, part: Storage, grid: Grid) -> None:
-        self.part: Final = part
-        self._grid: Final = grid
+        self.part = part
+        self._grid = grid
         self._paths: Final = {name.removeprefix("set."): part.paths[name] for name in part.writes}
         self._paths["grid"] = grid.paths["set"]
         self._has_started = False
@@ -57,6 +57,14 @@ class StorageControl:
         self._sent: Final[deque[tuple[float, Mapping[str, float]]]] = deque()
         self._contested_timer = Timer()
         self._retry_at = -math.inf
+
+    def edited(self, part: Storage, grid: Grid) -> StorageControl:
+        """Return the control after an edit. With other wiring, it begins as after a restart."""
+        if (part.paths, part.control, grid.paths) != (self.part.paths, self.part.control, self._grid.paths):
+            return StorageControl(part, grid)
+        self.part = part
+        self._grid = grid
+        return self
 
     def power(self, image: Image) -> float | None:
         """The measured power."""
@@ -185,10 +193,10 @@ class StorageControl:
         limits = [
             bms,
             Limit("rating", -part.max_power, part.max_power),
+            Limit("phases", -all_phases - through, max(all_phases - through, 0)),
             Limit("import limit", low=wanted - now.import_limit * share),
             Limit("feed-in limit", high=wanted + now.feed_limit * share),
             *self._soc_limits(now.image),
-            Limit("phases", -all_phases - through, all_phases - through),
         ]
         if part.dc_pv:  # under a cloud the battery has to stand in for PV until the next cycle
             at_risk = max(now.pv - PV_RELIABLE * self._pv_peak, 0)
@@ -209,6 +217,7 @@ class StorageControl:
         return setpoints
 
     def _power_setpoints(self, now: Situation, power: float) -> dict[str, float]:
+        power = min(power, self.part.phase_max * self.part.phases)  # PV on the DC bus can exceed it by itself
         if self.part.phases == 1:
             return {"power": power}
         before = self._sent[-1][1] if self._sent else {}
@@ -221,7 +230,8 @@ class StorageControl:
         """Return control to the inverter. It may have no link to the BMS, so limits below its rating still apply."""
         part = self.part
         setpoints = {}
-        allowed = limit(0, [self._bms(now.image), Limit("rating", -part.max_power, part.max_power)])
+        most = min(part.max_power, part.phase_max * part.phases)
+        allowed = limit(0, [self._bms(now.image), Limit("rating", -most, most)])
         charge, discharge = -allowed.low, allowed.high
         if part.control == "power" and self._has_started:
             setpoints = self._power_setpoints(now, 0)

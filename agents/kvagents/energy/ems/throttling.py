@@ -54,13 +54,17 @@ class Throttling:
     """Watches the PV of a site, whether this agent limits it or the inverter itself."""
 
     def __init__(self, peak: float) -> None:
-        self._peak: Final = peak
-        self._tolerance: Final = max(TOLERANCE * peak, PROBE_W / 2)
+        self.configure(peak)
         self._for_batteries: Final = Probe()
         self._for_others: Final = Probe()
         self._sun = peak
         self._last_pv = 0.0
         self._is_throttled = False
+
+    def configure(self, peak: float) -> None:
+        """Go on with the peak power of the edited site."""
+        self._peak = peak
+        self._tolerance = max(TOLERANCE * peak, PROBE_W / 2)
 
     def step(self, now: float, dt_s: float, *, pv: float, unsold: float, battery: float, room: float) -> HiddenSun:
         """`unsold` is the power that may still be fed in, and `room` the power that the batteries could still take."""
@@ -89,11 +93,15 @@ class SunForHeat:
     """Offers throttled sun to the heat pumps, until the house draws on grid or battery. ``heat`` starts them."""
 
     def __init__(self, pumps: Sequence[HeatPump]) -> None:
-        self._least: Final = min((pump.min_power or pump.max_power / 2 for pump in pumps), default=math.inf)
+        self.configure(pumps)
         self._enough: Final = Timer()
         self._short: Final = Timer()
         self._withdrawn_at = -math.inf
         self._is_offered = False
+
+    def configure(self, pumps: Sequence[HeatPump]) -> None:
+        """Go on with the heat pumps of the edited site."""
+        self._least = min((pump.min_power or pump.max_power / 2 for pump in pumps), default=math.inf)
 
     def is_offered(self, now: Situation) -> bool:
         """Call this once in each cycle."""

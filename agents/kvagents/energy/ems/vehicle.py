@@ -29,7 +29,7 @@ class Vehicle:
     """One car, from plugging in to unplugging."""
 
     def __init__(self, part: Car) -> None:
-        self._part: Final = part
+        self._part = part
         self.phases = part.phases
         """The phases that the car uses if the wallbox offers all."""
         self.is_counted = False
@@ -52,6 +52,10 @@ class Vehicle:
         self._more_phases_timer: Final = Timer()
         self._recent_a, self._recent_at = 0.0, -math.inf
         """The highest offer that the car may still be following."""
+
+    def configure(self, part: Car) -> None:
+        """Go on with edited attributes."""
+        self._part = part
 
     @property
     def is_charging(self) -> bool:

@@ -13,10 +13,10 @@ import anyio
 from kvagents.energy.heat.config import SCHEMA, Plant, is_still_wanted, read_plant
 from kvagents.energy.heat.controller import HeatController
 from kvagents.energy.heat.inputs import Wiring
-from kvagents.energy.heat.saved import MEMORY, count_outage, manuals, restore, save, take_facts
+from kvagents.energy.heat.saved import MEMORY, count_outage, decisions, restore, save, take_facts
 from kvagents.energy.heat.why import explain, level
 from kvagents.energy.kind import EnergyKind
-from kvagents.energy.outputs import Conditions, Leases
+from kvagents.energy.outputs import Conditions, DeviceLeases
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
 from kvagents.framework.toolbox.binding_state import BindingState
@@ -31,7 +31,7 @@ LAST_GOOD: Final = Path(("@", "heat"))
 _UNITS: Final = {"power": "W", **dict.fromkeys(("temp", "supply", "return", "room", "outside"), "°C")}
 
 
-class Heat(EnergyKind[Plant]):
+class Heat(EnergyKind[Plant, "_Cycle"]):
     """Agent kind ``heat``. The whole plant is one binding."""
 
     kind: ClassVar[str] = "heat"
@@ -41,6 +41,7 @@ class Heat(EnergyKind[Plant]):
     reads: ClassVar[tuple[str, ...]] = ("@.heat.#",)
 
     def __init__(self) -> None:
+        super().__init__()
         self._last_good: Final[dict[Path, Plant | None]] = {}
 
     def plan(self, config: Config) -> Plan[Plant]:
@@ -85,8 +86,8 @@ class Heat(EnergyKind[Plant]):
             link.outputs.declare_manual(spec.dest / "mode")
             state = BindingState(link, spec.dest / "saved", inputs.image().last("saved"), MEMORY)
             with state.merging(), ExitStack() as stack:
-                cycle = _Cycle(spec, wiring, link, state)
-                stack.callback(cycle.release)
+                cycle = _Cycle(spec, wiring, link, state, self.inherit(link))
+                stack.callback(self._end, cycle, link)
                 stack.enter_context(link.explaining(cycle.reason))
                 stack.callback(link.on_connection(note))
                 while True:
@@ -94,6 +95,10 @@ class Heat(EnergyKind[Plant]):
                     if is_connected:
                         await cycle.run(inputs.image(self.max_ages(wiring.max_ages), wiring.units), SYSTEM.steady())
                     await anyio.sleep_until(next_cycle)
+
+    def _end(self, cycle: _Cycle, link: Link) -> None:
+        if not self.hand_on(link, cycle):
+            cycle.leases.release()
 
 
 def _stored_plant(config: Config) -> Plant | None:
@@ -110,26 +115,43 @@ def _stored_plant(config: Config) -> Plant | None:
 
 
 class _Cycle:
-    def __init__(self, plant: Plant, wiring: Wiring, link: Link, state: BindingState) -> None:
-        saved = state.value
+    """Runs the controller for one configuration. After an edit, it takes that of the `earlier` one over."""
+
+    def __init__(self, plant: Plant, wiring: Wiring, link: Link, state: BindingState, earlier: _Cycle | None) -> None:
+        names = [part.name for part in plant.parts]
         self._state: Final = state
-        self._restored: Final = saved
-        self._clock: Final = FollowedClock(link)
         self._plant: Final = plant
-        self._wiring: Final = wiring
+        self._wiring: Final[Wiring] = wiring
         self._link: Final = link
-        self._devices: Final = {part.name: Leases(link) for part in plant.parts}
-        self._reports: Final = Leases(link)
+        self.leases: Final[DeviceLeases] = DeviceLeases(link, names, earlier.leases.held if earlier else frozenset())
         self._conditions: Final = Conditions(link)
-        self._controller: Final = HeatController(plant, SYSTEM.steady(), self._local())
-        self._turns: Final[dict[str, Turn]] = {}
+        self._conditions.keep_only(("heating", CLOCK), names)
         self._saved_for: object = None
         self._rows: dict[str, Any] = {}
-        self._started: Final = self._controller.now
-        restore(self._controller, saved)
+        if earlier is None:
+            self._restore(state.value)
+        else:
+            self._take_over(earlier)
         state.on_facts = partial(take_facts, self._controller)
+
+    def _restore(self, saved: Any) -> None:
+        self._controller: HeatController = HeatController(self._plant, SYSTEM.steady(), self._local())
+        self._restored = saved
+        self._started = self._controller.now
+        self._clock = FollowedClock(self._link)
+        self._turns: dict[str, Turn] = {}
+        restore(self._controller, saved)
         if isinstance(saved, dict) and isinstance(saved.get("fitted"), list):
-            wiring.expect(saved["fitted"])
+            self._wiring.expect(saved["fitted"])
+
+    def _take_over(self, earlier: _Cycle) -> None:
+        self._controller = earlier._controller
+        self._restored = earlier._restored
+        self._started = earlier._started
+        self._clock = earlier._clock
+        self._turns = earlier._turns
+        self._controller.configure(self._plant)
+        self._wiring.expect(earlier._wiring.fitted)
 
     def _local(self) -> float:
         return self._link.wall().astimezone(self._plant.zone).replace(tzinfo=UTC).timestamp()
@@ -155,14 +177,17 @@ class _Cycle:
         self._save(now)
         for part in plant.parts:
             values = {part.writes[key]: one for key, one in setpoints.get(part.name, {}).items() if key in part.writes}
-            await self._devices[part.name].set(values, self._turns.get(part.name))
+            await self.leases.devices[part.name].set(values, self._turns.get(part.name))
         why = explain(controller, inputs, setpoints, wall)
         self._rows = {row["name"]: row for row in why["parts"]}
         self._conditions.report("heating", why["problem"])
         for row in why["parts"]:
             self._conditions.report("heating", row["problem"] and f"{row['name']}: {row['problem']}", row["name"])
         reports = {"why": why, "level": level(controller)}
-        await self._reports.set({plant.dest / name: value for name, value in reports.items() if value is not None})
+        await self.leases.reports.set(
+            {plant.dest / name: value for name, value in reports.items() if value is not None}
+        )
+        self.leases.end_cycle()
 
     def reason(self, setpoint: Path) -> str | None:
         """The state of the part that a setpoint belongs to, and the reason for it."""
@@ -182,13 +207,7 @@ class _Cycle:
 
     def _save(self, now: float) -> None:
         fitted = sorted(self._wiring.fitted)
-        sources = [(source.state, source.errors) for source in self._controller.sources]
-        by_hand = [manual.is_active for manual in manuals(self._controller)]
-        triggers = now // SAVE_EVERY_S, fitted, sources, by_hand
+        triggers = now // SAVE_EVERY_S, fitted, decisions(self._controller)
         if triggers != self._saved_for:
             self._saved_for = triggers
             self._state.save(save(self._controller) | {"fitted": fitted})
-
-    def release(self) -> None:
-        for leases in (*self._devices.values(), self._reports):
-            leases.release()

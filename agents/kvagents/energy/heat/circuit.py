@@ -35,7 +35,7 @@ class CircuitControl:
     """
 
     def __init__(self, circuit: Circuit) -> None:
-        self.circuit: Final = circuit
+        self.circuit = circuit
         self.manual: Final = Manual()
         self.integral = 0.0
         self.slope = 0.25
@@ -43,6 +43,11 @@ class CircuitControl:
         self.deficit: float | None = None
         self.is_on = self.is_preheating = self.is_frost = False
         self._mixer: Final = Pid(Gains(kp=1, ki=1 / 60))
+
+    def configure(self, circuit: Circuit) -> None:
+        """Go on with edited attributes. A lower `max` applies at once."""
+        self.circuit = circuit
+        self.demand = min(self.demand, circuit.max)
 
     def step(self, room: float | None, outside: float, mode: str, reserve: float, local: float, dt: float) -> None:
         """Update the heat demand. `reserve`, up to 1, is the share of the usual slope that the source can deliver."""

@@ -37,16 +37,10 @@ class HeatController:
     """The state of a plant. `now` is a monotonic clock, `local` the local time; both are in seconds."""
 
     def __init__(self, plant: Plant, now: float, local: float) -> None:
-        self.plant: Final = plant
-        sources = sorted(plant.all(Source), key=lambda source: source.fuel is not None)
-        self.sources: Final = [Sequencer(source, now) for source in sources]
-        self._boilers_first: Final = sorted(self.sources, key=lambda one: one.source.fuel is None)
-        self._disinfectors: Final = [one for one in self._boilers_first if one.source.max >= HYGIENE + 5]
-        self.circuits: Final = [CircuitControl(circuit) for circuit in plant.all(Circuit)]
-        self.water: Final = next((WaterControl(one, bool(self._disinfectors), local) for one in plant.all(Water)), None)
-        self.sg_ready: Final = {part.name: SgReady(now) for part in plant.parts if part.type == "sg_ready"}
-        self.buffer: Final = next((part.name for part in plant.parts if part.type == "buffer"), None)
-        self.below: Final = max((source.below for source in sources), default=-math.inf)
+        self.sources: list[Sequencer] = []
+        self.circuits: list[CircuitControl] = []
+        self.water: WaterControl | None = None
+        self.sg_ready: dict[str, SgReady] = {}
         self.sensors: Final = Layers()
         self.layers: list[float] = []
         self.reasons: Final[dict[str, str]] = {}
@@ -56,9 +50,48 @@ class HeatController:
         self.supply: float | None = None
         self.outside = self.start = self.lift = 0.0
         self.is_boiler_season = self.needs_help = False
-        self._deficit = self._short_s = 0.0
-        self._is_charging = self._is_frost = False
-        self._season_since = -math.inf
+        self._deficit = self.short_s = 0.0
+        self.is_charging = self._is_frost = False
+        self.season_since = -math.inf
+        self.configure(plant)
+
+    def configure(self, plant: Plant) -> None:
+        """Go on with an edited plant. Each part keeps the state that it had under its name."""
+        self.plant = plant
+        sources = sorted(plant.all(Source), key=lambda source: source.fuel is not None)
+        self.sources = [self._sequencer_for(source) for source in sources]
+        self._boilers_first = sorted(self.sources, key=lambda sequencer: sequencer.source.fuel is None)
+        self._disinfectors = [sequencer for sequencer in self._boilers_first if sequencer.source.max >= HYGIENE + 5]
+        self.circuits = [self._control_for(circuit) for circuit in plant.all(Circuit)]
+        self.water = next(map(self._water_for, plant.all(Water)), None)
+        names = [part.name for part in plant.parts if part.type == "sg_ready"]
+        self.sg_ready = {name: self.sg_ready.get(name) or SgReady(self.now) for name in names}
+        self.buffer = next((part.name for part in plant.parts if part.type == "buffer"), None)
+        self.below = max((source.below for source in sources), default=-math.inf)
+        self.layers = []
+
+    def _sequencer_for(self, source: Source) -> Sequencer:
+        for sequencer in self.sources:
+            if sequencer.source.name == source.name:
+                sequencer.configure(source, self.now)
+                return sequencer
+        sequencer = Sequencer(source, self.now)
+        if any(other.source.writes["on"] == source.writes["on"] and other.state not in IDLE for other in self.sources):
+            sequencer.cool_down(self.now)
+        return sequencer
+
+    def _control_for(self, circuit: Circuit) -> CircuitControl:
+        for control in self.circuits:
+            if control.circuit.name == circuit.name:
+                control.configure(circuit)
+                return control
+        return CircuitControl(circuit)
+
+    def _water_for(self, water: Water) -> WaterControl:
+        control = self.water or WaterControl(water, bool(self._disinfectors), self.local)
+        control.water = water
+        control.can_disinfect = bool(self._disinfectors)
+        return control
 
     def step(self, inputs: Inputs, now: float, local: float) -> dict[str, Setpoints]:
         """Advance to `now` and return the setpoints of each part."""
@@ -88,6 +121,7 @@ class HeatController:
         """Note that a part may have taken its fail-safe values. A source then cools down and rests as after any run."""
         for one in self.sources:
             if one.source.name == name:
+                one.is_interrupted |= one.state in FIRING
                 one.stop(now)
                 one.manual.command = None
         for circuit in self.circuits:
@@ -125,9 +159,9 @@ class HeatController:
         self.outside = mean if outside is None else outside
         expected = mean if inputs.forecast is None else (mean + inputs.forecast) / 2
         is_cold = expected < self.below + (2 if self.is_boiler_season else 0)
-        if is_cold != self.is_boiler_season and self.now - self._season_since >= SEASON_HOLD_S:
+        if is_cold != self.is_boiler_season and self.now - self.season_since >= SEASON_HOLD_S:
             self.is_boiler_season = is_cold
-            self._season_since = self.now
+            self.season_since = self.now
 
     def _step_rooms(self, inputs: Inputs, dt: float) -> None:
         # In a frost a heat pump has little power to spare, so it could not make up for a deep night setback.
@@ -161,9 +195,9 @@ class HeatController:
         if self.supply is not None and self.layers:
             _, heat, _, low = self.layers
             self.start = self.supply + self.lift + (0 if planned == "later" else START)
-            self._is_charging = heat < self.start or (self._is_charging and low <= self.supply + self.lift + STOP)
+            self.is_charging = heat < self.start or (self.is_charging and low <= self.supply + self.lift + STOP)
         else:
-            self._is_charging = False
+            self.is_charging = False
             if self.supply is not None:
                 # In mild weather the water never cools by the whole band, since the rooms are nearly as warm.
                 room = max(one.target for one in self.circuits if one.is_on)
@@ -183,8 +217,8 @@ class HeatController:
             hot = inputs.parts[lead.source.name].get("out")
         is_short = self.supply is not None and hot is not None and hot < self.supply - 2.5 and self._deficit > 0.25
         is_short |= self.water is not None and self.water.is_short
-        self._short_s = self._short_s + dt if is_short and not inputs.on_trial else 0
-        self.needs_help = self._short_s >= SHORT_S
+        self.short_s = self.short_s + dt if is_short and not inputs.on_trial else 0
+        self.needs_help = self.short_s >= SHORT_S
 
     def _first_available(self, sources: list[Sequencer], inputs: Inputs) -> Sequencer | None:
         for one in sources:
@@ -243,7 +277,7 @@ class HeatController:
         source = one.source
         is_firing = one.state in FIRING
         if self.layers:
-            is_needed = self._is_charging
+            is_needed = self.is_charging
         else:
             threshold = 2 * (self.supply or 0) - self.start if is_firing else self.start
             is_needed = self.supply is not None and (readings.get("out") or 0) < threshold

@@ -19,11 +19,11 @@ class SgReady:
 
     def __init__(self, now: float) -> None:
         self.state, self.since = NORMAL, now
-        self._blocked = -math.inf
+        self.blocked_at = -math.inf
 
     def step(self, planned: str | None, is_comfortable: bool, now: float) -> Setpoints:
         """The state, as a number and as its two contacts."""
-        age_s = now - self._blocked
+        age_s = now - self.blocked_at
         may_block = is_comfortable and (age_s < MAX_BLOCK_S if self.state == BLOCKED else age_s >= BLOCK_EVERY_S)
         if planned == "now":
             state = RAISED
@@ -34,5 +34,5 @@ class SgReady:
         if state != self.state and now - self.since >= HOLD_S:
             self.state, self.since = state, now
             if state == BLOCKED:
-                self._blocked = now
+                self.blocked_at = now
         return {"state": self.state, "contact1": self.state == BLOCKED, "contact2": self.state == RAISED}

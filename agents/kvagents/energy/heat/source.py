@@ -62,7 +62,7 @@ class Sequencer:
     """The state machine of a source. `passed` has the elapsed time and reading for each stage of its latest start."""
 
     def __init__(self, source: Source, now: float) -> None:
-        self.source: Final = source
+        self.source = source
         self.manual: Final = Manual()
         self.state = "off"
         self.since = self._pumping_since = self._fired = now
@@ -70,11 +70,24 @@ class Sequencer:
         self.errors = self.starts = 0
         self.error = ""
         self.to_water = self.has_tripped = False
+        self.is_interrupted = False
+        """True while it cools down because its setpoints have lapsed."""
         self._heated_at = now
         self._valve_delay_s: float = VALVE_DELAY_S
         self.passed: dict[str, tuple[float, float | None]] = {}
         self._speed: Final = Pid(Gains(kp=-6, ki=-2 / 60), low=35, high=100)
         self._speed.integral = 60
+
+    def configure(self, source: Source, now: float) -> None:
+        """Go on with edited attributes. Other wiring ends a run, since each device must start with its pump."""
+        if (source.writes, source.fuel) != (self.source.writes, self.source.fuel):
+            self.stop(now)
+        self.source = source
+
+    def cool_down(self, now: float) -> None:
+        """Begin in ``down``, because the source may have been firing until now."""
+        self.state = "down"
+        self.stopped = now
 
     def ready_at(self, is_test: bool = False) -> float:
         """The earliest time of the next start. A test run skips the retry delay after an error."""
@@ -165,6 +178,7 @@ class Sequencer:
         if state == "down":
             self.stop(now)
             return
+        self.is_interrupted = False
         if signal := {"wait_flow": "flow", "wait_power": "power", "wait_temp": "out"}.get(self.state):
             self.passed[signal] = now - self._pumping_since, readings.get(signal)
         if state == "wait_flow":
@@ -216,7 +230,8 @@ class Sequencer:
             speed = self._speed.step(min(outlet, source.max), out, dt)
         else:
             speed = 100 if state == "wait_flow" else max(50, self._speed.low)
-        if state == "wait_power" and (full_flow := self.passed["flow"][1]):
+        _, full_flow = self.passed.get("flow", (0, None))
+        if is_on and full_flow:
             self._speed.low = clamp(140 * source.min_flow / full_flow, 35, 100)  # keep clear of the guard
             speed = max(speed, self._speed.low)
         if self.manual.is_active:

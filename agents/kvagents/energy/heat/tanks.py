@@ -50,8 +50,8 @@ class WaterControl:
     """Heats water from `start` up to `goal`. `disinfected` is the local time of the last completed hygiene cycle."""
 
     def __init__(self, water: Water, can_disinfect: bool, local: float) -> None:
-        self.water: Final = water
-        self.can_disinfect: Final = can_disinfect
+        self.water = water
+        self.can_disinfect = can_disinfect
         self.disinfected = local
         self.temp: float | None = None
         self.start = self.goal = water.target

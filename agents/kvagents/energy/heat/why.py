@@ -67,7 +67,10 @@ def explain(
             parts[name]["reason"] = "there is spare sun"
     if controller.buffer is not None:
         stuck = ", ".join(controller.sensors.stuck)
-        parts[controller.buffer] = {"problem": stuck and f"no change in 4 h of heating, so ignored: {stuck}"}
+        problem = stuck and f"no change in 4 h of heating, so ignored: {stuck}"
+        if max(controller.layers, default=0) > BUFFER_LIMIT:
+            problem = f"above {BUFFER_LIMIT} °C, so no source may run"
+        parts[controller.buffer] = {"problem": problem}
     if controller.water:
         parts[controller.water.water.name] = _water(controller.water, controller.local)
         if inputs.on_trial:
@@ -126,8 +129,16 @@ def _source(controller: HeatController, one: Sequencer, inputs: Inputs, wall: fl
         "starts": one.starts,
         "errors": one.errors,
         "passed": {signal: list(stage) for signal, stage in one.passed.items()},
-        "problem": _by_hand(controller, one.manual) or (NO_HEAT if one.has_tripped else one.error),
+        "problem": _by_hand(controller, one.manual) or _source_problem(one, job),
     }
+
+
+def _source_problem(sequencer: Sequencer, job: str) -> str:
+    if sequencer.has_tripped:
+        return NO_HEAT
+    if sequencer.is_interrupted and job != "trial":
+        return "shut down, because its setpoints did not reach it for a while"
+    return sequencer.error
 
 
 def _reason(controller: HeatController, one: Sequencer, job: str, inputs: Inputs) -> str:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from functools import partial
-from typing import Any, ClassVar, Final
+from typing import ClassVar, Final
 
 import anyio
 
@@ -27,22 +28,21 @@ from kvagents.framework import (
 )
 from kvnode.client import ABSENT
 from kvnode.core.path import Path, Pattern
+from kvnode.model.sources import Quality
 
 EXAMPLE: Final = '{"input": "home.bath.temp", "goal": 22, "output": "home.bath.valve", "kp": 20, "ki": 0.01}'
 SHORTEST_LEASE_S: Final = 30.0
 SAVE_EVERY_S: Final = 300.0
+SAVE_MOVE: Final = 0.02
+"""An output that has moved by this share of its range is saved sooner, but at most once in each lease."""
 
 
-class Pid(EnergyKind[Loop]):
+class Pid(EnergyKind[Loop, PidLoop]):
     """Agent kind ``pid``."""
 
     kind: ClassVar[str] = "pid"
     summary: ClassVar[str] = "PID control between any paths"
     schema: ClassVar[str] = "agent-pid"
-
-    def __init__(self) -> None:
-        self._edited: Final[dict[Path, Any]] = {}
-        """The state of each loop that is restarting after an edit. The tree may not have it yet."""
 
     def plan(self, config: Config) -> Plan[Loop]:
         """The configured loops. Their outputs are volatile."""
@@ -69,14 +69,38 @@ class Pid(EnergyKind[Loop]):
         async with link.inputs({**spec.inputs, **({"turn": spec.turn} if spec.turn else {})}) as inputs:
             link.up()
             link.outputs.declare_manual(spec.inputs["manual"], spec.output)
-            controller = PidLoop(spec, inputs.image(units=_units(inputs)), self._edited.pop(spec.inputs["saved"], None))
+            earlier = self.inherit(link)
+            controller = await _restarted(spec, inputs, link) if earlier is None else earlier.edited(spec)
             try:
                 with link.explaining(partial(_reason, spec, inputs)):
                     await _control(spec, controller, inputs, link, self.max_ages({"input": spec.max_age_s}))
             finally:
-                link.tell(spec.inputs["saved"], controller.saved())
-                if not link.is_configured:
-                    self._edited[spec.inputs["saved"]] = controller.saved()
+                if not self.hand_on(link, controller):
+                    link.tell(spec.inputs["saved"], controller.saved())
+
+
+async def _restarted(loop: Loop, inputs: Inputs, link: Link) -> PidLoop:
+    """Continue from the loop's own lease, or else from its saved state.
+
+    The device may be at its fail-safe value, so its reading counts only for a loop that has not driven it yet.
+    """
+    inputs.add("command", inputs.point("output").command or loop.output)
+    await inputs.loaded()
+    image = inputs.image()
+    saved = image.value("saved")
+    command = inputs.known("command").change
+    is_on_trial = link.is_held_back(loop.output)
+    standing = None
+    if command is not None and f"pid/{link.path[2]}" in command.author.split() and not is_on_trial:
+        standing = image.number("command", loop.low, loop.high)
+    if standing is None and (saved is None or is_on_trial):
+        standing = image.number("output", loop.low, loop.high)
+    return PidLoop(loop, saved, standing)
+
+
+def _reaches_device(loop: Loop, inputs: Inputs, link: Link) -> bool:
+    is_lost = inputs.known("output").freshness is Quality.LOST
+    return link.kv.is_connected and not is_lost and not link.is_held_back(loop.output)
 
 
 def _reason(loop: Loop, inputs: Inputs, path: Path) -> str | None:
@@ -96,17 +120,19 @@ def _units(inputs: Inputs) -> dict[str, str | None]:
 
 async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, max_ages: Mapping[str, float]) -> None:
     lease_s = max(SHORTEST_LEASE_S, 3 * loop.interval_s)
-    saved_at = stepped_at = anyio.current_time() - loop.interval_s
+    saved_at = anyio.current_time() - loop.interval_s
     if controller.goal_change:  # save at once, or a crash would apply the change again
         saved_at -= SAVE_EVERY_S
-    is_driving = False
+    saved_output = math.inf
+    move_saved_at = -math.inf
+    is_driving = controller.stepped_at is not None
     while True:
         now = anyio.current_time()
         image = inputs.image(max_ages, _units(inputs))
-        dt_s = min(now - stepped_at, lease_s)
-        stepped_at = now
-        # What follows a command that is held back is not its effect, so a copy takes that step.
-        stepped = deepcopy(controller) if link.is_held_back(loop.output) else controller
+        dt_s = loop.interval_s if controller.stepped_at is None else min(now - controller.stepped_at, lease_s)
+        controller.stepped_at = now
+        # What follows a command that does not arrive is not its effect, so a copy takes that step.
+        stepped = controller if _reaches_device(loop, inputs, link) else deepcopy(controller)
         try:
             output = round(stepped.step(image, dt_s), loop.digits or None)
         except Failed as error:
@@ -118,7 +144,13 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
             turn = Turn.from_value(image.value("turn"))
             await link.command({loop.output: output}, timeout=0, ttl=lease_s, answers=turn, volatile=True)
             is_driving = True
-        if is_driving and now >= saved_at + SAVE_EVERY_S:
-            saved_at = now
+        is_due = now >= saved_at + SAVE_EVERY_S
+        has_moved = abs(controller.pid.output - saved_output) >= SAVE_MOVE * (loop.high - loop.low)
+        if is_driving and (is_due or (has_moved and now >= move_saved_at + lease_s)):
+            if is_due:
+                saved_at = now
+            else:
+                move_saved_at = now
+            saved_output = controller.pid.output
             link.tell(loop.inputs["saved"], controller.saved())
         await anyio.sleep_until(now + loop.interval_s)

@@ -63,21 +63,30 @@ def read_loop(config: Config, path: Path) -> Loop | None:
 
 
 class PidLoop:
-    """A running loop. It continues from the output in `image` if there is one, else from the saved state."""
+    """A running loop. It continues from the `saved` state, and from the output `standing` if that is given."""
 
-    def __init__(self, loop: Loop, image: Image, saved: Any = None) -> None:
+    def __init__(self, loop: Loop, saved: Any, standing: float | None = None) -> None:
         self._loop: Final = loop
         self.pid: Final = Pid(loop.gains, loop.low, loop.high)
-        saved = saved or image.value("saved")
+        self.stepped_at: float | None = None
+        """The monotonic time of the last step."""
         self._resumes = self.pid.restore(saved)
         former = finite(saved.get("goal")) if self._resumes else None
         self.goal_change = 0.0 if former is None or loop.goal is None else loop.goal - former
         """How far an edit has moved the goal. The bumpless restart must not hide that."""
-        if (standing := image.number("output", loop.low, loop.high)) is not None:
+        if standing is not None:
             self.pid.output = standing
             self._resumes = True
         if not loop.gains.ki:
             self.pid.integral = clamp(0.0, loop.low, loop.high)
+
+    def edited(self, loop: Loop) -> PidLoop:
+        """Return the successor after an edit. Only new gains, inputs or a new goal need a bumpless transfer."""
+        successor = PidLoop(loop, self.saved())
+        if (loop.gains, loop.inputs, loop.goal) == (self._loop.gains, self._loop.inputs, self._loop.goal):
+            successor._resumes = self._resumes
+            successor.stepped_at = self.stepped_at
+        return successor
 
     def saved(self) -> dict[str, float | None]:
         """The state that outlives a restart."""
@@ -107,6 +116,7 @@ class PidLoop:
     def _number(self, image: Image, name: str) -> float:
         number = image.number(name)
         if number is None:
+            self.pid.restore(self.pid.saved() | {"filtered": None})  # a change during the gap is not a slope
             path = self._loop.inputs[name]
             message = f"{path} is {image.fault(name)}; the output is released"
             if name == "goal" and re.fullmatch(r"-?\d+([.,]\d+)?", str(path)):

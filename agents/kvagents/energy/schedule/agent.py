@@ -33,7 +33,7 @@ HISTORY_READS_S: Final = (0, 300, 3600)
 """Seconds after the start at which the history is read. After a power cut, ``series`` may start later."""
 
 
-class Schedule(EnergyKind[ScheduleSettings]):
+class Schedule(EnergyKind[ScheduleSettings, Scheduler]):
     """Agent kind ``schedule``."""
 
     kind: ClassVar[str] = "schedule"
@@ -54,8 +54,14 @@ class Schedule(EnergyKind[ScheduleSettings]):
 
     async def run(self, path: Path, spec: ScheduleSettings, link: Link) -> None:
         """Keep the plan current. When planning fails, the last plan stays and expires by itself."""
+        scheduler = Scheduler(spec, self.inherit(link))
+        try:
+            await self._keep_planning(scheduler, spec, link)
+        finally:
+            self.hand_on(link, scheduler)
+
+    async def _keep_planning(self, scheduler: Scheduler, spec: ScheduleSettings, link: Link) -> None:
         site = spec.site
-        scheduler = Scheduler(spec)
         conditions = Conditions(link)
         totals = {f"quarter.{name}": site.dest / ("quarter", name) for name in RECORDED}
         curves = {name: curve for series in spec.paths for name, curve in spec.inputs(series).items()}

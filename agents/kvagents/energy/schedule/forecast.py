@@ -121,9 +121,14 @@ class Forecaster:
         self._arrays: Final = site.all(Pv)
         self._peak: Final = sum(array.peak for array in self._arrays) / 1000
         self._days: Final[dict[str, dict[int, Array]]] = {name: {} for name in (*RECORDED, "weather")}
-        self._revisions: Final = Revisions(HORIZON)
+        self._revisions = Revisions(HORIZON)
         self._local_day: Final = lru_cache(2 * KEPT_DAYS)(self._compute_local)
         self._clear_day: Final = lru_cache(2 * KEPT_DAYS)(self._compute_clear)
+
+    def take_over(self, earlier: Forecaster) -> None:
+        """Take the history of the site before an edit."""
+        self._days.update(earlier._days)
+        self._revisions = earlier._revisions
 
     def record(self, name: str, quarter: int, value: float) -> None:
         """Remember a mean power in kW, a price, or a percentage."""

@@ -64,6 +64,11 @@ class Planner:
         self._hardware: Final = Hardware.of(site)
         self._solver: Final = Solver(time_limit_s)
 
+    def take_over(self, earlier: Planner) -> None:
+        """Go on from the planner of the site before an edit."""
+        self.forecaster.take_over(earlier.forecaster)
+        self.end_value = earlier.end_value
+
     def problem(self, now: int, stored: float, outlook: Outlook) -> Problem:
         """The problem from quarter hour `now` on, without flexible consumers. Raises :class:`Failed`."""
         forecaster = self.forecaster

@@ -29,12 +29,14 @@ RUNNING_W: Final = 200.0
 
 
 class Scheduler:
-    """Plans for one site."""
+    """Plans for one site. After an edit, it goes on with what the `earlier` one has learned."""
 
-    def __init__(self, settings: ScheduleSettings) -> None:
+    def __init__(self, settings: ScheduleSettings, earlier: Scheduler | None = None) -> None:
         self._settings: Final = settings
         self._site: Final = settings.site
         self._planner: Final = Planner(settings.site, settings.place, settings.time_limit_s)
+        if earlier is not None:
+            self._planner.take_over(earlier._planner)
 
     def record(self, quarter: int, totals: Mapping[str, Any]) -> None:
         """Learn from a quarter hour, as ``ems`` reports it."""
@@ -90,8 +92,8 @@ class Scheduler:
             need = Need.from_value(image.value(part.key("need")), start)
             if isinstance(part, Car) and need and need.energy > 0:
                 yield Charge(part, need.energy, max(need.by - start, QUARTER_S) / HOUR_S)
-            elif isinstance(part, Load) and need:
-                done = 0 if need.started is None else max(round((start - need.started) / QUARTER_S), 0)
+            elif isinstance(part, Load) and need and not need.is_done:
+                done = round(need.run_time_s(start) / QUARTER_S)
                 if rest := [power / 1000 for power in part.profile[done:]]:
                     yield DeferrableLoad(part.name, rest, (need.by - start) / HOUR_S, need.started is not None)
             elif isinstance(part, HeatPump):

@@ -178,8 +178,8 @@ def test_a_load_runs_once_and_is_never_interrupted(cause, after_s):
     assert not rig.run({"washer/request": True})["washer.set.on"]
     assert rig.run(cause, after_s)["washer.set.on"]
     rig.restart()
-    rig.now += 1780
-    assert rig.run({"grid/power": None})["washer.set.on"]
+    rig.now += 3600
+    assert rig.run({"grid/power": None}, 1780)["washer.set.on"]
     assert not rig.run({"grid/power": -5000}, 120)["washer.set.on"]
 
 
@@ -193,16 +193,16 @@ def test_a_jump_of_the_clock_neither_starts_a_load_nor_changes_its_run(jump_s):
     assert state(0, jump_s) == "waiting"
     rig.run({}, 10)
     rig.run({"plan": plan(rig.now, loads={"washer": 2000})})
-    assert [state(elapsed_s, jump_s) for elapsed_s in (0, 1700, 1900)] == ["running", "running", "idle"]
+    assert [state(elapsed_s, jump_s) for elapsed_s in range(0, 1900, 10)] == ["running"] * 180 + ["idle"] * 10
 
 
 def test_a_run_from_before_a_boot_with_an_old_clock_ends_on_time():
     rig = Rig(washer=WASHER)
     rig.run({"washer/request": True, "plan": plan(rig.now, loads={"washer": 2000})}, 10)
     controller = SiteController(rig.site, rig.image(), rig.now - 86_400)
-    steps = [(0, -86_400), (1, 0), (1900, 0)]
+    steps = [(0, -86_400), *((at, 0) for at in range(10, 1900, 10))]
     states = [controller.step(rig.image(), at, rig.now + at + error_s).orders[1].state for at, error_s in steps]
-    assert states == ["running", "running", "idle"]
+    assert states == ["running"] * 180 + ["idle"] * 10
 
 
 @pytest.mark.parametrize("boot_time", [NOW + 10, 0])
