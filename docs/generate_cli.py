@@ -51,6 +51,7 @@ all its options and examples. The usage lines here show only the arguments.
 RULES: Final = """\
 ## Rules for scripts
 
+* An option that has no effect beside the others draws a warning, and the command still runs.
 * Results go to standard output, errors to standard error, each on one line that starts with `kv:`. Set `KV_DEBUG=1`
   to get a traceback as well.
 * `--timeout` also takes a unit, as in `30s` or `2min`.

@@ -16,6 +16,7 @@ from kvhouse.commands.shared import folder_argument
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
+from kvnode.cli.idle_options import only_with, overridden_by
 from kvnode.cli.text import printable
 from kvnode.data.text.yamlout import to_yaml
 from kvnode.service.installation import Installation, typed
@@ -49,6 +50,8 @@ async def init(
 
     Also writes a JSON Schema, which gives editors completion, and a .gitignore that keeps secrets out of git.
     """
+    only_with("--from", "--place")
+    overridden_by("--schema", "--zone")
     _check_options(folder, source, zone, only_schema=only_schema)
     texts: dict[str, str] = {}
     report: dict[str, Any] = {}

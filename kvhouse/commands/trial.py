@@ -11,6 +11,7 @@ import asyncclick as click
 from kvhouse.commands.shared import folder_option, yes_option
 from kvnode.cli.command import KvGroup
 from kvnode.cli.console import Console
+from kvnode.cli.idle_options import overridden_by
 
 if TYPE_CHECKING:
     from kvnode.model.trial import HandOver
@@ -58,6 +59,7 @@ async def _hand_over(
     """
     from kvhouse.trial.handing import RunningTrial
 
+    overridden_by("--leave-automations", "--force")
     async with console.session() as link:
         running = await RunningTrial.read(link, None if leave_automations else folder)
         _show(console, "handed over", await running.hand_over(subject, yes=yes, force=force))

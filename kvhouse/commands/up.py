@@ -12,6 +12,7 @@ from kvhouse.commands.shared import FOLDER, folder_argument
 from kvnode.cli.command import AfterLoop, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
+from kvnode.cli.idle_options import no_effect
 
 
 @command(
@@ -74,6 +75,7 @@ async def up(
 
         if install or simulate or dry_run or not start:
             raise usage("--stop and --uninstall cannot be combined with --install, --simulate, --no-start or --dry-run")
+        no_effect("--host", "--invitation", "--compact", "--free-ports", when="with --stop or --uninstall")
         return AfterLoop(partial(units.stop, Places.chosen(user), uninstall=uninstall))
     if simulate and (install or invitation):
         raise usage("--simulate cannot be combined with --install or --invitation")

@@ -26,6 +26,7 @@ from kvhouse.files.errors import Invalid
 from kvhouse.files.placing import hosts_of
 from kvhouse.planning.device_checks import device_warnings, index_of, unit_problems
 from kvhouse.planning.options import check_options
+from kvnode.cli.entry_checks import star_mistakes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
 from kvnode.model.about import ABOUT
@@ -141,6 +142,8 @@ def check(
     for problem in (*doubts, *_formulas_as_text(house, found)):
         where = None if is_foreign(problem.path) else house.place_of(problem.path, problem.key)
         warnings.append(str(problem) if where is None else where.says(problem.message))
+    for path, value in house.entries.items():
+        warnings += star_mistakes(path, value)
     return Checked(house, found, foreign, [*warnings, *_unconnected(house, found, declared)])
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kvnode.core.path import Path, Pattern
 
-from .errors import CliError, Exit
+from .errors import CliError, Exit, complain
 
 if TYPE_CHECKING:
     from kvnode.client import Reading
@@ -32,6 +32,12 @@ def how_written(path: Path, pattern: Pattern | None) -> str:
     if pattern is None and any(element in _WILDCARDS for element in path):
         return _PATTERN
     return DOTS if has_slash(path) else ""
+
+
+def warn_if_outside(path: Path, pattern: Pattern | None) -> None:
+    """Warn of a pattern that can match nothing at or below `path`, since a watch would wait for ever."""
+    if pattern is not None and not (pattern.prefix.is_below(path) or path.is_below(pattern.prefix)):
+        complain(f"warning: --pattern {pattern.text} matches nothing below {path}; a pattern covers the whole path")
 
 
 def has_slash(path: Path) -> bool:

@@ -10,7 +10,8 @@ from typing import Any, Final
 import asyncclick as click
 
 from .console import Console
-from .errors import usage
+from .errors import complain, usage
+from .idle_options import is_given
 from .render import Output, json_line
 from .text import printable
 
@@ -71,4 +72,6 @@ def values_output(console: Console, template: str | None, columns: tuple[str, ..
         return Output(chosen, columns=columns)
     if chosen != "human":
         raise usage("--template and --format cannot be combined")
+    if "{value" in template and is_given("--keys"):
+        complain("warning: {value} in --template is empty with --keys")
     return Output("template", template=Template(template))

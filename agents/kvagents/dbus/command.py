@@ -22,6 +22,7 @@ from kvagents.framework.cli.console import (
     load_kind,
     usage_errors,
 )
+from kvagents.framework.cli.storing import warn_of_entry
 from kvnode.core.path import Path
 
 dbus: Final = AgentGroup(
@@ -111,5 +112,6 @@ async def _bind(console: Console, agent: str, target: str, dest: Path, name: Pat
         for problem in kind.plan(Config(root, entries | {path: entry})).problems:
             if path.is_below(problem.path):
                 raise click.UsageError(str(problem))
+        await warn_of_entry(client, path, entry)
         await client.set(path, entry)
     console.answer({"path": str(path), "value": entry}, f"{path} = {json.dumps(entry, default=str)}")

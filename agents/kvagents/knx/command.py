@@ -23,6 +23,7 @@ from kvagents.framework.cli.console import (
     failures_as,
     parameters,
     usage_errors,
+    warn,
 )
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.framework.cli.listing import Report, Rows, listing, watching
@@ -195,6 +196,8 @@ async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint
 
     root = Path(("agent", "knx", agent))
     points = plan(Config(root, await _entries(console, root)), checker_for("agent-knx")).bindings.values()
+    if not points:
+        warn(f"--agent {agent} gives no names: there are no addresses below {root}")
     return {
         address: (str(Path(point.path[len(root) :])), point.datapoint)
         for point in points

@@ -9,8 +9,16 @@ import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
 from kvagents.framework.cli.agent_names import check_agent_name
-from kvagents.framework.cli.console import AgentGroup, Console, ParsedParam, PathParam, Unreachable, usage_errors
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    Console,
+    ParsedParam,
+    PathParam,
+    Unreachable,
+    usage_errors,
+)
 from kvagents.framework.cli.listing import Rows, listing
+from kvagents.framework.cli.storing import warn_of_entry
 from kvagents.onewire.agent import OneWire
 from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
@@ -129,6 +137,7 @@ async def _bind(console: Console, agent: str, device: Rom, dest: Path, name: Pat
     async with console.client() as client:
         await check_agent_name(client, "onewire", agent)
         expect = await _check(client, path, entry)
+        await warn_of_entry(client, path, entry)
         await client.set(path, entry, timeout=console.timeout_s, expect=expect)
     console.show({"ENTRY": "path", "VALUE": "value"}, [{"path": str(path), "value": entry}])
 

@@ -19,6 +19,7 @@ from kvagents.web.visitors import Visitor
 from kvnode.core.path import ROOT, Path, Pattern, typed
 from kvnode.data.clock import SYSTEM
 from kvnode.data.text.times import rfc3339
+from kvnode.data.text.wildcards import star_advice
 
 MAX_WATCHES: Final = 16
 """Maximum number of watches per stream."""
@@ -36,6 +37,7 @@ class Outbox:
         self._feeds: Final = feeds
         self._watches: Final[dict[int, tuple[Watching, Callable[[], None]]]] = {}
         self._news = anyio.Event()
+        self._warnings: Final[dict[int, str]] = {}
         self._notices: Final[deque[bytes]] = deque(maxlen=MAX_NOTICES)
 
     def watch(self, number: int, scope: Scope) -> None:
@@ -45,9 +47,13 @@ class Outbox:
             raise Problem("limit", f"a stream may have at most {MAX_WATCHES} watches")
         watching = Watching(self.wake)
         self._watches[number] = watching, self._feeds.join(scope, watching)
+        for text in (scope.pattern or "", *(scope.patterns or ())):
+            if advice := star_advice(text):
+                self._warnings[number] = advice
 
     def stop(self, number: int) -> None:
         """Stop a watch, if it exists."""
+        self._warnings.pop(number, None)
         if found := self._watches.pop(number, None):
             found[1]()
 
@@ -78,6 +84,8 @@ class Outbox:
             for number, (watching, _) in list(self._watches.items()):
                 while not watching.is_empty and number in self._watches:
                     rows, marks = watching.take()
+                    if number in self._warnings:
+                        marks = marks | {"warning": self._warnings.pop(number)}
                     yield number, rows, marks
 
 

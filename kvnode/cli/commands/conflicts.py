@@ -11,6 +11,7 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
+from kvnode.cli.idle_options import only_with
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
 from kvnode.cli.session import CommandSession
@@ -120,6 +121,7 @@ async def resolve(
     """
     from kvnode.client.rows import written_row
 
+    only_with("--value", "--string")
     if (take is not None) + (value is not None) + remove != 1:
         raise usage("give exactly one of --take, --value and --delete")
     wanted = None if value is None else await value_of(value, as_text)

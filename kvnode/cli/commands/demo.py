@@ -21,6 +21,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.durations import Seconds
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
+from kvnode.cli.idle_options import no_effect
 from kvnode.data.system.entry_points import DEMOS, installed
 from kvnode.data.system.extras import install_command
 
@@ -58,6 +59,8 @@ async def demo(
         raise CliError(f"the demo needs pyownet to read thermometers; run {install_command('onewire')}")
     if agent is None and not cluster and any(entry.name == DEFAULT for entry in installed(DEMOS)):
         agent = DEFAULT
+    if agent is not None:
+        no_effect("--simulated", when="without --cluster")
 
     async def run() -> None:
         with tempfile.TemporaryDirectory(prefix="kvnode-demo-") as folder:

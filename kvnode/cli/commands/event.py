@@ -10,7 +10,7 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.hints import how_written
+from kvnode.cli.hints import how_written, warn_if_outside
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import below_argument, path_argument, pattern_option, string_option, value_of
 from kvnode.cli.stdout import while_read
@@ -54,6 +54,7 @@ async def watch(console: Console, path: Path, pattern: Pattern | None, count: in
 
     With --format jsonl, each line has path, value, node, seq and author.
     """
+    warn_if_outside(path, pattern)
     console.endless = True
     out = console.output()
     seen = 0

@@ -12,6 +12,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.described import may_be_point
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.hints import existing
+from kvnode.cli.idle_options import overridden_by
 from kvnode.cli.render import Output, full_value, short_value
 from kvnode.cli.rows import PATH, lease_text
 from kvnode.cli.session import CommandSession
@@ -53,6 +54,7 @@ async def get(
     """
     from kvnode.client.rows import details_row
 
+    overridden_by("--template", "--details")
     out = values_output(console, template, () if details else FIELDS)
     modes = (file is not None, counter, details or template is not None or len(path) > 1)
     if sum(modes) > 1:

@@ -10,6 +10,7 @@ import asyncclick as click
 from kvnode.cli.command import KvCommand, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
+from kvnode.cli.idle_options import overridden_by
 from kvnode.cli.lines import opened
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import ack_option
@@ -42,6 +43,7 @@ def _importer(name: str, reader: Reader, sample: str, about: str, *options: Call
     @click.option("--encoding", metavar="NAME", help="The file's encoding, such as cp850. Default: detect it.")
     @ack_option
     async def run(console: Console, /, file: str, dry_run: bool, ack: str, **given: Any) -> None:
+        overridden_by("--text", "--decimal")
         found = await _read(file, reader, Options(**given), MAX_YAML_MIB if name == "yaml" else MAX_MIB)
         counts = await write_values(console, found.values, found.skipped, ack, dry_run=dry_run)
         console.output().one(_report(found, counts, dry_run), lambda: _summary(found, counts, dry_run))

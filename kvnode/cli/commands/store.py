@@ -17,6 +17,7 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
+from kvnode.cli.idle_options import no_effect
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output
 from kvnode.cli.table import Table
@@ -112,6 +113,8 @@ async def check(console: Console, file: str | None, data: str | None) -> Exit:
     from kvnode.store.backup import locked
     from kvnode.store.fsck import check as check_file
 
+    if file is not None:
+        no_effect("--data", when="with a FILE")
     out = console.output()
     if file is not None and os.path.isdir(file):  # noqa: ASYNC240  # nothing else runs
         file, data = None, file

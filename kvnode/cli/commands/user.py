@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
 from kvnode.cli.rows import check_names, checked_user_name
 from kvnode.cli.table import print_rows
+from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -81,13 +82,15 @@ async def add(
     """
     from kvnode.building.access.agent_rights import agent_rules
     from kvnode.security.rights import ENTRANCES
-    from kvnode.security.statements import NODE, USER
+    from kvnode.security.statements import GRANT, NODE, USER
 
     name = checked_user_name(name)
     check_names([] if host is None else [host])
     kind, _, own = (agent or "").partition("/")
     if agent is not None and not (kind and own):
         raise usage("--agent: expected KIND/NAME, such as modbus/meters")
+    if agent is not None:
+        _warn_of_unknown_kind(kind)
     async with administering(console) as (_, admin):
         old = admin.trust.value(USER, name) or {}
         value: dict[str, Any] = {key: old[key] for key in ("key", "host", ENTRANCES) if key in old}
@@ -99,10 +102,26 @@ async def add(
             value["operator"] = True
         if groups:
             value["groups"] = list(groups)
+            _warn_of_misspelt_groups(admin.trust.names(GRANT), groups)
         await admin.change(USER, name, value)
         if agent is not None:
             await admin.grant(name, agent_rules(kind, own))
     console.output().one({"user": name}, lambda: f"{name} is a user; add rights with kv grant")
+
+
+def _warn_of_misspelt_groups(granted: Collection[str], groups: Collection[str]) -> None:
+    """A group may get its rights later, so only a name that is close to another is reported."""
+    for group in groups:
+        if group not in granted and (hint := did_you_mean(group, granted)):
+            complain(f"warning: the group {group} has no rights{hint}")
+
+
+def _warn_of_unknown_kind(kind: str) -> None:
+    from kvnode.data.system.entry_points import AGENTS, installed
+
+    kinds = [entry.name for entry in installed(AGENTS)]
+    if kind not in (*kinds, "web"):
+        complain(f"warning: no agent type called {kind} is installed here{did_you_mean(kind, kinds)}")
 
 
 @command("password", examples=("kv user password eva", "kv user password eva --label phone"))

@@ -12,6 +12,7 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import reported, usage
+from kvnode.cli.idle_options import overridden_by
 from kvnode.cli.lines import opened
 from kvnode.cli.render import is_terminal
 from kvnode.cli.stdin import read_bytes
@@ -67,6 +68,7 @@ async def until(
     """
     from kvnode.data.text.until import UntilError, parse
 
+    overridden_by("--sleep", "--human")
     if sleep and backwards:
         raise usage("--sleep and --backwards cannot be combined")
     now = _local_now()

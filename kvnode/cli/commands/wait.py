@@ -12,6 +12,7 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.idle_options import only_with
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import full_value, short_value
 from kvnode.cli.rows import PATH, string_option, value_of
@@ -52,6 +53,7 @@ async def wait(
     """
     from kvnode.client import ABSENT, OMITTED
 
+    only_with("--equals", "--string")
     if current:
         if path is not None or absent or equals is not None:
             raise usage("--current takes no PATH, --equals or --absent")

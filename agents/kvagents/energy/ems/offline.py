@@ -21,7 +21,7 @@ from kvagents.energy.simulated.run import Simulation
 from kvagents.energy.simulated.scenario import CAR, HISTORY_DAYS, Scenario, home_site
 from kvagents.energy.times import DAY_S, QUARTER_S, QUARTERS_A_DAY
 from kvagents.framework import Config, checker_for, plan_bindings
-from kvagents.framework.cli.console import Console, failures_as, usage_errors
+from kvagents.framework.cli.console import Console, failures_as, only_with, usage_errors
 from kvagents.framework.past import Past
 from kvnode.data.system.extras import install_command
 from kvnode.data.text.plural import counted
@@ -65,6 +65,7 @@ async def simulate(
     car_phases: int = 3,
 ) -> int:
     """Run the simulated home."""
+    only_with("--car", "--car-phases")
     if not no_plan:
         _require_solver()
     plant = Plant(Scenario(seed, days, tariff), has_car=car is not None)
@@ -97,6 +98,7 @@ async def simulate(
 
 async def backtest(console: Console, name: str | None, length_s: float, seed: int | None, tariff: str) -> None:
     """Compare strategies."""
+    only_with("--seed", "--tariff")
     if (name is None) == (seed is None):
         raise click.UsageError("give either the NAME of an ems, or --seed for the simulated home")
     if not 1 <= (days := int(length_s // DAY_S)) <= 366:

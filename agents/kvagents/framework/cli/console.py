@@ -32,6 +32,10 @@ from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
 from kvnode.cli.errors import complain, unwrap
+from kvnode.cli.idle_options import is_given as is_given
+from kvnode.cli.idle_options import no_effect as no_effect
+from kvnode.cli.idle_options import only_with as only_with
+from kvnode.cli.idle_options import overridden_by as overridden_by
 from kvnode.cli.parsed import ParsedParam as ParsedParam
 from kvnode.cli.session import WRITE_GRACE_S as WRITE_GRACE_S
 from kvnode.cli.session import CommandSession
@@ -85,11 +89,16 @@ def lazily(where: str, kind: str | None = None) -> Callback:
     return run
 
 
+def warn(text: str) -> None:
+    """Print a warning."""
+    complain(f"warning: {text}")
+
+
 def warn_of_stars(patterns: Iterable[str]) -> None:
     """Explain each ``*`` in these patterns."""
     for pattern in patterns:
         if advice := star_advice(pattern):
-            complain(f"warning: {advice}")
+            warn(advice)
 
 
 def nodes_of(ctx: click.Context, given: Sequence[str]) -> list[str]:

@@ -3,12 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
-from kvagents.framework.cli.console import WRITE_GRACE_S, Console, ConsoleSession
+from kvagents.framework.cli.console import (
+    WRITE_GRACE_S,
+    Console,
+    ConsoleSession,
+    warn,
+)
 from kvagents.framework.toolbox.mirror import batches
-from kvnode.client import Put
+from kvnode.client import Client, KvError, Put
 from kvnode.core.path import Path
+
+
+async def warn_of_entry(client: Client, path: Path, entry: Mapping[str, Any]) -> None:
+    """Print the warnings of ``kv plan`` for an entry that a command has made from its options."""
+    from kvagents.framework.running.lint_tree import lint_tree
+
+    with suppress(KvError):  # the user may be unable to read the other agents
+        for problem in await lint_tree(client, path, {path: entry}):
+            warn(str(problem))
 
 
 async def store(console: Console, session: ConsoleSession, entries: Mapping[Path, Any]) -> None:

@@ -60,7 +60,7 @@ async def paths_of(kv: Client, patterns: list[str]) -> list[Path]:
     """The paths of values that match any of the patterns. Raises KvError."""
     found: dict[Path, None] = {}
     for pattern in patterns:
-        async with kv.tree(pattern=pattern) as readings:
+        async with kv.tree(pattern=Pattern(pattern)) as readings:
             async for reading in readings:
                 if as_recorded(reading.value) is not None:
                     found[reading.path] = None

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import failures_as
+from kvagents.framework.cli.console import failures_as, no_effect, warn_of_stars
 from kvnode.cli.durations import Seconds
 from kvnode.core.path import Path
 
@@ -47,7 +47,11 @@ VALUE: Final = (
 
 def address_of(text: str) -> dict[str, str]:
     """The attributes for HOST, HOST:PORT or a serial line such as /dev/ttyUSB0."""
-    return {"port": text} if text.startswith("/") else {"host": text}
+    if text.startswith("/"):
+        no_effect("--framing", when="on a serial line")
+        return {"port": text}
+    no_effect("--baud", "--parity", "--stop-bits", when="on a network address; set it in the gateway")
+    return {"host": text}
 
 
 def attributes_of(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -90,6 +94,8 @@ def specs_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any])
 
     entry = {**attributes_of(given), **address_of(address)}
     if "device" in entry:
+        warn_of_stars(registers)
+        no_effect("--type", "--register-type", "--order", "--bit", "--length", when="with --device")
         return _planned({HERE: {**entry, "device": device_of(entry["device"]), "points": list(registers or ("#",))}})
     entries: dict[Path, Any] = {HERE: entry}
     for text in registers:

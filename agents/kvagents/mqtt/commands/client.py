@@ -15,7 +15,16 @@ import anyio
 import asyncclick as click
 from anyio import to_thread
 
-from kvagents.framework.cli.console import Console, Unreachable, address_option, command, parameters, usage_errors
+from kvagents.framework.cli.console import (
+    Console,
+    Unreachable,
+    address_option,
+    command,
+    overridden_by,
+    parameters,
+    usage_errors,
+    warn,
+)
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.mqtt.codec import Connect, Publish, Subscription
 from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
@@ -194,6 +203,10 @@ async def _payloads(message: str | None, file: str | None, *, lines: bool) -> As
 @parameters(*_SHARED)
 async def sub(console: Console, topic: tuple[str, ...], **given: Any) -> int:
     """Print the messages that match."""
+    overridden_by("--form", "--verbose", "--no-newline")
+    for text in (*topic, *given["filter_out"]):
+        if "*" in text:
+            warn(f"* in {text} is not a wildcard: + matches one whole level, and # all that follow")
     with usage_errors(sorts=(FilterError, FormatError)):
         for text in topic:
             parse_filter(text)

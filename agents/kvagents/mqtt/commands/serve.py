@@ -7,7 +7,16 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import LOG_LEVEL, Console, address_option, command, nodes_of, parameters
+from kvagents.framework.cli.console import (
+    LOG_LEVEL,
+    Console,
+    address_option,
+    command,
+    no_effect,
+    nodes_of,
+    only_with,
+    parameters,
+)
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
 from kvnode.cli.durations import Seconds
 from kvnode.client import Address
@@ -87,6 +96,9 @@ def launch(node: Sequence[str], **given: Any) -> Launch:
         raise click.UsageError(
             "a TLS listener needs a certificate: give --certfile FILE, or --data DIR to generate one there"
         )
+    only_with("--certfile", "--keyfile")
+    if not (listen["tls_listen"] or listen["tls_websocket"]):
+        no_effect("--certfile", "--cafile", when="without --tls-listen or --tls-websocket")
     if given.get("cafile") and not given.get("certfile"):
         raise click.UsageError("--cafile needs --certfile")
     if given.get("allow_anonymous") and not given.get("users"):

@@ -14,7 +14,13 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Config, values_below
-from kvagents.framework.cli.console import Console, command, failures_as, parameters
+from kvagents.framework.cli.console import (
+    Console,
+    command,
+    failures_as,
+    overridden_by,
+    parameters,
+)
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.rules.checking.checks import IGNORED, read_plan
 from kvagents.rules.cli.overview import RULES
@@ -248,6 +254,7 @@ async def import_(console: Console, file: str, name: str, dry_run: bool, prints:
     FILE is YAML or JSON. If it is a map of rules by name, all of them are written or none. If it holds Home Assistant
     automations, those that fit the language are written; the others are listed with the reason, and the exit code is 1.
     """
+    overridden_by("--print", "--into")
     root = RULES / (name,)
     document, paths = _read_input(file), _entity_map(options["map"])
     automations = automations_in(document)

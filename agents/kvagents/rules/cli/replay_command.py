@@ -13,7 +13,15 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import Config, Failed, Plan
-from kvagents.framework.cli.console import Console, DurationParam, command, failures_as, parameters
+from kvagents.framework.cli.agent_names import warn_of_unknown_agent
+from kvagents.framework.cli.console import (
+    Console,
+    DurationParam,
+    command,
+    failures_as,
+    no_effect,
+    parameters,
+)
 from kvagents.framework.tree.reads import entries_below
 from kvagents.rules.checking.checks import IGNORED, problems_of, read_plan
 from kvagents.rules.cli.importing import NAME, read_file
@@ -84,6 +92,7 @@ async def _rules(client: Client, target: str | None, agent: str) -> list[Rule]:
     old = await entries_below(client, RULES / (agent,))
     new: dict[Path, Any]
     if target is None:
+        await warn_of_unknown_agent(client, "rules", agent)
         new = old
     elif files := _house_files(target, old):
         new = entries_of(_rules_of_house([read_file(str(file), may_be_empty=True) for file in files]), agent, target)
@@ -93,6 +102,7 @@ async def _rules(client: Client, target: str | None, agent: str) -> list[Rule]:
             raise Failed("bad_file", f"translate the automations first: kv rules import {target} --print > rules.yaml")
         new = entries_of(_rules_of_house([document]) if _is_house(document) else document, agent, target)
     else:
+        no_effect("--name", when="with a RULE; write AGENT.RULE")
         found = find(await read_rules(client), target)
         agent, new = str(found.path[2]), {found.path: {**found.entry, "enabled": True}}
         old = await entries_below(client, RULES / (agent,))

@@ -14,7 +14,7 @@ from typing import Final
 import anyio
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console
+from kvagents.framework.cli.console import Console, overridden_by
 from kvagents.framework.past import Past
 from kvagents.series import svg
 from kvagents.series.commands.common import check_period, opened
@@ -40,6 +40,7 @@ async def draw(
     file: FilePath | None,
 ) -> None:
     """Draw once, or until interrupted."""
+    overridden_by("--file", "--height", "--ascii")
     check_period(since, until)
     if file is not None and file.suffix.lower() not in (".svg", ".png"):
         raise click.UsageError("--file must end in .svg or .png")

@@ -7,7 +7,7 @@ import shutil
 import sys
 from array import array
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -21,7 +21,11 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import shown as quoted
-from kvagents.framework.cli.console import Console, usage_errors
+from kvagents.framework.cli.console import (
+    Console,
+    usage_errors,
+    warn,
+)
 from kvagents.framework.past import Span, wire
 from kvagents.framework.past.track import AMOUNT, DAY, micros
 from kvagents.framework.toolbox.text import printable
@@ -90,14 +94,29 @@ def _mapping(only: Sequence[str], renames: Sequence[str], to: Path | None) -> Ca
             return str(Path.parse(renamed[name]))
         if not name and not to:
             raise ValueError("a value has no path; name one with --to")
-        try:
-            path = Path.parse(name) if name else ROOT
-        except PathError:
-            path = Path((name,))
+        path = _path_of(name)
         is_wanted = not (patterns or renamed) or any(pattern.matches(path) for pattern in patterns)
         return str((to or ROOT) / path) if is_wanted else None
 
     return target
+
+
+def _path_of(name: str) -> Path:
+    try:
+        return Path.parse(name) if name else ROOT
+    except PathError:
+        return Path((name,))
+
+
+def _warn_of_unmatched(only: Sequence[str], renames: Sequence[str], names: Collection[str]) -> None:
+    """Warn of each --only and --map that selects none of the `names` that were read."""
+    paths = list(map(_path_of, names))
+    for text in only:
+        if not any(map(Pattern(text).matches, paths)):
+            warn(f"--only {text} matches no values")
+    for pair in renames:
+        if pair.rpartition("=")[0] not in names:
+            warn(f"--map {pair} matches no values")
 
 
 async def import_(console: Console, *, file: str, since: datetime, until: datetime | None, **given: Any) -> None:
@@ -109,11 +128,14 @@ async def import_(console: Console, *, file: str, since: datetime, until: dateti
         history = await _history(console, given["only"], since) if file == HISTORY else None
         source = _rereadable(file, stack)
 
+        names: set[str] = set()
+
         def rows(skip: Callable[[str], None]) -> Iterator[Row]:
             hints = Hints(
                 given["time_format"], given["decimal"], given["zone"], given["label"], skip, given["time_column"]
             )
             for row in read_file(source, hints, lambda name: bool(target(name))) if history is None else history:
+                names.add(row.name)
                 if (path := target(row.name)) and start <= row.time and (end is None or row.time < end):
                     if problem := _problem(row, latest):
                         skip(f"{path} at {iso(min(row.time, NEVER))}: {problem}")
@@ -127,6 +149,7 @@ async def import_(console: Console, *, file: str, since: datetime, until: dateti
                 raise ValueError(next(reversed(skipped.reasons), "found nothing to import"))
             ties = _ties(found, are_allowed=given["keep_ties"])
         skipped.show()
+        _warn_of_unmatched(given["only"], given["map"], names)
         if given["dry_run"]:
             console.show(
                 ("PATH", "UNIT", "ROWS", "FIRST", "LAST"), [_surveyed(*item) for item in sorted(found.items())]
