@@ -38,6 +38,7 @@ from pymodbus.pdu.register_message import (
 from kvagents.framework import Failed, Lost, TurnedAway
 from kvagents.framework.driving.pending_writes import read_pauses
 from kvagents.framework.toolbox.tcp import discard_late_data
+from kvagents.modbus.bit_blocks import BitBlocks
 from kvagents.modbus.clients import connect_client, make_client
 from kvagents.modbus.config import ModbusLine
 from kvagents.modbus.late import Late, shape
@@ -130,7 +131,8 @@ class Master:
         self._knows_adapter = False
         """True once a request on this connection has shown whether the adapter echoes."""
         self._lock: Final = anyio.Lock()
-        self._late: Final = Late() if line.framing == "rtu" else None
+        self._late: Final = Late(line.timeout_s) if line.framing == "rtu" else None
+        self._blocks: Final = defaultdict[tuple[int, Table], BitBlocks](BitBlocks)
         self._unsupported: Final[set[tuple[int, int]]] = set()
         """The unit and function code of each request type known to be unsupported."""
         self._ignored: Final[set[tuple[int, int]]] = set()
@@ -319,17 +321,50 @@ class Master:
         return True
 
     async def _read(self, unit: int, table: Table, address: int, count: int) -> list[int]:
-        if self._late is not None and not self._late.may_ask(unit, shape(table, count)):
-            other = self._late.probe(unit, table)
-            try:
-                await self._read_once(unit, table, min(address, ADDRESSES - other), other)
-            except Refused:
-                self._late.answered(unit)  # a refusal is a reply too
-        return await self._read_once(unit, table, address, count)
+        wanted = range(address, address + count)
+        if not table.has_bits:
+            await self._rule_out_late_replies(unit, table, wanted)
+            return await self._read_once(unit, table, wanted)
+        blocks = self._blocks[unit, table]
+        first_choice = blocks.covering(wanted)
+        try:
+            return await self._read_bits(unit, table, wanted)
+        except Refused as error:
+            if error.is_transient or blocks.covering(wanted) == first_choice:
+                raise
+        return await self._read_bits(unit, table, wanted)
 
-    async def _read_once(self, unit: int, table: Table, address: int, count: int) -> list[int]:
+    async def _read_bits(self, unit: int, table: Table, wanted: range) -> list[int]:
+        blocks = self._blocks[unit, table]
+        requested = blocks.covering(wanted)
+        await self._rule_out_late_replies(unit, table, requested)
+        try:
+            bits = await self._read_once(unit, table, requested)
+        except NoAnswer:
+            blocks.failed(requested, is_refused=False)
+            raise
+        except Refused as error:
+            blocks.failed(requested, is_refused=error.is_about_address)
+            raise
+        blocks.answered(requested)
+        return [bits[address - requested.start] for address in wanted]
+
+    async def _rule_out_late_replies(self, unit: int, table: Table, addresses: range) -> None:
+        """Make a request of another shape, if a late reply could be taken for the one for these addresses."""
+        if self._late is None or self._late.may_ask(unit, table, addresses, anyio.current_time()):
+            return
+        count = self._late.probe(unit, table, anyio.current_time())
+        start = min(addresses.start, ADDRESSES - count)
+        probe = range(start, start + count)
+        try:
+            await self._read_once(unit, table, probe)
+        except Refused:
+            self._late.answered(unit, table, probe, anyio.current_time())  # a refusal is a reply too
+
+    async def _read_once(self, unit: int, table: Table, addresses: range) -> list[int]:
+        count = len(addresses)
         expected = shape(table, count)
-        request = _READS[table](address=address, count=count, dev_id=unit)
+        request = _READS[table](address=addresses.start, count=count, dev_id=unit)
         try:
             answer = await self._ask(request)
             found = [int(bit) for bit in answer.bits] if table.has_bits else list(answer.registers)
@@ -338,12 +373,12 @@ class Master:
                 raise NoAnswer(_name(request))
         except (NoAnswer, anyio.get_cancelled_exc_class()):
             if self._late is not None:
-                self._late.lost(unit, expected)
+                self._late.lost(unit, table, addresses, anyio.current_time())
             raise
         if self._late is not None:
-            self._late.answered(unit)
+            self._late.answered(unit, table, addresses, anyio.current_time())
         if table is Table.HOLDING:
-            self._pending[unit].note_reading(address, found, anyio.current_time())
+            self._pending[unit].note_reading(addresses.start, found, anyio.current_time())
         return found[:count]
 
     async def _ask_either(self, requests: Sequence[ModbusPDU]) -> None:

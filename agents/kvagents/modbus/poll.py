@@ -224,7 +224,7 @@ class Poller:
             self._take(_served(self._of_unit(number), request), request, words, began)
 
     def _choose(self, unit: Unit, readers: list[Reader]) -> ReadRequest:
-        if unit.unanswered:
+        if unit.needs_probe:
             registers = [reader.needed[0] for reader in self._of_unit(readers[0].point.register.unit)]
             return ReadRequest((unit.choose(registers),))
         limits = Limits(

@@ -4,7 +4,8 @@ An unanswered request is ambiguous: a frame was lost, the unit is off, or it nev
 registers. So:
 
 * After an unanswered request, a single register is read, preferably one outside that request. If this and a third
-  request also go unanswered, the unit is *silent*: all its registers wait, and each attempt tries a different one.
+  request also go unanswered, the unit is *silent*: all its registers wait. Attempts then alternate between a
+  usual request, since some units answer nothing else, and a single register, a different one each time.
 * A request that goes unanswered three times in a row while the unit answers others is at fault, and is split. Its
   halves are split after one failure.
 * A request that repeatedly takes several times as long as the unit's others is also split.
@@ -37,6 +38,8 @@ class Unit:
     """The number of consecutive unanswered requests."""
     last_lost: ReadRequest | None = None
     """The most recent unanswered request."""
+    probes: int = 0
+    """The number of single registers that have been tried."""
     quickest_s: float | None = None
     lost: dict[Place, int] = field(default_factory=dict)
     """Consecutive timeouts, by request."""
@@ -48,14 +51,24 @@ class Unit:
         """True if the whole unit appears to be down."""
         return self.unanswered >= SILENT_AFTER
 
+    @property
+    def needs_probe(self) -> bool:
+        """True if the next request should be for a single register."""
+        if self.is_silent:
+            return (self.unanswered - SILENT_AFTER) % 2 == 1
+        return self.unanswered > 0
+
     def choose(self, registers: Sequence[Register]) -> Register:
         """Choose the register to probe after an unanswered request."""
         lost = () if self.last_lost is None else self.last_lost.registers
         others = [register for register in registers if register not in lost] or registers
-        return others[self.unanswered % len(others)]
+        self.probes += 1
+        return others[self.probes % len(others)]
 
     def is_at_fault(self, request: ReadRequest) -> bool:
         """Return True if this request should be split before a retry: it alone is unanswered, or slow."""
+        if self.is_silent:
+            return False
         place = request.table, request.address
         return max(self.lost.get(place, 0), self.slow.get(place, 0)) >= AT_FAULT_AFTER
 
@@ -69,8 +82,9 @@ class Unit:
         """Record that a request went unanswered."""
         self.unanswered += 1
         self.last_lost = request
-        place = request.table, request.address
-        self.lost[place] = self.lost.get(place, 0) + 1
+        if not self.is_silent:
+            place = request.table, request.address
+            self.lost[place] = self.lost.get(place, 0) + 1
 
     def answered(self, request: ReadRequest, took_s: float) -> None:
         """Record a reply to a request, which may be a refusal."""
