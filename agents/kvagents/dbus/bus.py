@@ -24,6 +24,8 @@ PROPERTIES: Final = f"{DAEMON}.Properties"
 TIMEOUT_S: Final = 10.0
 PING_S: Final = 20.0
 MAX_REASON: Final = 200
+MAX_OVERDUE: Final = 2
+"""The unanswered calls of one method. The daemon keeps them, and at its own limit refuses calls to any service."""
 
 Handler = Callable[[Message], None]
 
@@ -38,7 +40,10 @@ class Bus:
         self._rules: set[str] = set()
         self._inbox: list[Message] = []
         self._arrived = anyio.Event()
+        self._overdue: dict[int, tuple[str, str, str]] = {}
+        """The service, object and method of each call that has timed out, by its serial number."""
         raw.add_message_handler(self._enqueue)
+        raw.add_message_handler(self._end_overdue_calls)
 
     async def call(
         self, service: str, path: str, member: str, signature: str = "", body: Sequence[Any] = (), returns: str = ""
@@ -47,15 +52,19 @@ class Bus:
         interface, _, method = member.rpartition(".")
         if not self.raw.connected:
             raise self._lost()
+        callee = service, path, member
+        if list(self._overdue.values()).count(callee) >= MAX_OVERDUE:
+            raise Failed("timeout", f"{service} has still not answered an earlier {method}")
+        message = Message(service, path, interface, method, signature=signature, body=[*body])
         try:
             with anyio.fail_after(TIMEOUT_S):
-                reply = await self.raw.call(
-                    Message(service, path, interface, method, signature=signature, body=[*body])
-                )
+                reply = await self.raw.call(message)
         except TimeoutError:
+            self._overdue[message.serial] = callee
             raise Failed("timeout", f"{service} did not answer {method} within {TIMEOUT_S:g} s") from None
         except (OSError, EOFError):
             raise self._lost() from None
+        self._forget_overdue_calls(service)
         if reply.message_type is MessageType.ERROR:
             name = str(reply.error_name).rpartition(".")[2]
             reason = str(reply.body[0]) if reply.body else ""
@@ -103,6 +112,15 @@ class Bus:
             yield
         finally:
             self._handlers.remove(handler)
+
+    def _end_overdue_calls(self, message: Message) -> None:
+        """Note a late reply, which the daemon sends for a service that exits, or a name's new owner."""
+        self._overdue.pop(message.reply_serial, None)
+        if change := owner_change(message):
+            self._forget_overdue_calls(change[0])
+
+    def _forget_overdue_calls(self, service: str) -> None:
+        self._overdue = {serial: callee for serial, callee in self._overdue.items() if callee[0] != service}
 
     def _enqueue(self, message: Message) -> None:
         """Queue a signal. dbus-fast calls this outside any task, where handlers could not use anyio."""

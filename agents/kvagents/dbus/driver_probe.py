@@ -3,6 +3,10 @@
 The broker's heartbeat and its full republish come from its cache. Only a read of one item reaches the driver. The
 answer looks like the republished item, and any client can cause a republish at any time. So each round reads one item
 twice, and each completed republish cancels one message. A republish that is still under way cannot account for both.
+
+A read of a hung driver stays pending in D-Bus, which allows the broker only a limited number of calls. So an unanswered
+round is not followed by the next one. But the broker discards an answer that takes over 25 s, and a driver whose
+values are constant would then never be seen to recover. It gets another round each time that its silence has doubled.
 """
 
 from __future__ import annotations
@@ -11,7 +15,10 @@ from dataclasses import dataclass
 from typing import Final
 
 READS: Final = 2
-MISSED_ROUNDS: Final = 3
+ASK_AT: Final = 2
+HUNG_AT: Final = 4
+ASK_AGAIN_AT: Final = 12
+"""All three count the ticks since the last sign of life."""
 
 
 @dataclass(slots=True)
@@ -20,23 +27,28 @@ class DriverProbe:
 
     item: str
     _messages: int = 0
-    _open_rounds: int = MISSED_ROUNDS + 1
-    """The rounds that have begun since the last sign of life."""
+    _silent_ticks: int = HUNG_AT
+    _ask_at: int = 0
 
     @property
     def is_hung(self) -> bool:
-        """True if the driver has missed too many rounds."""
-        return self._open_rounds > MISSED_ROUNDS
+        """True if the driver has been silent for too long."""
+        return self._silent_ticks >= HUNG_AT
 
-    def begin_round(self) -> None:
-        """Note that the item is about to be read."""
+    def tick(self) -> bool:
+        """Note that an interval has passed. Return True if a round of reads begins now."""
+        self._silent_ticks += 1
+        if self._silent_ticks < self._ask_at:
+            return False
+        self._ask_at = max(2 * self._silent_ticks, ASK_AGAIN_AT)
         self._messages = 0
-        self._open_rounds += 1
+        return True
 
     def note_message(self) -> None:
         """Note a message with the item."""
         self._messages += 1
         if self._messages >= READS:
+            self._messages = 0
             self.note_life()
 
     def note_republish(self) -> None:
@@ -45,4 +57,5 @@ class DriverProbe:
 
     def note_life(self) -> None:
         """Note something that cannot come from the cache, such as a changed value."""
-        self._open_rounds = 0
+        self._silent_ticks = 0
+        self._ask_at = ASK_AT

@@ -31,7 +31,7 @@ KEEPALIVE_S: Final = 15.0
 """The device goes quiet after 60 s without a keep-alive. Until then it sends a heartbeat every 3 s."""
 CONFIRM_S: Final = OBEY_S
 PROBE_S: Final = 10.0
-"""Each driver is asked for a sign of life this often."""
+"""The length of a tick of :class:`DriverProbe`."""
 FIRST_PROBE_S: Final = 5.0
 """A new connection waits this long for the drivers, since its first values come from the broker's cache."""
 SERIAL: Final = "system/0/Serial"
@@ -158,8 +158,7 @@ class MqttVenus(Venus):
 
     async def _probe(self) -> None:
         for probe in self._probes.values():
-            if probe.item in self.items:
-                probe.begin_round()
+            if probe.item in self.items and probe.tick():
                 for _ in range(READS):
                     await self._publish("R", probe.item)
 
@@ -175,12 +174,20 @@ class MqttVenus(Venus):
         raise Lost("unreachable", f"{self._address} has stopped answering")
 
     async def _set(self, item: str, value: Any) -> None:
-        """Write an item and read it back, because writes get no answer. Some items never signal a change."""
+        """Write an item and read it back, because writes get no answer. Some items never signal a change.
+
+        Each unanswered message stays pending in D-Bus, so a hung driver gets none, and a read waits for the last one.
+        """
+        device, _ = split_item(item)
+        if device in self._hung:
+            raise Failed("no_value", f"cannot set {item}: the driver of {device} does not answer")
         signature = {int: "x", float: "d", str: "s"}.get(type(self.items[item]))
         wanted = None if value is None else from_dbus(to_variant(value, signature))
         confirmed = anyio.Event()
+        answered = anyio.Event()
 
         def check(_: str, found: Any) -> None:
+            answered.set()
             if isinstance(found, float) and isinstance(wanted, float):
                 is_set = math.isclose(found, wanted, rel_tol=1e-6)  # single precision
             else:
@@ -192,7 +199,9 @@ class MqttVenus(Venus):
             await self._publish("W", item, {"value": wanted})
             pauses = read_pauses()
             while not confirmed.is_set():
+                answered = anyio.Event()
                 await self._publish("R", item)
+                await answered.wait()
                 with anyio.move_on_after(next(pauses)):
                     await confirmed.wait()
         if not confirmed.is_set():

@@ -11,7 +11,7 @@ from dbus_fast import Message, Variant
 
 from kvagents.dbus.access import Address
 from kvagents.dbus.agent import Dbus, open_venus
-from kvagents.dbus.bus import connect
+from kvagents.dbus.bus import MAX_OVERDUE, connect
 from kvagents.dbus.export import BUS_ITEM, Export
 from kvagents.dbus.simulated import OVERRIDE, SETPOINT, Driver, private_daemon
 from kvagents.dbus.venus_mqtt import MqttVenus
@@ -116,6 +116,52 @@ async def test_a_hung_driver_has_no_values_though_another_client_has_the_cache_r
         await eventually(lambda: venus.items["vebus/276/Mode"] == 3)
         gx.hung.clear()
         await eventually(lambda: venus.items["battery/512/Soc"] == 62)
+
+
+async def test_the_broker_gets_one_round_of_reads_and_no_command_for_a_hung_driver(gx, tmp_path, monkeypatch):
+    monkeypatch.setattr("kvagents.dbus.venus_mqtt.PROBE_S", 0.05)
+    monkeypatch.setattr("kvagents.dbus.venus_mqtt.FIRST_PROBE_S", 0.1)
+    monkeypatch.setattr("kvagents.dbus.driver_probe.ASK_AGAIN_AT", 1_000_000)
+    address = Address.parse(gx.start_broker(tmp_path, free_port()))
+    gx.hung.add("vebus")
+    async with aiomqtt.Client(address.host, address.port) as observer:
+        await observer.subscribe([(f"R/{PORTAL}/#", 0), (f"W/{PORTAL}/#", 0)])
+        async with open_venus(address) as venus:
+            with pytest.raises(Failed, match="the driver of vebus/276 does not answer"):
+                await venus.set("vebus/276/Mode", 4)
+            asked = []
+            while asked.count("battery") < 10:
+                asked.append((await anext(observer.messages)).topic.value.split("/")[2])
+            assert asked.count("vebus") == 2
+            gx.hung.clear()
+            gx.update("vebus", {"/Mode": 1})
+            await eventually(lambda: venus.items["vebus/276/Mode"] == 1)
+            await venus.set("vebus/276/Mode", 4)
+
+
+async def test_calls_to_a_hung_service_do_not_pile_up_and_go_on_after_its_answer(gx, monkeypatch):
+    held = []
+
+    def hold(message):
+        if message.member == "GetItems":
+            held.append(message)
+        return message.member == "GetItems"
+
+    async with connect(Address.parse(gx.bus)) as caller, connect(Address.parse(gx.bus)) as service:
+        service.raw.add_message_handler(hold)
+        call = service.raw.unique_name, "/", f"{BUS_ITEM}.GetItems"
+        with monkeypatch.context() as impatient:
+            impatient.setattr("kvagents.dbus.bus.TIMEOUT_S", 0.02)
+            for _ in range(10):
+                with pytest.raises(Failed, match="answer"):
+                    await caller.call(*call)
+        await eventually(lambda: len(held) == MAX_OVERDUE)
+        service.raw.remove_message_handler(hold)
+        await service.raw.send(Message.new_method_return(held[0]))
+        for connection in (service, caller):  # the daemon keeps the order, so the answer has arrived after this
+            await connection.daemon("GetId")
+        with pytest.raises(Failed, match="UnknownMethod"):
+            await caller.call(*call)
 
 
 async def test_writes_use_the_type_of_the_item_and_refusals_are_errors(gx, bus, monkeypatch):
