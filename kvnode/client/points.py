@@ -17,6 +17,7 @@ from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS
 from kvnode.model.about import ABOUT
 from kvnode.model.device_model.doors import POSITION, RELAY_KINDS, names_an_end
+from kvnode.model.device_model.functions import whole_of
 from kvnode.model.groups import Group, Member, reading_of, result_of_all
 from kvnode.model.holds import HOLDS, Decision
 from kvnode.model.kinds import device_types
@@ -138,6 +139,8 @@ async def _load_members(client: Entries, points: Points, group: Path) -> None:
     for member in seen:  # the list grows meanwhile
         await load_subtree(client, points, SOURCES / member, _DEVICE_DEPTH)
         await load_subtree(client, points, ABOUT / member, _DEVICE_DEPTH)
+        if (whole := whole_of(points.point(member))) not in seen:
+            seen.append(whole)
         about = points.abouts.get(member)
         seen += [inner for inner in dict.fromkeys(about.members if about else ()) if inner not in seen]
 

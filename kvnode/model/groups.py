@@ -6,6 +6,7 @@ rights, so holds and rules treat it as they treat single commands. Whoever reads
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from math import fsum
 from typing import Any, Final, NamedTuple
@@ -16,6 +17,7 @@ from .outcomes import Outcome, Result
 from .point import Point
 from .quality import FRESH, Verdict
 
+STOP: Final = "stop"
 _ON_OR_OFF: Final = frozenset({"light", "switch", "fan"})
 _WORST_FIRST: Final = (
     Outcome.FAILED, Outcome.EXPIRED, Outcome.PENDING, Outcome.OVERRULED, Outcome.ADJUSTED, Outcome.SENT, Outcome.DONE,
@@ -59,11 +61,16 @@ class Member(NamedTuple):
 
 def group_of(members: Sequence[Point]) -> Group:
     """Return the group of these points. The first that can be set decides its kind."""
-    settable = [point for point in members if point.command is not None and point.kind_name is not None]
+    settable = [point for point in members if point.command is not None and _has_known_values(point)]
     alike = tuple(point for point in settable if _sort_of(point) == _sort_of(settable[0]))
     kinds = {point.kind_name for point in alike}
     kind = "switch" if len(kinds) > 1 else next(iter(kinds), None)
     return Group(kind, alike, tuple(point.path for point in members if point not in alike))
+
+
+def _has_known_values(point: Point) -> bool:
+    is_colour = point.source is not None and point.path[-1] == "colour"  # there is no kind for that
+    return point.kind_name is not None or is_colour
 
 
 def _sort_of(point: Point) -> tuple[str | None, str | None]:
@@ -80,7 +87,7 @@ def reading_of(group: Group, members: Mapping[Path, Member]) -> Member:
             verdict = Verdict(member.verdict.quality, f"{path}: {member.verdict.reason}", member.verdict.since)
             break
     if not values:
-        return Member(None, verdict)
+        return Member(_prevailing([member.value for member in members.values()]), verdict)
     if group.combines_by == "mean":
         mean = round(fsum(values) / len(values), 2)
         return Member(int(mean) if mean.is_integer() else mean, verdict)
@@ -88,6 +95,13 @@ def reading_of(group: Group, members: Mapping[Path, Member]) -> Member:
     if decisive in trusted:
         return Member(decisive, FRESH)
     return Member(any(values) if decisive else all(values), verdict)
+
+
+def _prevailing(values: Sequence[Any]) -> Any:
+    """Return the most common mode or colour, or None. Thermostats are off only if all are."""
+    known = [value for value in values if value is not None]
+    counts = Counter(map(str, known))
+    return max(known, key=lambda value: (value != "off", counts[str(value)]), default=None)
 
 
 def result_of_all(results: Mapping[Path, Result]) -> Result:

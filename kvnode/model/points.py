@@ -21,7 +21,9 @@ from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.data.text.spelling import did_you_mean
 
 from .about import ABOUT, About
+from .device_model.functions import whole_of
 from .device_model.lookup import DeviceLookup
+from .device_model.thermostats import RANGE, SETPOINT
 from .groups import Group, group_of
 from .kinds import DeviceType
 from .outcomes import COMMANDS, Command, Last, Result, record_of, result_of
@@ -38,7 +40,9 @@ TYPES: Final = Path(("@", "types"))
 SUBTREES: Final = (SOURCES, ABOUT, STATUS, ERRORS)
 """The entries that meaning and quality depend on. Limits also depend on ``@.types``, outcomes on ``@.commands``."""
 
-_PARTS_OF_GROUPS: Final = ("brightness", "colour_temp", "position", "tilt", "stop")
+_PARTS_WITH_HELPERS: Final = ("brightness", "colour_temp", "position", "tilt", "stop")
+"""A helper at such a part of a group is set along with the members. At any other, it is a value of its own."""
+_PARTS_OF_GROUPS: Final = (*_PARTS_WITH_HELPERS, "colour", "move", "speed", "mode", SETPOINT, *RANGE)
 _NO_ABOUT: Final = About()
 _LIGHT_EFFECTS: Final = ("effect", "fade")
 
@@ -119,14 +123,20 @@ class Points:
         top = path.parent if is_part else path
         if not self._is_group(top):
             return None
+        if is_part and path[-1] not in _PARTS_WITH_HELPERS and self.is_point(path):
+            return None
         singles = []
         seen = [top]
         for member in seen:  # the list grows meanwhile
             if self._is_group(member):
                 seen += [inner for inner in dict.fromkeys(self.abouts[member].members) if inner not in seen]
+            elif is_part:
+                singles.append(self.main_of(whole_of(self.point(member)) / path[-1:]))
             else:
-                singles.append(self.main_of(member / path[len(top) :]))
+                singles.append(self.main_of(member))
         group = group_of([self.point(single) for single in dict.fromkeys(singles)])
+        if is_part and path[-1] == "move" and group.left_out:  # up and down must not leave a blind behind
+            return Group(None, (), tuple(singles))
         return group._replace(helper=self.point(path)) if self.is_point(path) else group
 
     def groups(self, parts: Collection[str] = _PARTS_OF_GROUPS) -> dict[Path, Group]:

@@ -182,6 +182,15 @@ def test_watch_runs_a_command_for_each_change(
     assert seen == ["set a $(echo x); ü", "set a [1]", "set a unset", "set a unset", "delete a unset"]
 
 
+def test_watch_names_the_members_of_a_group(kv: Kv, tree: SyncClient) -> None:
+    lamps = ["home.desk", "home.sofa"]
+    tree.batch([Put(f"@.about.{lamp}", {"kind": "light"}) for lamp in lamps])
+    tree.set("@.about.home.all", {"members": lamps})
+    done = kv("watch", "home.all", "--snapshot")
+    assert (done.code, done.err.count("\n")) == (0, 1)
+    assert done.err.endswith("watch its members: home.desk, home.sofa\n")
+
+
 def test_watch_continues_after_a_command_fails_without_reading(kv: Kv, tree: SyncClient) -> None:
     tree.batch([Put("a.x", "x" * 500_000), Put("a.y", 1)])
     done = kv("watch", "a", "--snapshot", "--", "false")

@@ -65,6 +65,13 @@ def test_a_rule_reads_a_group_as_any_of_its_members() -> None:
         lines_of("{when: home.both, do: {home.den.position: 0}}")
 
 
+def test_a_rule_sets_the_mode_of_a_group_but_reads_that_of_a_member() -> None:
+    values = (*HOUSE, bound("home.bath.mode", "climate"), "home.heating: {members: [home.bath]}")
+    checked(*values, rules="{it: {when: home.go, do: {home.heating.mode: heat}}}")
+    with pytest.raises(Invalid, match=r"name one, as home\.bath\.mode"):
+        checked(*values, rules="{it: {while: home.heating.mode, do: {home.den.position: 0}}}")
+
+
 def test_a_group_of_lamps_does_not_unlock_a_door() -> None:
     values = (*HOUSE, "home.mixed: {members: [home.west.lamp, home.front.lock, home.west.lamb]}")
     assert points(*values).group(P("home.mixed")).paths == [P("home.west.lamp")]

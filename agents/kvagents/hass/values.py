@@ -12,7 +12,7 @@ from kvnode.model.about import About
 from kvnode.model.kinds import Kind, KindError, kind
 from kvnode.model.points import Limits, Point, Points, describe
 from kvnode.model.sources import Source
-from kvnode.model.with_groups import DIMMER, WithGroups
+from kvnode.model.with_groups import WithGroups
 
 ANNOUNCED: Final = ("mqtt/", "hass/")
 """Agents whose devices Home Assistant has already: they announce themselves to it, or they come from it."""
@@ -108,17 +108,19 @@ def group_values(points: Points, patterns: Collection[Pattern]) -> dict[Path, Va
     """Return the selected groups that no bus has. One with a member that users have hidden needs ``hass: true``."""
     if not patterns:
         return {}
-    described = WithGroups(points, DIMMER)
+    described = WithGroups(points)
     values: dict[Path, Value] = {}
-    for path, group in points.groups(DIMMER).items():
+    for path, group in described.groups().items():
         point = described.point(path)
         is_chosen = point.about.hass
         if is_chosen is None:
             is_selected = any(pattern.matches(path) for pattern in patterns)
             if not point.about.members:
-                is_selected = path.parent in values and values[path.parent].kind.name == "light"
+                is_selected = path.parent in values
             is_chosen = is_selected and all(member.about.hass is not False for member in group.points)
         own_kind = points.point(path).kind or point.kind
+        if group.kind == "climate" and not point.about.members:  # beside the number for the setpoint
+            own_kind = kind("choice")
         if is_chosen and own_kind is not None and value_topic(path) is not None:
             values[path] = Value(path, own_kind, replace(point.about, kind=own_kind.name), None, path, is_group=True)
     return values

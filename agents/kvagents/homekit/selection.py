@@ -23,7 +23,7 @@ from kvnode.model.device_model import Device, Devices, Part, PartRole
 from kvnode.model.device_model.roles import role_of
 from kvnode.model.device_model.thermostats import has_range
 from kvnode.model.points import Point, Points
-from kvnode.model.with_groups import DIMMER, WithGroups
+from kvnode.model.with_groups import WithGroups
 
 MOST: Final = 149  # HomeKit takes 150 accessories from a bridge, which is one of them
 MOST_FUNCTIONS: Final = 98  # and 100 services in an accessory, two of which describe it
@@ -88,10 +88,13 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
     named = {pattern.prefix for pattern in spec.patterns if pattern.is_exact} | set(spec.doors)
     chosen: list[tuple[Device, list[Function]]] = []
     unnamed: list[Path] = []
-    devices = WithGroups(points, DIMMER).devices()
+    devices = WithGroups(points).devices()
     for device in devices.values():
-        if device.path not in named and _has_hidden_member(points, devices, device, spec):
-            continue
+        if device.path not in named and points.group(device.path) is not None:
+            if _has_hidden_member(points, devices, device.path, spec):
+                continue
+            parts = (part for part in device.parts if not _has_hidden_member(points, devices, part.path, spec))
+            device = replace(device, parts=tuple(parts))
         functions = []
         for part, function in _functions(points, device, spec.doors):
             if not named.isdisjoint(function.paths):
@@ -119,9 +122,9 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
     return sorted(numbered.values(), key=lambda thing: thing.aid not in shown), unnamed
 
 
-def _has_hidden_member(points: Points, devices: Devices, device: Device, spec: Spec) -> bool:
+def _has_hidden_member(points: Points, devices: Devices, path: Path, spec: Spec) -> bool:
     """Return True for a group that would let phones set a setting, or a device that the bridge leaves out."""
-    group = points.group(device.path)
+    group = points.group(path)
     if group is None:
         return False
     for point in group.points:
@@ -238,7 +241,8 @@ def _compound(type: str, parts: services.Parts, *, is_door: bool) -> Service | N
     if type == "fan" and parts.keys() & {"switch", "speed"}:
         return services.fan(parts)
     if type == "climate" and ("setpoint" in parts or has_range(parts)):
-        return services.climate(parts)
+        is_group = any(point.is_group for point in parts.values())  # it has no room temperature to show
+        return None if is_group else services.climate(parts)
     return None
 
 

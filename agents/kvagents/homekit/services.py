@@ -9,6 +9,7 @@ from math import ceil, floor
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework.toolbox.checks import CHANNELS
+from kvagents.homekit.thermostat import AUTO, COOL, HEAT, HIGH, LOW, MODE, MODE_NAMES, OFF, TARGET, Thermostat
 from kvagents.homekit.travel import Motion
 from kvnode.core.path import Path
 from kvnode.model.device_model.thermostats import COOLING, HEATING, SETPOINT, has_range, setpoints_in
@@ -20,11 +21,8 @@ Parts = Mapping[str, Point]
 
 PRESS: Final = "ProgrammableSwitchEvent"
 TRAVEL_TARGETS: Final = ("TargetPosition", "TargetDoorState")
-_TARGET_MODE: Final = "TargetHeatingCoolingState"
 _ARMED: Final = {"armed_home": 0, "armed_away": 1, "armed_night": 2, "disarmed": 3}
-_MODES: Final = {"off": 0, "heat": 1, "cool": 2, "auto": 3, "heat_cool": 3}
-_OFF, _HEAT, _COOL, _AUTO = range(4)
-_ACTIONS: Final = {"heating": _HEAT, "preheating": _HEAT, "defrosting": _HEAT, "cooling": _COOL}
+_ACTIONS: Final = {"heating": HEAT, "preheating": HEAT, "defrosting": HEAT, "cooling": COOL, "drying": COOL}
 _UNLOCKED: Final = 0
 _UNKNOWN_LOCK: Final = 3
 _POSITION_STATES: Final = {-1: 0, 1: 1, 0: 2}
@@ -75,14 +73,12 @@ class Trait(NamedTuple):
     """Takes the place of `read` and `rest` for a characteristic that depends on several points."""
     unknown: Any = None
     """The value to show while the point has no reading, if HomeKit has one for that."""
-    substitutes: Mapping[int, int] | None = None
-    """The nearest values to those that Siri may write although the device lacks them."""
     by_mode: Mapping[int, Trait] | None = None
     """For the target temperature of a thermostat with a range, the setpoint of each mode that has a single one."""
 
     def in_mode(self, shown: Mapping[str, Any]) -> Trait | None:
         """Return the trait that takes a write, given all characteristics. Return None if the mode leaves that open."""
-        return self if self.by_mode is None else self.by_mode.get(shown[_TARGET_MODE])
+        return self if self.by_mode is None else self.by_mode.get(shown[MODE])
 
     def shown(self, readings: Readings) -> Any:
         """Return the value to show. Raises ValueError or TypeError if a point has one of the wrong type."""
@@ -101,6 +97,7 @@ class Service(NamedTuple):
     """Further points that its traits are derived from."""
     travel: tuple[Point | None, Point | None] | None = None
     """For a cover, the points with its position and its movement."""
+    thermostat: Thermostat | None = None
 
     @property
     def points(self) -> tuple[Point, ...]:
@@ -204,25 +201,34 @@ def travel_target(written: Mapping[str, Any]) -> float | None:
 def climate(parts: Parts) -> Service:
     """A thermostat. Without modes it is set to heat, and without a thermometer it shows its setpoint."""
     setpoint = parts.get(SETPOINT) or parts[HEATING]
-    modes = {_MODES[name]: name for name in parts.get("mode", setpoint).options if name in _MODES}
-    mode = parts["mode"] if modes else None
-    offered = modes or ({_AUTO: "auto"} if has_range(parts) else {_HEAT: "heat"})
-    valid = {"ValidValues": {name: number for number, name in offered.items()}}
-    nearest = [(_AUTO, _COOL), (_AUTO, _HEAT), (_HEAT, _AUTO)]  # of two for one mode, the later wins
-    substitutes = {asked: other for asked, other in nearest if asked not in offered and other in offered}
-    wish = Trait(_TARGET_MODE, mode, _MODES.get, mode, modes.get, rest=min(offered), properties=valid)
+    mode = parts.get("mode")
+    if mode is not None and (mode.options or mode.kind_name == "climate"):
+        options = mode.options
+    else:
+        mode = None
+        options = ("auto",) if has_range(parts) else ("heat",)
+    limits = _limits(parts[HEATING], parts[COOLING]) if has_range(parts) else None
+    thermostat = Thermostat(
+        options,
+        can_set_mode=mode is not None and mode.command is not None,
+        has_setpoint=SETPOINT in parts,
+        range_limits=None if limits is None else (limits["minValue"], limits["maxValue"]),
+    )
+    modes = thermostat.modes
+    valid = {"ValidValues": {name: number for number, name in modes.items()}}
+    wish = Trait(MODE, mode, thermostat.number_of, mode, modes.get, rest=min(modes), properties=valid)
     traits = [
-        Trait("CurrentHeatingCoolingState", mode, derive=lambda now: _activity(parts, mode, now)),
-        wish._replace(substitutes=substitutes),
+        Trait("CurrentHeatingCoolingState", mode, derive=lambda now: _activity(parts, wish, options, now)),
+        wish,
         Trait("CurrentTemperature", parts.get("temperature", setpoint)),
     ]
     if has_range(parts):
-        traits += _range(parts, mode, offered)
+        traits += _range(parts, wish)
     else:
-        traits.append(_setpoint("TargetTemperature", setpoint))
+        traits.append(_setpoint(TARGET, setpoint))
     if "humidity" in parts:
         traits.append(Trait("CurrentRelativeHumidity", parts["humidity"]))
-    return Service("Thermostat", setpoint, traits, inputs=(parts.get("action"),))
+    return Service("Thermostat", setpoint, traits, inputs=(parts.get("action"),), thermostat=thermostat)
 
 
 def _setpoint(name: str, point: Point) -> Trait:
@@ -235,50 +241,50 @@ def _limits(lowest: Point, highest: Point) -> dict[str, float]:
     return {"minValue": 5 if low is None else round(low, 1), "maxValue": 35 if high is None else round(high, 1)}
 
 
-def _range(parts: Parts, mode: Point | None, offered: Mapping[int, str]) -> Iterator[Trait]:
+def _range(parts: Parts, mode: Trait) -> Iterator[Trait]:
     """Yield the two thresholds, which the Home app shows in the mode auto, and the target for the other modes."""
-    yield _setpoint("HeatingThresholdTemperature", parts[HEATING])
-    yield _setpoint("CoolingThresholdTemperature", parts[COOLING])
+    yield _setpoint(LOW, parts[HEATING])
+    yield _setpoint(HIGH, parts[COOLING])
     by_mode = {}
-    for number, name in offered.items():
+    for number, name in enumerate(MODE_NAMES):
         meant = setpoints_in(name, parts)
         if len(meant) == 1:
-            by_mode[number] = _setpoint("TargetTemperature", parts[meant[0]])
+            by_mode[number] = _setpoint(TARGET, parts[meant[0]])
     yield Trait(
-        "TargetTemperature",
-        mode or parts[HEATING],
+        TARGET,
+        mode.point or parts[HEATING],
         properties=_limits(parts[HEATING], parts[COOLING]),
         derive=lambda now: _setpoints(parts, mode, now)[0],
         by_mode=by_mode,
     )
 
 
-def _setpoints(parts: Parts, mode: Point | None, now: Readings) -> list[Any]:
+def _setpoints(parts: Parts, mode: Trait, now: Readings) -> list[Any]:
     """Return the values of the setpoints that count now, the lower one first."""
-    return [now.of(parts[name]) for name in setpoints_in(now.of(mode), parts)]
+    return [now.of(parts[name]) for name in setpoints_in(MODE_NAMES[mode.shown(now)], parts)]
 
 
-def _activity(parts: Parts, mode: Point | None, now: Readings) -> int:
+def _activity(parts: Parts, mode: Trait, options: tuple[str, ...], now: Readings) -> int:
     """Return whether a thermostat heats or cools. If it does not say, its temperature and setpoints decide."""
     if (action := now.of(parts.get("action"))) is not None:
-        return _ACTIONS.get(action, _OFF)
-    chosen = _AUTO if has_range(parts) else _HEAT
-    options: tuple[str, ...] = ("heat", "cool")
-    if mode is not None:
-        chosen = _MODES.get(now.of(mode), _OFF)
-        options = options if has_range(parts) else mode.options
+        return _ACTIONS.get(action, OFF)
+    if now.of(mode.point) == "fan_only":
+        return OFF
+    chosen: int = mode.shown(now)
     temperature = now.of(parts.get("temperature"))
     setpoints = _setpoints(parts, mode, now)
     if temperature is None or None in setpoints:
-        return _OFF if chosen == _AUTO else chosen
-    can_heat = "heat" in options or "cool" not in options
-    may_heat = chosen == _HEAT or (chosen == _AUTO and can_heat)
-    may_cool = chosen == _COOL or (chosen == _AUTO and "cool" in options)
+        return OFF if chosen == AUTO else chosen
+    does_both = has_range(parts) or "heat_cool" in options
+    can_cool = does_both or "cool" in options
+    can_heat = does_both or "heat" in options or not can_cool
+    may_heat = chosen == HEAT or (chosen == AUTO and can_heat)
+    may_cool = chosen == COOL or (chosen == AUTO and can_cool)
     if may_heat and temperature < setpoints[0]:
-        return _HEAT
+        return HEAT
     if may_cool and temperature > setpoints[-1]:
-        return _COOL
-    return _OFF
+        return COOL
+    return OFF
 
 
 def switch(point: Point, scene: Any = None) -> Service:
@@ -328,7 +334,11 @@ def commands(service: Service, written: Mapping[str, Any], shown: Mapping[str, A
     elif level in wanted and service.main.source is not None:  # a device switches on by its level, without a flash
         wanted.pop(power, None)
     found: dict[Path, Any] = {}
-    for listed in service.traits:
+    traits = service.traits
+    if service.thermostat is not None:  # its mode first, and then its setpoints in the given order
+        order = [MODE, *wanted]
+        traits = sorted((trait for trait in traits if trait.name in order), key=lambda trait: order.index(trait.name))
+    for listed in traits:
         trait = listed.in_mode(shown) or listed
         if trait.target is None or trait.target.command is None or trait.name not in wanted:
             continue

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from pyhap.accessory import Accessory
@@ -14,6 +15,7 @@ from kvagents.framework import Known, Link, WatchItem
 from kvagents.framework.planning.habits import PATIENCE_S, Habits
 from kvagents.homekit.selection import Function, Thing
 from kvagents.homekit.services import PRESS, TRAVEL_TARGETS, Readings, Trait, commands, travel_target
+from kvagents.homekit.thermostat import HIGH, LOW, MODE, TARGET, Thermostat
 from kvagents.homekit.travel import Motion, Travel
 from kvnode.client import EventItem, Gap, Quality, Uptodate
 from kvnode.core.path import Path
@@ -87,6 +89,10 @@ class Panel:
         self.is_lost = False
         """True while the agent of its device says that it cannot be reached."""
         self._awaited: Final[dict[str, float]] = {}
+        self._reported: Final[dict[str, Any]] = {}
+        """The characteristics according to the device, as far as it has readings."""
+        self._commanded: Final[dict[str, Any]] = {}
+        self._accepted: Final[dict[str, Any]] = {}
         self._has_ignored_a_command = False
         self._habits: Final = Habits(kind=self.service.main.kind_name)
         self._patience_s: Final = PATIENCE_S.get(self._habits.kind or "", QUICK_DEVICE_S)
@@ -101,6 +107,7 @@ class Panel:
         readings = readings._replace(motion=self._motion(readings, now))
         self.is_lost = states[self.service.main.path].freshness is Quality.LOST
         self.silent = set()
+        self._reported.clear()
         for name, trait in self.traits.items():
             try:
                 if not self._show_trait(trait, states[(trait.point or self.service.main).path], readings, now):
@@ -142,6 +149,7 @@ class Panel:
         char = self.chars[name]
         if value is None:
             return
+        self._reported[name] = value
         if name in self._awaited:
             has_obeyed = self._habits.is_close(char.value, value)
             if not has_obeyed and now < self._awaited[name]:
@@ -166,7 +174,11 @@ class Panel:
         trait, char = self.traits[name], self.chars[name]
         if not isinstance(value, int | float):
             raise Rejected(HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST)
-        value = (trait.substitutes or {}).get(value, value)  # type: ignore[arg-type]  # 3.0 finds the key 3
+        if name == MODE and self.service.thermostat is not None:  # its meaning depends on the rest of the request
+            if not self.service.thermostat.takes(value):
+                raise Rejected(HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST)
+            self._accepted[name] = value
+            return
         if trait.target is not None and trait.target.command is None and value != char.value:
             raise Rejected(HAP_SERVER_STATUS.READ_ONLY_CHARACTERISTIC)
         try:
@@ -175,10 +187,17 @@ class Panel:
             char.client_update_value(value, phone)
         except _WRONG_VALUE:
             raise Rejected(HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST) from None
+        self._accepted[name] = char.value
 
     def commands(self, names: Iterable[str], now: float) -> dict[Path, Any]:
-        """Return the commands for characteristics that were accepted together, and begin to wait for the device."""
-        written = {name: self.chars[name].value for name in names}
+        """Return the commands for characteristics that were accepted together, and begin to wait for the device.
+
+        Raises Rejected.
+        """
+        written = {name: self._accepted[name] for name in names}
+        if self.service.thermostat is not None:
+            written = self._interpret(self.service.thermostat, written)
+        self._commanded.update(written)
         for name in written:
             if self._trait(name).derive is None:
                 self._awaited[name] = now + self._patience_s
@@ -186,18 +205,31 @@ class Panel:
             self._travel.command(target, now, self._patience_s)
         return commands(self.service, written, self._shown())
 
+    def _interpret(self, thermostat: Thermostat, written: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the characteristics that a request changes, and show them in place of the `written` ones."""
+        before = self._reported | {name: self._commanded[name] for name in self._awaited}
+        if self.traits[MODE].point is None:
+            before[MODE] = self.traits[MODE].rest
+        try:
+            changes = thermostat.changes(written, before)
+        except ValueError:
+            self._set_values(written, before)
+            raise Rejected(HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST) from None
+        self._set_values([MODE, *written, *changes], before | changes)
+        if MODE in written and written[MODE] != self.chars[MODE].value:
+            self.chars[MODE].notify()  # the phone believes in the mode that it has written
+        return {name: self.chars[name].value for name in changes}
+
+    def _set_values(self, names: Iterable[str], values: Mapping[str, Any]) -> None:
+        for name in values.keys() & names:
+            with suppress(ValueError):  # the device reports a mode that it does not list
+                self.chars[name].set_value(values[name])
+
     def _shown(self) -> dict[str, Any]:
         return {name: char.value for name, char in self.chars.items()}
 
     def _trait(self, name: str) -> Trait:
         return self.traits[name].in_mode(self._shown()) or self.traits[name]
-
-    def is_undecided(self, names: Iterable[str]) -> bool:
-        """Return True if a phone has written only a target temperature, and the mode does not say which one.
-
-        A scene writes one along with any mode, and that is ignored.
-        """
-        return all(self.traits[name].in_mode(self._shown()) is None for name in names)
 
     def settle(self, results: Mapping[Path, Result]) -> set[str]:
         """Return the characteristics whose commands have failed.
@@ -208,6 +240,8 @@ class Panel:
         names = {trait.name for trait in map(self._trait, self.traits) if trait.target and trait.target.path in failed}
         if failed and failed == results.keys():  # some writes have no command of their own, such as On with a level
             names = set(self.traits)
+        if not names.isdisjoint((LOW, HIGH)):  # one end may have been moved for the sake of the other
+            names |= {LOW, HIGH, TARGET}
         for name in names:
             self._awaited.pop(name, None)
         if not names.isdisjoint(TRAVEL_TARGETS):

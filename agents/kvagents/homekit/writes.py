@@ -47,18 +47,22 @@ async def write(
         except Rejected as rejection:
             statuses[at] = rejection.status
     now = anyio.current_time()
-    commands = {panel: panel.commands(names.values(), now) for panel, names in accepted.items()}
+    commands = {}
+    for panel, names in accepted.items():
+        try:
+            commands[panel] = panel.commands(names.values(), now)
+        except Rejected as rejection:
+            for at in names:
+                statuses[at] = rejection.status
     results: dict[Path, Result] = {}
     async with anyio.create_task_group() as tasks:
         for is_lost in (False, True):
             group = {panel: values for panel, values in commands.items() if panel.is_lost == is_lost}
             tasks.start_soon(_send, link, points, group, 0 if is_lost else ANSWER_S, results)
-    for panel, names in accepted.items():
-        failed = panel.settle({path: results.get(path, _NOT_SENT) for path in commands[panel]})
-        for at, name in names.items():
-            if panel.is_undecided(names.values()):
-                statuses[at] = HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST
-            elif name in failed:
+    for panel, values in commands.items():
+        failed = panel.settle({path: results.get(path, _NOT_SENT) for path in values})
+        for at, name in accepted[panel].items():
+            if name in failed:
                 statuses[at] = NO_RESPONSE
     return statuses
 

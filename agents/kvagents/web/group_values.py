@@ -33,8 +33,8 @@ class GroupValues:
 
     def refresh(self) -> None:
         """Find the groups again, after the devices have changed."""
-        mains = (device.main for device in self._index.devices.values() if device.members and device.main)
-        paths = (main.path for main in mains if main.point.is_group and self._covers(main.path))
+        parts = (part for device in self._index.devices.values() if device.members for part in device.parts)
+        paths = (part.path for part in parts if part.point.is_group and self._covers(part.path))
         groups = {path: group for path in paths if (group := self._index.points.group(path))}
         if groups != self._groups:
             self._groups = groups

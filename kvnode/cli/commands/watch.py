@@ -12,6 +12,7 @@ import asyncclick as click
 
 from kvnode.cli.command import AFTER_DASHES, command
 from kvnode.cli.console import Console
+from kvnode.cli.described import may_be_point
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError, Exit, complain, unwrap, usage
 from kvnode.cli.handler import Handler
@@ -25,6 +26,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
+    from kvnode.cli.session import CommandSession
     from kvnode.client import Change, Client, Gap, SavedWatch, Uptodate, WatchStream
 
 if not TYPE_CHECKING:
@@ -115,7 +117,8 @@ async def watch(
             saved = changes if isinstance(changes, SavedWatch) else None
             is_resumed = saved is not None and saved.is_resumed
             handles_snapshot = initial or snapshot or is_resumed
-            may_be_empty = out.human and not is_resumed
+            is_group = await _name_members(link, path)
+            may_be_empty = out.human and not is_resumed and not is_group
             await tell_unseen(link.client, [path])
             async for change in changes:
                 if may_be_empty and end.is_marker(change) and (hint := nothing_below(path, pattern)):
@@ -133,6 +136,19 @@ async def watch(
         await (follow() if handler is None else in_order(follow))
     if handler is not None and handler.failures:
         raise CliError(f"{program[0]} failed {counted(handler.failures, 'time')}")
+
+
+async def _name_members(link: CommandSession, path: Path) -> bool:
+    """Say what to watch in place of a group. Return False if `path` is not one."""
+    if not path or not await may_be_point(link, path):
+        return False
+    from kvnode.client.points import members_of
+
+    with link.limit():
+        members = await members_of(link.client, path)
+    if members:
+        complain(f"{path} is a group; to see its state change, watch its members: {', '.join(map(str, members))}")
+    return bool(members)
 
 
 @contextmanager

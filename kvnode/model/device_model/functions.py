@@ -22,6 +22,8 @@ _UNMISTAKABLE: Final = {
     ("move", "move"): "cover",
 }
 """The names and kinds of points that make the path above them a light or a cover, even if no agent says so."""
+_OF_GROUPS: Final = {"brightness": "light", "move": "cover", "setpoint": "climate"}
+"""The type of a group whose own value is this part, rather than the main one."""
 
 
 def coupled_type(point: Path, kind: str | None, device: PartOf | None) -> DeviceType | None:
@@ -36,6 +38,14 @@ def coupled_type(point: Path, kind: str | None, device: PartOf | None) -> Device
     return device_types().get(_UNMISTAKABLE.get((name, kind or ""), ""))
 
 
+def whole_of(point: Point) -> Path:
+    """Return the path above a main part such as ``blind.position``, and the own path of any other point."""
+    if len(point.path) < 2:
+        return point.path
+    type = coupled_type(point.path, point.kind_name, point.source.device if point.source else None)
+    return point.path.parent if type is not None and point.path[-1] == type.main else point.path
+
+
 def typed_paths(points: Iterable[Point], known: Mapping[Path, DeviceType]) -> dict[Path, DeviceType]:
     """Add to the `known` functions those that agents declare, and those that follow from the kind of a value."""
     typed, by_kind = dict(known), {}
@@ -45,6 +55,8 @@ def typed_paths(points: Iterable[Point], known: Mapping[Path, DeviceType]) -> di
             typed[declared.path] = device_types()[declared.type]
         elif point.kind_name in FUNCTIONS:
             by_kind[point.path] = device_types()[point.kind_name]
+        elif point.is_group and point.about.members and point.kind_name in _OF_GROUPS:
+            typed[point.path] = device_types()[_OF_GROUPS[point.kind_name]]
     for path, type in by_kind.items():
         if path[:-1] not in typed:
             typed.setdefault(path, type)
@@ -56,7 +68,8 @@ def named_parts(type: DeviceType, path: Path, points: Iterable[Point]) -> dict[s
     parts, below = {}, []
     for point in points:
         if point.path == path:
-            parts[type.main] = point
+            own_name = part_of_kind(type, point) if point.is_group else None
+            parts[own_name or type.main] = point
         elif point.path[:-1] == path:
             below.append(point)
     for point in below:

@@ -252,7 +252,7 @@ class Grouping:
 
 def _only_groups(point: Point, below: list[Point]) -> bool:
     """Return True for a kind that was given to a path only to make the values below it one device."""
-    if point.source is not None or not below:
+    if point.source is not None or point.is_group or not below:
         return False
     return any(one.source is not None for one in below) or (point.kind_name == "climate" and not point.options)
 

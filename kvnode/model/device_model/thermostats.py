@@ -1,4 +1,4 @@
-"""Decides which setpoint of a thermostat is meant.
+"""Decides which setpoint of a thermostat is meant, and which standard mode is nearest to one of its own.
 
 A thermostat has one ``setpoint``, or a range: it heats up to ``setpoint_low``, and cools down to ``setpoint_high``.
 Some have all three, and use the range only while they may both heat and cool.
@@ -15,6 +15,22 @@ COOLING: Final = "setpoint_high"
 RANGE: Final = (HEATING, COOLING)
 LABELS: Final = {HEATING: "Heat to", COOLING: "Cool to"}
 BY_MODE: Final = {"heat": (HEATING,), "cool": (COOLING,), "auto": RANGE, "heat_cool": RANGE}
+USUAL_MODES: Final = ("off", "heat", "cool", "auto", "dry", "fan_only")
+"""The modes of a thermostat that lists none."""
+STANDARD_MODES: Final = (*USUAL_MODES, "heat_cool")
+"""The modes that Home Assistant knows."""
+NEAREST_MODES: Final = {
+    **dict.fromkeys(("building_protection", "frost_protection"), "off"),
+    **dict.fromkeys(("emergency_heat", "emergency_heating", "emergency_steam_mode"), "heat"),
+    **dict.fromkeys(("heating", "maximum_heating_mode", "morning_warmup"), "heat"),
+    **dict.fromkeys(("emergency_cool_mode", "precool", "precooling", "free_cool", "ice"), "cool"),
+    **{mode: mode for mode in STANDARD_MODES},
+    "cooling": "cool",
+    "dehumidification": "dry",
+    "night_purge": "fan_only",
+    "fan": "fan_only",
+}
+"""The further names are mostly those of KNX and Zigbee."""
 
 
 def has_range(parts: Collection[str]) -> bool:
@@ -30,3 +46,24 @@ def setpoints_in(mode: object, parts: Collection[str]) -> tuple[str, ...]:
     if SETPOINT in parts and of_mode != RANGE:
         return (SETPOINT,)
     return of_mode or RANGE
+
+
+def standard_mode(mode: str, options: Collection[str]) -> str:
+    """Return the standard mode that is nearest to one of a thermostat with these `options`.
+
+    A mode such as ``eco`` says only that it runs. That is ``heat`` if it cannot cool, and otherwise ``auto``.
+    """
+    if mode.lower() in NEAREST_MODES:
+        return NEAREST_MODES[mode.lower()]
+    can_cool = any(NEAREST_MODES.get(option.lower()) in ("cool", "heat_cool") for option in options)
+    return "auto" if can_cool else "heat"
+
+
+def modes_by_standard(options: Collection[str]) -> dict[str, str]:
+    """Return the option that each standard mode selects: its namesake, or else the first that is shown as it."""
+    modes: dict[str, str] = {}
+    for option in options:
+        standard = standard_mode(option, options)
+        if standard not in modes or option.lower() == standard:
+            modes[standard] = option
+    return modes

@@ -87,6 +87,8 @@ def main_of(group: Group, roles: Mapping[Path, PartRole]) -> Point | None:
         own = [point for point in function.points if roles[point.path].is_everyday]
         if function.type is None:
             return function.points[0]
+        if own and own[0].is_group and own[0].path == function.path:
+            return own[0]
         parts = named_parts(function.type, function.path, own)
         setpoints = [point for point in own if point.kind_name == "setpoint"]
         is_single = len(setpoints) == 1 or any(point.path[-1] == "setpoint" for point in setpoints)

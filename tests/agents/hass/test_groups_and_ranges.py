@@ -1,11 +1,13 @@
 """Groups that no bus has, and thermostats that heat and cool."""
 
 import pytest
+from jinja2 import Template
 
 from kvagents.hass.devices import devices_of
 from kvagents.hass.values import group_values, read_values
 from kvnode.core.path import Pattern
 from tests.unit.model.test_devices import P, house
+from tests.unit.model.test_parts_of_groups import BLIND, grouped
 from tests.unit.model.test_thermostats import RANGE, thermostat
 
 
@@ -32,3 +34,17 @@ def test_a_group_is_one_light_unless_a_member_is_hidden():
     group = entities(house(lamps, abouts))["home.all"]
     assert (group["p"], group["cmd_t"], group["bri_cmd_t"]) == ("light", "kv/home/all", "kv/home/all/brightness")
     assert entities(house(lamps, abouts | {"home.desk": {"hass": False}})).keys() == {"home.sofa"}
+
+
+def test_a_group_of_blinds_can_be_stopped_and_tilted():
+    cover = entities(grouped("cover", BLIND))["home.all"]
+    assert (cover["cmd_t"], cover["pl_stop"], cover["tilt_cmd_t"]) == ("kv/home/all", "stop", "kv/home/all/tilt")
+
+
+def test_modes_that_home_assistant_lacks_are_translated_both_ways():
+    options = ["off", "eco", 'grün" }} {{ 1']
+    points = house({"home.tank": "climate", "home.tank.setpoint": "setpoint"}, {"home.tank": {"options": options}})
+    climate = entities(points)["home.tank"]
+    assert climate["modes"] == ["off", "heat"]
+    assert [Template(climate["mode_stat_tpl"]).render(value=mode) for mode in options] == ["off", "heat", "heat"]
+    assert [Template(climate["mode_cmd_tpl"]).render(value=mode) for mode in climate["modes"]] == ["off", "eco"]

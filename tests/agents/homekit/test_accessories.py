@@ -179,7 +179,7 @@ def test_a_phone_writes(sources, config, written, commanded):
 @pytest.mark.parametrize(
     ("sources", "written", "status"),
     [
-        (HEATER, {"TargetHeatingCoolingState": 2}, -70410),
+        (VALVE, {"TargetHeatingCoolingState": 2}, -70410),
         (HEATER, {"TargetTemperature": float("nan")}, -70410),
         (LAMP, {"On": "off"}, -70410),
         (LAMP, {"On": None}, -70410),

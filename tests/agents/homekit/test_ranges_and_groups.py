@@ -21,7 +21,6 @@ THERMOSTAT = device(
         ("cool", 25, {"TargetTemperature": 22}, {"setpoint_high": 22}),
         ("heat", 20, {"TargetTemperature": 22, "TargetHeatingCoolingState": 2}, {"setpoint_high": 22, "mode": "cool"}),
         ("auto", 20, {"TargetTemperature": 22, "CoolingThresholdTemperature": 26}, {"setpoint_high": 26}),
-        ("auto", 20, {"TargetTemperature": 22}, {}),
     ],
 )
 def test_the_mode_decides_what_the_target_temperature_is(mode, target, written, commands):
@@ -32,7 +31,6 @@ def test_the_mode_decides_what_the_target_temperature_is(mode, target, written, 
     for name, value in written.items():
         panel.accept(name, value, None)
     assert {path[-1]: value for path, value in panel.commands(written, 0).items()} == commands
-    assert panel.is_undecided(written) == (not commands)
 
 
 @pytest.mark.parametrize(
@@ -55,3 +53,11 @@ def test_a_group_of_a_dimmer_and_a_plug_is_one_accessory():
     shown = things(sources, {"home.all": {"members": [Path.parse("home.x"), Path.parse("home.plug")]}})
     (group,) = [thing for thing in shown if "all" in thing.path]
     assert [function.service.main.path for function in group.functions] == [Path.parse("home.all")]
+
+
+@pytest.mark.parametrize(("category", "has_tilt"), [(None, True), ("setting", False)])
+def test_a_group_of_blinds_has_their_slats_unless_those_are_a_setting(category, has_tilt):
+    sources = device("cover", position=out("cover"), stop=out("button"), tilt=out("percent", category=category))
+    shown = things(sources, {"home.all": {"members": [Path.parse("home.x")]}})
+    (blind,) = [function.service for thing in shown if "all" in thing.path for function in thing.functions]
+    assert any(trait.name == "TargetHorizontalTiltAngle" for trait in blind.traits) == has_tilt

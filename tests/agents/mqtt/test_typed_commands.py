@@ -22,6 +22,7 @@ from kvnode.security.statements import GRANT, USER
 from tests.agents.mqtt.peer import Peer
 from tests.integration.test_secured_cluster import ADMIN_KEY, cluster
 from tests.unit.model.test_devices import P, house
+from tests.unit.model.test_parts_of_groups import BLIND, grouped
 from tests.unit.model.test_thermostats import RANGE, thermostat
 
 pytestmark = pytest.mark.anyio
@@ -116,6 +117,14 @@ async def test_the_main_part_shows_the_refusal_of_another_part():
     home.has({"@.commands.a.b.home.hall.setpoint_low.set": {"last": last}})
     assert b"overruled" in home.view.typed.statuses.get("$kv/home/hall/mode").payload
     assert b"overruled" not in home.view.typed.statuses.get("$kv/home/hall/setpoint_high").payload
+
+
+async def test_the_word_stop_stops_a_group_of_blinds_for_those_who_may():
+    home = House()
+    home.has({f"@.sources.{path}": source.value() for path, source in grouped("cover", BLIND).sources.items()})
+    home.has({"@.about.home.lamps": {"members": [P("home.a"), P("home.b")]}})
+    assert home.publish("eva", "lamps", "stop") == {"home.a.stop.set": True, "home.b.stop.set": True}
+    assert home.publish("panel", "lamps", "stop") == Reason.NOT_AUTHORIZED
 
 
 async def test_a_group_shows_its_members_to_those_who_may_read_them():

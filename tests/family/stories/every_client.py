@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 from kvnode.client import sync
 from tests.family.family import Family
-from tests.family.things.clients import AppleHome, Client, Http, Kv, Mqtt, Page, Python, Rule, add_rules
+from tests.family.things.clients import AppleHome, Client, Http, Kv, Mqtt, Page, Python, Rule, Siri, add_rules
 from tests.family.things.contract import Contract
 from tests.family.things.world import MORE_DEVICES, World
 
@@ -32,6 +32,9 @@ def story(home: Family) -> None:
         contract.rows_are_of_their_sorts()
         contract.every_day([*adult, rule])
         contract.dimming_a_group([*adult, rule])
+        contract.stopping_a_group([*adult, rule])
+        contract.every_mode([*adult, rule])
+        contract.by_voice(Siri(world))
         contract.between_two_setpoints([*adult, rule])
         contract.as_a_child(child)
         contract.under_a_hand_hold(child, adult)

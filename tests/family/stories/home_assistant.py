@@ -21,6 +21,8 @@ def story(home: Family) -> None:
         contract = Contract(world)
         contract.every_day(clients)
         contract.dimming_a_group(clients)
+        contract.stopping_a_group(clients)
+        contract.every_mode(clients)
         contract.under_a_hand_hold([], clients)
         contract.under_a_safety_hold(clients)
         contract.in_a_trial(clients, "hass")

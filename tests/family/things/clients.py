@@ -21,7 +21,7 @@ from typing import Any, Protocol
 from kvnode.client import KvError, Outcome, sync
 from kvnode.client.identity import identity_in
 from tests.failover.lan import ADDRESS, until
-from tests.family.things import rows
+from tests.family.things import modes, rows
 from tests.family.things.rows import ROWS, Row
 from tests.family.things.world import World, mqtt_client, payload_of, value_in
 from tests.family.views import ABSENT
@@ -193,10 +193,15 @@ class Page:
 _WITHOUT_A_TILE = ("gateway", "scene", "week", "remote", "person")
 
 
+def _tile_of(row: Row) -> str:
+    is_part = row in (rows.DIMMED_GROUP, rows.STOPPED_GROUP)
+    return f'[data-device="{row.path.rpartition(".")[0] if is_part else row.path}"]'
+
+
 def _words_of(row: Row, tab: Tab) -> str:
     if row.sort in _WITHOUT_A_TILE:
         return tab.open(f"#/value/{row.point}").locator(".hero .big").inner_text()
-    return tab.open("#/").locator(f'[data-device="{row.path}"] .status').first.text_content()
+    return tab.open("#/").locator(f"{_tile_of(row)} .status").first.text_content()
 
 
 def _operate(row: Row, value: Any, tab: Tab) -> str | None:
@@ -205,7 +210,7 @@ def _operate(row: Row, value: Any, tab: Tab) -> str | None:
     if row.sort in _WITHOUT_A_TILE:
         tab.open(f"#/value/{row.point}")
     else:
-        page.locator(f'[data-device="{row.path}"] a').first.click()
+        page.locator(f"{_tile_of(row)} a").first.click()
     expect(page.locator(".hero")).to_be_visible()
     if not row.is_event:
         expect(page.locator(".hero .dot.fresh")).to_be_visible()
@@ -223,7 +228,11 @@ def _operate(row: Row, value: Any, tab: Tab) -> str | None:
 def _use_control(row: Row, value: Any, page: Any) -> None:
     hero = page.locator(".hero")
     step = "Raise" if value == row.values[1] else "Lower"
-    if row.is_event:
+    if row == rows.STOPPED_GROUP:
+        hero.get_by_role("button", name="Stop").click()
+    elif row == rows.DIMMED_GROUP:
+        hero.get_by_role("slider").fill(str(value))
+    elif row.is_event:
         hero.get_by_role("button", name=row.name).click()
     elif row.sort == "week":
         page.get_by_role("button", name="Monday", exact=True).click()
@@ -254,7 +263,7 @@ class AppleHome:
         if row.apple is None:
             return row.name if row.name in self._app.accessories() else ABSENT
         shown = self._app.read(row.name, row.apple[0])
-        return dict(zip(row.apple_values or row.values, row.values, strict=True)).get(shown, shown)
+        return dict(zip(row.apple_values or row.values, row.values, strict=False)).get(shown, shown)
 
     def command(self, row: Row, value: Any) -> str | None:
         if row.apple is None:
@@ -262,6 +271,14 @@ class AppleHome:
         until(lambda: self._app.read(row.name, row.apple[0]) != ABSENT, f"{row.name} in Apple Home")
         written = (row.apple_values or row.values)[row.values.index(value)]
         failures = self._app.write(row.name, **{row.apple[1]: written})
+        return f"status {failures}" if failures else None
+
+
+class Siri(AppleHome):
+    """It writes the mode auto along with each temperature."""
+
+    def command(self, row: Row, value: Any) -> str | None:
+        failures = self._app.write(row.name, HEATING_COOLING_TARGET=3, TEMPERATURE_TARGET=value)
         return f"status {failures}" if failures else None
 
 
@@ -278,7 +295,7 @@ def add_rules(world: World) -> None:
     button = {"kind": "button", "role": "setting"}
     values: dict[str, Any] = {}
     rules = {}
-    for row in (*ROWS, rows.DIMMED_GROUP):
+    for row in (*ROWS, rows.DIMMED_GROUP, rows.STOPPED_GROUP, modes.ROW):
         values[f"look.{row.key}"] = button
         if not row.is_event:
             values[f"seen.{row.key}"] = {}

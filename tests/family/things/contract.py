@@ -20,7 +20,7 @@ from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES
 from tests.failover.lan import until
 from tests.failover.tour import say
-from tests.family.things import rows
+from tests.family.things import modes, rows
 from tests.family.things.clients import WAIT_S, Client
 from tests.family.things.rows import ROWS, Row
 from tests.family.things.world import World
@@ -53,11 +53,16 @@ class Contract:
 
     def check(self, row: Row, client: Client, refusal: str | None = None) -> None:
         """Try one pair. With `refusal`, the command must be refused with these words."""
+        with self._noting(f"{row.key} through {client.name}, expecting {refusal or 'no limit'}"):
+            self._check(row, client, refusal)
+
+    @contextmanager
+    def _noting(self, attempt: str) -> Iterator[None]:
         self._count += 1
         try:
-            self._check(row, client, refusal)
+            yield
         except AssertionError as error:
-            self._findings.append(f"{row.key} through {client.name}, expecting {refusal or 'no limit'}: {error}")
+            self._findings.append(f"{attempt}: {error}")
             say(self._findings[-1])
 
     def _check(self, row: Row, client: Client, refusal: str | None) -> None:
@@ -104,12 +109,45 @@ class Contract:
                     self.check(row, client)
 
     def dimming_a_group(self, clients: Sequence[Client]) -> None:
-        """Only one of its lamps has a dimmer. The page only switches a group."""
+        """Only one of its lamps has a dimmer."""
         self._world.tree.command("home.work_lamps", True, timeout=WAIT_S)
         self._world.tree.command(rows.DIMMED_GROUP.path, 100, timeout=WAIT_S)
         for client in clients:
-            if client.name != rows.PAGE:
-                self.check(rows.DIMMED_GROUP, client)
+            self.check(rows.DIMMED_GROUP, client)
+
+    def stopping_a_group(self, clients: Sequence[Client]) -> None:
+        """The Home app has no button that stops a blind."""
+        for client in clients:
+            if client.name != rows.APPLE:
+                self.check(rows.STOPPED_GROUP, client)
+
+    def every_mode(self, clients: Sequence[Client]) -> None:
+        """Each client shows each mode or its nearest equivalent, and can choose those that it shows."""
+        for mode in modes.MODES:
+            for client in clients:
+                with self._noting(f"the mode {mode} through {client.name}"):
+                    self._check_mode(mode, client)
+
+    def _check_mode(self, mode: str, client: Client) -> None:
+        def choose_at_the_device(chosen: str) -> None:
+            self._world.change_at_the_device(modes.POINT, chosen)
+            _becomes(lambda: client.read(modes.ROW), modes.shown_by(client.name, chosen), "it shows")
+
+        shown = modes.shown_by(client.name, mode)
+        choose_at_the_device(mode)
+        if client.name == rows.APPLE:  # the app repeats the mode that it shows
+            assert client.command(modes.ROW, shown) is None
+            assert self._world.truth(modes.ROW) == mode
+        choose_at_the_device("heat" if mode == "off" else "off")
+        assert client.command(modes.ROW, shown) is None
+        _becomes(lambda: self._world.truth(modes.ROW), modes.chosen_by(client.name, shown), "the device has")
+
+    def by_voice(self, siri: Client) -> None:
+        """The setpoint of the present mode changes, and the mode stays."""
+        for row in self._rows:
+            if row.mode is not None:
+                self.check(row, siri, "" if row.mode == "auto" else None)
+                assert self._world.tree.get(f"{row.path}.climate.mode").value == row.mode
 
     def between_two_setpoints(self, clients: Sequence[Client]) -> None:
         """In the mode auto, one temperature for the whole thermostat is refused. The page has two dials instead."""

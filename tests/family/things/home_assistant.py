@@ -10,7 +10,7 @@ from tests.agents.hass.proof.install import RELEASES
 from tests.agents.hass.proof.server import HomeAssistant
 from tests.failover.lan import ADDRESS, until
 from tests.family.devices import ZIGBEE
-from tests.family.things import rows
+from tests.family.things import modes, rows
 from tests.family.things.clients import NO_CONTROL, Outcomes
 from tests.family.things.rows import ROWS, Row
 from tests.family.things.world import THERMOSTAT, World, value_in
@@ -33,7 +33,9 @@ def connect(world: World, hass: HomeAssistant) -> None:
 
 
 def _entity_path(row: Row) -> str:
-    return f"{row.path}.climate.mode" if row.sort == "climate" else row.point.removesuffix(".brightness")
+    if row in (rows.DIMMED_GROUP, rows.STOPPED_GROUP):
+        return row.point.rpartition(".")[0]
+    return f"{row.path}.climate.mode" if row.sort == "climate" else row.point
 
 
 class Hass:
@@ -49,6 +51,8 @@ class Hass:
         entity = self._hass.state(_entity_path(row))
         if entity["state"] is None:
             return ABSENT
+        if row == modes.ROW:
+            return entity["state"]
         if row.sort == "climate":
             return entity["attributes"].get(_TARGETS[row.point.rpartition(".")[2]])
         if row == rows.DIMMED_GROUP:
@@ -71,6 +75,10 @@ class Hass:
         return outcomes.refusal(lambda: self._hass.state(path)["attributes"])
 
     def _service(self, domain: str, row: Row, value: Any) -> tuple[str, dict[str, Any]]:
+        if row == modes.ROW:
+            return "set_hvac_mode", {"hvac_mode": value}
+        if row == rows.STOPPED_GROUP:
+            return "stop_cover", {}
         if domain == "climate":
             shown = self._hass.state(_entity_path(row))["attributes"]
             targets = {name: shown[name] for name in _TARGETS.values() if shown.get(name) is not None}

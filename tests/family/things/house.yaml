@@ -2,6 +2,15 @@
 values:
   home.shed_fan: {name: Shed fan, kind: fan, set: true, hass: true, mqtt: {topic: shed/fan, command_topic: shed/fan/set}}
   home.shed_blind: {name: Shed blind, kind: cover, set: true, mqtt: {topic: shed/blind, command_topic: shed/blind/set}}
+  home.shed_blind.stop: {kind: button, set: true, mqtt: {command_topic: shed/stop/set}}
+  home.shed_climate:
+    name: Shed climate
+    kind: climate
+    options: ["off", heat, cool, auto, heat_cool, dry, fan_only, emergency_heating, sleep]
+    set: true
+    hass: true
+    mqtt: {topic: shed/mode, command_topic: shed/mode/set}
+  home.shed_climate.setpoint: {kind: setpoint, set: true, hass: true, mqtt: {topic: shed/setpoint, command_topic: shed/setpoint/set}}
   home.shed_meter: {name: Shed meter, kind: power, hass: true, mqtt: {topic: shed/meter}}
   home.shed_radio:
     {name: Shed radio, type: gateway, role: setting, kind: switch, set: true, hass: true, mqtt: {topic: shed/radio, command_topic: shed/radio/set}}

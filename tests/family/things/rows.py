@@ -27,12 +27,12 @@ class Row:
     name: str
     path: str
     point: str
-    values: tuple[Any, Any] = (False, True)
-    words: tuple[str, str] = ("off", "on")
+    values: tuple[Any, ...] = (False, True)
+    words: tuple[str, ...] = ("off", "on")
     """The page's words for the two values."""
     apple: tuple[str, str] | None = ("ON", "ON")
     """The characteristics that Apple Home reads and writes, or None if it does not show the thing."""
-    apple_values: tuple[Any, Any] | None = None
+    apple_values: tuple[Any, ...] | None = None
     refused: tuple[str, ...] = ()
     """The clients that cannot command it for an adult of the family."""
     outputs: tuple[str, ...] = ()
@@ -111,6 +111,15 @@ DIMMED_GROUP = Row(
     "home.work_lamps.brightness",
     "home.work_lamps.brightness",
     values=(50, 100),
+    words=("50", "100"),
     apple=("BRIGHTNESS", "BRIGHTNESS"),
     outputs=("home.kitchen_lamp.light.brightness",),
+)
+STOPPED_GROUP = Row(
+    "group",
+    "Night blinds",
+    "home.night_blinds.stop",
+    "home.night_blinds.stop",
+    is_event=True,
+    outputs=("home.shed_blind.stop",),
 )

@@ -22,6 +22,9 @@ THERMOSTAT = "home.den_thermostat"
 _IN_THE_SHED = {
     "home.shed_fan": ("fan", False),
     "home.shed_blind": ("blind", 100),
+    "home.shed_blind.stop": ("stop", False),
+    "home.shed_climate": ("mode", "off"),
+    "home.shed_climate.setpoint": ("setpoint", 21),
     "home.shed_meter": ("meter", 120),
     "home.shed_radio": ("radio", False),
     "home.wallbox.enabled": ("wallbox", False),
@@ -52,7 +55,10 @@ def mqtt_client(home: Family, user: str, device: str) -> paho.Client:
 
 
 class Shed:
-    """Devices that obey at once. Each pulse of the relay sends the gate to its other end."""
+    """Devices that obey at once. Each pulse of the relay sends the gate to its other end.
+
+    The state ``stop`` flips each time that the blind is stopped.
+    """
 
     def __init__(self, home: Family) -> None:
         self.state = dict(_IN_THE_SHED.values()) | {"relay": False, "contact": False}
@@ -62,7 +68,7 @@ class Shed:
 
     def _obey(self, _client: object, _data: object, message: paho.MQTTMessage) -> None:
         name = message.topic.split("/")[1]
-        self.report(name, value_in(message.payload))
+        self.report(name, not self.state[name] if name == "stop" else value_in(message.payload))
         if name == "relay" and self.state[name]:
             self.report("contact", not self.state["contact"])
 
@@ -127,6 +133,10 @@ class World:
             until(lambda: self.tree.get(mode).value == row.mode, f"the mode {row.mode}")
         if row.sort == "relay door":
             until(lambda: not self.tree.get(f"{row.path}.movement").value.endswith("ing"), "the gate")
+
+    def change_at_the_device(self, point: str, value: Any) -> None:
+        self._shed.report(_IN_THE_SHED[point][0], value)
+        until(lambda: self.tree.get(point).value == value, f"{value} at {point}")
 
     def drift(self, row: Row) -> None:
         """Let a thing that changes by itself take its other value."""

@@ -15,6 +15,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kvagents.framework.planning.habits import MAIN, place_of
+from kvagents.framework.toolbox.checks import CHANNELS
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.tree.groups import GroupTopics
 from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
@@ -26,6 +27,7 @@ from kvnode.client.points import group_writes
 from kvnode.core.path import Path
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.model.dependents import Dependents
+from kvnode.model.groups import STOP
 from kvnode.model.literals import Domain, as_written
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.points import Points
@@ -126,6 +128,9 @@ class TypedValues:
         Raises ValueError.
         """
         group = self._points.group(path)
+        if group is not None and group.kind in ("cover", "move") and payload == STOP.encode():
+            top = path if self._points.point(path).about.members else path.parent
+            return self.writes(top / (STOP,), b"true")  # Home Assistant has one topic for open, close and stop
         if group is not None:
             value = self._parsed(group.paths[0] if group.points else path, payload)
             try:
@@ -287,6 +292,8 @@ def _if_small(value: Any) -> Any:
     """Return a value that a group or a thermostat may depend on. Any other is kept only as a payload."""
     if isinstance(value, str):
         return value if len(value) <= _LONGEST_MODE else None
+    if isinstance(value, dict) and value.keys() == set(CHANNELS):
+        return value if all(isinstance(share, int) for share in value.values()) else None
     return value if isinstance(value, int | float) else None
 
 

@@ -261,6 +261,8 @@ class Names:
         if not matches:
             found = self._written_as(key, name)
             if isinstance(found, Path) and (group := self.catalogue.group(found)):
+                if group.kind in ("climate", "choice", None) and not self.catalogue.point(found).about.members:
+                    raise AttributeProblem(key, f"{name} may differ between the members: name one, as {group.paths[0]}")
                 return _combined(group.combines_by, group.points)
             return self._checked(key, name, found) if isinstance(found, Path) else found
         points = [match.part.point for match in matches]

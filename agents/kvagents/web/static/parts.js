@@ -213,6 +213,9 @@ function commandInWords(what, value) {
   return `${t("Set to")} ${withUnit({ path: "", value }, what)}`;
 }
 
+/** True if a command does something once, and sets no state. @param {About} what */
+const takesActions = (what) => what.source?.accepts === "action" || (what.isGroup && ["button", "move"].includes(what.kindName ?? ""));
+
 /**
  * Set a value, either at its own path or at its device's command path. Resolves to false if the user backs out.
  * @param {string} path
@@ -233,7 +236,7 @@ export async function command(path, what, value) {
   if (result?.outcome === "adjusted" && result.took === undefined) say(t("{name}: held devices were left out.", { name: what.name }));
   else if (result?.outcome === "adjusted") sayWhatItTook(what, value, result.took);
   // Without a read-back, the value may yet arrive as a reading. An action has none to wait for.
-  if (!result || result.outcome === "adjusted" || what.source?.accepts === "action") return void (commands.delete(path), changed());
+  if (!result || result.outcome === "adjusted" || takesActions(what)) return void (commands.delete(path), changed());
   setTimeout(() => {
     if (commands.get(path) !== asked) return;
     commands.delete(path);
@@ -305,7 +308,7 @@ export function control(path, what, { isWide = false } = {}) {
   const give = (/** @type {any} */ next) => command(path, what, next);
   if (what.kind?.type === "event" || (what.source?.accepts === "action" && !what.kind && !what.source.category)) return html`<button aria-label=${label} @click=${() => give(true)}>${what.name}</button>`;
   if (what.isSiren) return html`<span class="actions"><button @click=${() => give(true)}>${t("Sound")}</button><button @click=${() => give(false)}>${t("Stop")}</button></span>`;
-  if (what.source?.accepts === "action" && what.kind?.states) {
+  if (takesActions(what) && what.kind?.states) {
     const press = (/** @type {string} */ state, /** @type {number} */ at) => html`<button aria-label="${t(state)}: ${label}" @click=${() => give(!!at)}>${t(state)}</button>`;
     return html`<span class="actions">${what.kind.states.map(press)}</span>`;
   }
