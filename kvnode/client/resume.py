@@ -17,12 +17,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from kvnode.codec.client import known_of, ranges_of, reading_print
 from kvnode.codec.client_messages import (
     CONFLICT,
+    COUNTER,
     DELTA,
     EXPIRED,
     GAP,
+    KEYS,
     RESET,
     Begin,
     Lag,
@@ -37,6 +41,7 @@ from kvnode.core.ticks import Known, Ticks
 
 from .guard import Dots as Dots
 from .guard import Guard, Stamps
+from .guarded_totals import GuardedTotals, packed_total
 from .items import Change, Gap, Uptodate, change_of, gone
 
 Item = Change | Uptodate | Gap
@@ -86,6 +91,9 @@ class WatchState:
         """The node's latest report. It takes effect with the next pass."""
         self._guard: Guard | None = None
         self._guarded_lag: Lag | None = None
+        self._totals: dict[bytes, bytes] = {}
+        """The last delivered value of each counter."""
+        self._node_totals = GuardedTotals(())
         self._accepts_older = False
         self._is_synced = False
         self.had_peers = False
@@ -162,6 +170,7 @@ class WatchState:
             self._dots.pop(key, None)
             self._extras.pop(key, None)
             self._stamps.live.pop(key, None)
+            self._totals.pop(key, None)
 
     # -- messages from the node ------------------------------------------------------------------------------
 
@@ -200,7 +209,12 @@ class WatchState:
             if self._unvisited:
                 self._skip_to(key, items)
             if self._guard is not None and not self._guard.admit(key, row, self._dots.get(key, ())):
+                items += self._additions(key, row)
                 continue
+            if row.flags & COUNTER and not row.flags & KEYS:
+                self._totals[key] = packed_total(row)
+            elif self._totals:
+                self._totals.pop(key, None)
             if len(siblings) == 1 and row.live and not row.flags & _READING_FLAGS and row.value is None:
                 is_news = self._is_plain_news(key, siblings[0])
             else:
@@ -237,6 +251,20 @@ class WatchState:
 
     # -- helpers ---------------------------------------------------------------------------------------------
 
+    def _additions(self, key: bytes, row: Row) -> list[Item]:
+        """Return the change of a counter, if a refused row has new additions to it."""
+        if key not in self._totals or not row.flags & COUNTER:
+            return []
+        held = self._dots[key]
+        total = self._node_totals.raised(key, row, held, self._totals[key])
+        if total is None:
+            return []
+        self._totals[key] = total
+        row = msgspec.structs.replace(row, value=total)
+        newest = dict(sorted((*held, *self._take(row))))  # the held dots stand for the shares that the node lacks
+        self._is_news(key, row, tuple(newest.items()))
+        return [change_of(row)]
+
     def _update_guard(self) -> None:
         """Put the node's last standing into effect."""
         lag = self._lag
@@ -250,6 +278,7 @@ class WatchState:
             self._guard = None
             return
         self._fold()
+        self._node_totals = GuardedTotals(lag.new_after)
         has_snapshot = self._has_snapshot
         self._guard = Guard(lag, self._context, self._stamps, self.had_snapshot or (lambda key: has_snapshot))
 
@@ -277,6 +306,7 @@ class WatchState:
             if self._dots.pop(left_out, None) is not None:
                 self._stamps.delete(left_out)
                 self._extras.pop(left_out, None)
+                self._totals.pop(left_out, None)
                 items.append(gone(Path.from_key(left_out)))
         if self._at < len(unvisited) and unvisited[self._at] == key:
             self._at += 1

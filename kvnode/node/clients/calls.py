@@ -40,6 +40,7 @@ class ClientCalls:
         self._driver: Final = shared.driver
         self._send: Final = send
         self._author: Final = author
+        self._readers_ahead: Final = shared.readers_ahead
         self._memory: Final = shared.memory
         self._senders: Final = shared.senders
         self._jobs: Final = Jobs(tasks, max_workers=shared.limits.workers, max_waiting=shared.limits.waiting)
@@ -89,7 +90,10 @@ class ClientCalls:
 
     async def _retire(self, request: p.Retire) -> None:
         refused = await self._driver.call(lambda replica, now: replica.retire(request.name, now))
-        if refused is not None:
+        if refused is None:
+            return
+        is_forgotten_member = refused.code == "not_found" and self._readers_ahead.give_up(request.name)
+        if not is_forgotten_member:
             raise RefusedError(refused)
 
     def _load(self, request: p.Load) -> None:

@@ -353,7 +353,10 @@ class OpenStreams:
     ) -> None:
         """Give the node time to catch up, and begin a pass. If it is still behind, begin another when that ends."""
         seen = Known() if context is None else context
-        resumption = Resumption(self._driver, self._shared.membership, seen, had_peers=bool(request.had_peers))
+        ahead = self._shared.readers_ahead
+        resumption = Resumption(
+            self._driver, self._shared.membership, seen, had_peers=bool(request.had_peers), given_up=ahead.given_up
+        )
         wait_s = self._time_to_catch_up(request, seen)
         condition = resumption.has_caught_up if isinstance(request, p.Watch) else resumption.is_ready
         is_ready = await self._driver.wait_until(condition, wait_s)
@@ -368,7 +371,8 @@ class OpenStreams:
             stream.begin(p.RESET, reason=BEHIND if is_behind else behind(resumption.knows_context(), wait_s))
         stream.wake()
         if is_behind:
-            await self._end_lag(stream, resumption)
+            with ahead.counting(resumption):
+                await self._end_lag(stream, resumption)
 
     def _time_to_catch_up(self, request: p.Watch | Follow, context: Known) -> float:
         replica = self._driver.replica

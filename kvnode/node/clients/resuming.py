@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Set
+from contextlib import contextmanager
 from typing import Final
 
 from kvnode.codec.client import ranges_of
@@ -27,9 +29,21 @@ def has_peers(replica: Replica) -> bool:
 
 
 class Resumption:
-    """Compares this node with a reader's `context`. `had_peers` is what the reader's last node has said of itself."""
+    """Compares this node with a reader's `context`. `had_peers` is what the reader's last node has said of itself.
 
-    def __init__(self, driver: Driver, membership: Membership, context: Known, *, had_peers: bool) -> None:
+    `given_up` is the live set of the nodes that are gone for good, although this store has never heard of them.
+    """
+
+    def __init__(
+        self,
+        driver: Driver,
+        membership: Membership,
+        context: Known,
+        *,
+        had_peers: bool,
+        given_up: Set[str] = frozenset(),
+    ) -> None:
+        self._given_up: Final = given_up
         self._driver: Final = driver
         self._replica: Final = driver.replica
         self._membership: Final = membership
@@ -54,12 +68,17 @@ class Resumption:
             return False
         return self.is_ready()
 
+    def writers(self) -> set[str]:
+        """Return the other nodes of which the reader has seen changes that this one lacks."""
+        missing = lacking(self._wanted, self._replica.known).map
+        return {name_of(incarnation) for incarnation in missing} - {self._replica.name} - self._given_up
+
     def can_catch_up(self) -> bool:
         """Return whether another member may still supply what the node lacks."""
         replica = self._replica
         missing = lacking(self._wanted, replica.known).map
-        writers = {name_of(incarnation) for incarnation in missing} - {replica.name}
-        if self._driver.forgotten_members() or self._lacks_members(writers):
+        writers = self.writers()
+        if set(self._driver.forgotten_members()) - self._given_up or self._lacks_members(writers):
             return True
         if not has_all_that_members_have(replica):
             return True
@@ -83,6 +102,7 @@ class Resumption:
             return False
         own = {self._replica.name}
         heard_of = {name_of(incarnation) for incarnation in self._replica.known.map} - own
+        heard_of |= self._given_up
         identity = self._membership.identity
         if identity is None:
             return not heard_of or not writers <= heard_of
@@ -104,3 +124,37 @@ class Resumption:
 
     def _linked(self) -> set[str]:
         return {link.name for link in self._replica.links.values() if link.introduced}
+
+
+class ReadersAhead:
+    """The readers that keep values which this node lacks."""
+
+    def __init__(self) -> None:
+        self._resumptions: Final[set[Resumption]] = set()
+        self.given_up: Final[set[str]] = set()
+
+    @contextmanager
+    def counting(self, resumption: Resumption) -> Iterator[None]:
+        """Count a reader for the duration of the block."""
+        self._resumptions.add(resumption)
+        try:
+            yield
+        finally:
+            self._resumptions.remove(resumption)
+
+    def status(self) -> dict[str, object]:
+        """Return the keys of the node's status."""
+        if not self._resumptions:
+            return {}
+        return {"readers_ahead": {"streams": len(self._resumptions), "awaited": sorted(self._awaited())}}
+
+    def give_up(self, name: str) -> bool:
+        """Stop waiting for a node that is not a member here. Return False if no reader can be waiting for it."""
+        awaited = self._awaited()
+        may_be_awaited = name in awaited if awaited else bool(self._resumptions)
+        if may_be_awaited:
+            self.given_up.add(name)
+        return may_be_awaited
+
+    def _awaited(self) -> set[str]:
+        return {name for resumption in self._resumptions for name in resumption.writers()}

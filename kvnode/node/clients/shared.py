@@ -17,6 +17,7 @@ from .limits import ClientLimits
 from .lock_tokens import LockTokens
 from .memory_limit import MemoryLimit
 from .recent_events import RecentEvents
+from .resuming import ReadersAhead
 from .rows import RowEncoder
 from .scan_budget import ScanBudget
 from .streams import EventStream
@@ -54,6 +55,7 @@ class Shared(ABC):
         """These two hold the streams of the clients that get counters as they are stored."""
         self.lock_tokens: Final = LockTokens(driver.replica, driver.wall_ms)
         self.events: Final[dict[EventStream, None]] = {}
+        self.readers_ahead: Final = ReadersAhead()
         self.recent: Final = RecentEvents()
         self.senders: Final[dict[int, Sender]] = {}
         """The local senders of undelivered events, by sequence number."""

@@ -105,6 +105,16 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
 _REPORTED_ELSEWHERE: Final = frozenset({"quarantine", "store_failed", "store_hangs"})
 
 
+def _of_readers_ahead(streams: int, awaited: list[str]) -> Finding:
+    what = f"this node is behind its readers: {counted(streams, 'stream keeps', 'streams keep')} values that it lacks"
+    retire = " and ".join(f"kv node retire {name}" for name in awaited or ["NAME"])
+    way = (
+        f"start {', '.join(awaited) or 'the other members'}, or restore a backup; if those values are gone for good, "
+        f"run {retire}, and agents then drop the configuration that this node lacks"
+    )
+    return Finding("warning", "links", what, way)
+
+
 def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
     """Yield findings from a running node's status."""
     store = status["store"]
@@ -116,6 +126,8 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
         yield Finding("warning", "links", what, "link it to a peer that has all the data; it then recovers by itself")
     elif behind := status.get("behind"):
         yield Finding("warning", "links", f"this node is {catching_up(behind)}", "wait for it with kv wait --current")
+    if ahead := status.get("readers_ahead"):
+        yield _of_readers_ahead(ahead["streams"], ahead["awaited"])
     if refusal := status.get("memory_full"):
         yield Finding("error", "memory", refusal, "delete values, or raise limits.max_memory_bytes")
     yield from of_peers(status["peers"])

@@ -8,11 +8,12 @@ from typing import Any
 
 import pytest
 
-from kvnode.client import ABSENT, Change, Client, Uptodate, connect
+from kvnode.client import ABSENT, Change, Client, KvError, Uptodate, connect
 from kvnode.client.mirror import Update
 from kvnode.core.effects import Now
 from kvnode.node.clients import open_streams
 from kvnode.node.clients.gate import Gate
+from kvnode.node.diagnosis.findings import of_status
 from kvnode.node.driver import system_clock
 from kvnode.store.memory import MemoryDisk
 from kvnode.testing.inprocess import eventually, running_node
@@ -220,3 +221,33 @@ async def test_a_mirror_can_write_and_delete_what_its_node_lacks() -> None:
         await mirror.delete("w.deleted")
         assert (mirror["w.kept"], mirror["w.set"], mirror.get("w.deleted")) == (1, 2, None)
         assert mirror.reading("w.kept").stale
+
+
+@every_stream
+@pytest.mark.parametrize("ending", ["returns", "is retired"])
+async def test_a_counter_goes_on_at_an_empty_node_until_its_peer(start: Open, ending: str) -> None:
+    old, new, clients = MemoryTransport(), MemoryTransport(), MemoryTransport()
+    async with running_node(ServedNode("a"), old) as a, also_on(clients, a), reading(clients, start) as reader:
+        kv = reader.kv
+        async with running_node(ServedNode("b"), old, seeds=["a"]) as b:
+            await eventually(lambda: "b" in a.replica.members())
+            await kv.increment("w.count", 10)
+            await reader.news(b)
+            await eventually(lambda: a.replica.known <= b.replica.known)
+        async with returning(clients, new, ServedNode("a", seed=1)) as empty:
+            await reader.news(empty)
+            for amount, total in ((1, 11), (2, 13)):
+                await kv.increment("w.count", amount)
+                assert await reader.news(empty) == [("w.count", total)]
+            assert any("kv node retire b" in finding.way_out for finding in of_status(empty.clients.status()))
+            if ending == "returns":
+                async with running_node(ServedNode("b", disk=b.disk, seed=1), new, seeds=["a"]):
+                    await eventually(lambda: reader.stream.is_current)
+                    assert set(await reader.news(empty)) <= {("w.count", 13)}
+            else:
+                with pytest.raises(KvError, match="no member"):
+                    await kv.retire("typo")
+                await kv.retire("b")
+                await eventually(lambda: reader.stream.is_current)
+                assert await reader.news(empty) == [("w.count", 3)]
+            assert "readers_ahead" not in empty.clients.status()
