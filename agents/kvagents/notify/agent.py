@@ -63,6 +63,8 @@ log = logging.getLogger(__name__)
 SCHEMA: Final = "agent-notify"
 CHECK_S: Final = 10.0
 """How often the clock is checked for errors that have lasted, and for the end of quiet hours."""
+STANDSTILL_S: Final = 60.0
+"""A longer pause between two checks means that the host was suspended, or the process stopped."""
 SETTLE_S: Final = 0.2
 """The pause between two idle rounds, so that a flood of events causes few writes."""
 LANGUAGE_S: Final = 1.0
@@ -154,6 +156,7 @@ class _Sender:
         self._deferrals = 0
         self._resend_at = -math.inf
         self._stepped = SYSTEM.stepped()
+        self._checked_at = SYSTEM.steady()
         stored = (*self._outbox.ledger.queue, *self._outbox.ledger.deferred)
         is_long_ago = any((link.wall() - message.time).total_seconds() > GAP_S for message in stored)
         self._clock_sure_at: Final = SYSTEM.steady() + (CLOCK_SETTLES_S if is_long_ago else 0)
@@ -259,6 +262,9 @@ class _Sender:
         self._wake.set()
 
     def _follow_clock(self) -> None:
+        if SYSTEM.steady() - self._checked_at > STANDSTILL_S:
+            self._troubles.has_woken(self._link.wall())
+        self._checked_at = SYSTEM.steady()
         stepped = SYSTEM.stepped()
         if stepped != self._stepped:
             step, self._stepped = timedelta(seconds=stepped - self._stepped), stepped

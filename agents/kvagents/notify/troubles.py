@@ -128,6 +128,11 @@ class Troubles:
         self._blind_since = now
         self._back_since = now
 
+    def has_woken(self, now: datetime) -> None:
+        """Give agents and devices time to report, since they may have stood still together with this agent."""
+        self._blind_since = now
+        self._back_since = now
+
     def network_is_back(self, now: datetime) -> None:
         """Give the devices that were lost with the network time to return, before they are reported."""
         self._back_since = now
