@@ -143,10 +143,19 @@ def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:
             )
         elif form == "runs" and edge.value:
             yield Cause("rule", edge.time, deadline, True)
+            yield from _of_interrupted_run(output, wired, edge.time, deadline + wired.rule.seconds)
             end = min([edge.time + wired.rule.seconds, *(time for time in output.deaths(route) if time >= edge.time)])
             yield Cause("end of a run", end - 1, route.deadline(deadline + wired.rule.seconds), False)
         elif wired in output.states:
             yield from _of_state_rule(output, wired, edge)
+
+
+def _of_interrupted_run(output: Demands, wired: Wired, begin: float, end: float) -> Iterator[Cause]:
+    """A run sets its output again after a power cut, and after a wall switch that looks like one."""
+    for move in _edges(output.main):
+        is_loss = move.cause == "power" or (move.cause == "hand" and _is_unnoticed(output, move.time))
+        if is_loss and begin < move.time < end:
+            yield Cause("interrupted run", move.time, wired.route.deadline(end), True)
 
 
 def _of_state_rule(output: Demands, wired: Wired, edge: Move) -> Iterator[Cause]:

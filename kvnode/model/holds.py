@@ -176,6 +176,8 @@ class Decision:
     """The seconds for which a rule's command may wait. An agent that gives them understands the end of a wish."""
     safety_due: bool = False
     """True while a door has yet to be sent the value of its safety hold, or any output its `goal` after one."""
+    lost: str | None = None
+    """The ID of the last command, if the device has since lost its value, as with its power."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -202,7 +204,7 @@ _KEYS: Final = tuple(field.name for field in fields(Decision))
 _values_of: Final = attrgetter(*_KEYS)
 _FLAGS: Final = ("busy", "fail_safe", "safety_due")
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
-    **dict.fromkeys(("choice", "by", "safety", "outdated"), str),
+    **dict.fromkeys(("choice", "by", "safety", "outdated", "lost"), str),
     **dict.fromkeys(("since", "until"), datetime),
     **dict.fromkeys(("goal", "sent", "found"), object),
     **dict.fromkeys(_FLAGS, bool),

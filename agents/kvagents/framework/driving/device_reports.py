@@ -136,6 +136,8 @@ def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> 
         part.slots.last_value.value = False
         part.lost_to = Loss.OUTAGE
     elif is_free and not is_restoring and not part.traits.is_restored:
+        if part.newest is None or part.newest.value == part.slots.last_value.value:
+            part.lost_command = part.record.dot or None
         request_slot.leave_at(part, part.reports.value)
 
 

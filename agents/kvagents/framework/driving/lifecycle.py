@@ -87,7 +87,7 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
         decision = replace(decision, choice=None, by=None, goal=None)
     needs_goal = decision.hold or decision.safety or decision.safety_due or traits.is_set_at_start
     goal = decision.goal if needs_goal else None
-    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None))
+    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=record.dot or None))
 
 
 def _link_parts(device: DeviceState) -> None:

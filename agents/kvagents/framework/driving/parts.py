@@ -220,6 +220,8 @@ class PartState:
     lost_to: Loss | None = None
     """Why the device has lost its value. It stays set until the value is sent again."""
     error: str | None = None
+    lost_command: str | None = None
+    """The ID of an ordinary command whose value the device has lost. Only its writer knows if it is still wanted."""
 
     @property
     def is_leased(self) -> bool:

@@ -168,6 +168,14 @@ class DeviceAgents:
         """Return True if a program's command to another part or to a group has ended the wish at `command`."""
         return any(record.decision.outdated is not None for record in self._of(command))
 
+    def has_lost(self, command: Path) -> bool:
+        """Return True if a device has lost the value of the write at `command`, and no person has decided since."""
+        present = self._facts[command]
+        if present.time is None or not any(record.decision.lost == present.dot for record in self._of(command)):
+            return False
+        decided_at = self.decided_at(command)
+        return decided_at is None or decided_at < present.time
+
     def keeps_wish(self, command: Path) -> bool:
         """Return True if the wish at `command` may still be granted, by agents that all understand its end."""
         decisions = [record.decision for record in self._of(command)]
