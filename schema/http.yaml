@@ -877,6 +877,7 @@ components:
         path: {$ref: "#/components/schemas/Path"}
         dot: {$ref: "#/components/schemas/Dot"}
         unchanged: {type: boolean}
+        warning: {type: string, description: Says that the path belongs to a device and that nothing was switched.}
         undo: {$ref: "#/components/schemas/UndoSteps"}
     Write:
       type: object

@@ -119,6 +119,13 @@ async def _load_needs(client: Entries, points: Points, paths: Iterable[Path]) ->
                 points.take(entry, reading.value)
 
 
+async def load_meaning(client: Entries, path: Path) -> Points:
+    """Return an index that knows whether `path` is a point, a device or a group."""
+    points = await load_points(client, [path])
+    await _load_device(client, points, path)
+    return points
+
+
 async def _load_device(client: Entries, points: Points, path: Path) -> None:
     """Add the entries that say which part `path` stands for, unless it is a point of an agent."""
     if path in points.sources or path[:1] in _NO_DEVICES:
@@ -147,16 +154,14 @@ async def _load_members(client: Entries, points: Points, group: Path) -> None:
 
 async def members_of(client: Entries, path: Path) -> list[Path]:
     """Return the points of a group that no bus has, or none for any other path."""
-    points = await load_points(client, [path])
-    await _load_device(client, points, path)
+    points = await load_meaning(client, path)
     group = points.group(path)
     return [] if group is None else group.paths
 
 
 async def read_group(client: Entries, path: Path) -> PointState | None:
     """Return the state of a group that no bus has, or None for any other path. It has its newest member's version."""
-    points = await load_points(client, [path])
-    await _load_device(client, points, path)
+    points = await load_meaning(client, path)
     group = points.group(path)
     if group is None or not group.points:
         return None
@@ -207,8 +212,7 @@ async def main_part(client: Entries, path: Path) -> Path:
 
     A value at the path itself counts, unless an agent declares a device there. Then it is only a stray write.
     """
-    points = await load_points(client, [path])
-    await _load_device(client, points, path)
+    points = await load_meaning(client, path)
     meant = points.main_of(path)
     if meant == path and (mode := await _mode_for(client, points, path)) is not None:
         meant = points.commanded(path, None, mode)
@@ -228,8 +232,7 @@ async def load_commanded(client: Entries, path: Path, value: Any = None) -> tupl
 
     Raises Refused (``read_only``) rather than let a command for a device turn into a plain write.
     """
-    points = await load_points(client, [path])
-    await _load_device(client, points, path)
+    points = await load_meaning(client, path)
     if path in points.sources and points.sources[path].kind in RELAY_KINDS and names_an_end(value):
         await load_subtree(client, points, SOURCES / path / (POSITION,), 0)
     mode = await _mode_for(client, points, path)
@@ -272,8 +275,9 @@ async def read_point(client: Entries, path: Path) -> PointState:
         reading = await client.get(path)
     except NotFound:
         reading = None
-        if (meant := await main_part(client, path)) != path:
-            return await read_point(client, meant)
+    may_be_device = reading is None or path not in points.sources
+    if may_be_device and (meant := await main_part(client, path)) != path:
+        return await read_point(client, meant)
     if path not in points.sources and (of_group := await read_group(client, path)) is not None:
         return of_group
     await load_subtree(client, points, ABOUT / path, 0)

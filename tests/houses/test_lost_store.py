@@ -55,3 +55,30 @@ def test_rules_and_outputs_go_on_and_repeat_no_command(kind: str) -> None:
         expect home.lamp is fresh
         expect no errors
     """)
+
+
+@pytest.mark.parametrize("kind", ["mqtt", "gpio", "modbus", "knx"])
+def test_commands_and_holds_reach_the_device(kind: str) -> None:
+    play(f"""
+        hosts attic cellar
+        router
+        device bus {kind} on attic
+        relay home.fan on bus
+        run 20 s
+        set home.fan true
+        run 130 s
+        cut cellar
+        kill node@attic
+        start node@attic
+        run 20 s
+        expect home.fan = true
+        set home.fan false
+        expect real home.fan = false
+        hold home.fan true for 1 h
+        expect real home.fan = true
+        heal
+        run 60 s
+        expect 3 writes to home.fan
+        expect home.fan = true on cellar
+        expect no errors
+    """)

@@ -67,3 +67,4 @@ class Services:
     membership: Membership | None = None
     feeds: MutableMapping[Path, OpenFeed] = field(default_factory=WeakValueDictionary)
     """The feeds of the running bindings, by their points."""
+    missed_since: datetime | None = None

@@ -29,9 +29,11 @@ class OwnEvents:
         finally:
             self._taps.remove(hear)
 
-    def subscribe(self, link: Link, path: Path, hear: Hear, *, below: bool = False) -> Callable[[], None]:
+    def subscribe(
+        self, link: Link, path: Path, hear: Hear, *, below: bool = False, is_reading: bool = False
+    ) -> Callable[[], None]:
         """Subscribe, and return a function to unsubscribe."""
-        unsubscribe = link.subscribe(path, hear, below=below)
+        unsubscribe = link.subscribe(path, hear, below=below, is_reading=is_reading)
         subscribers = self._subscribers.setdefault(path, [])
         subscribers.append((link, hear, below))
 

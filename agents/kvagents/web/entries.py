@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from aiohttp import web
 
+from kvagents.web import stray_writes
 from kvagents.web.arguments import (
     MAX_PAGE,
     ack_of,
@@ -52,7 +53,8 @@ async def put(request: web.Request, visitor: Visitor) -> web.Response:
         if_changed=flag_of(request, "if_changed"),
         author=request.query.get("author"),
     )
-    return _written(path, written)
+    warnings = await stray_writes.review(visitor.kv, [path])
+    return answer(_row(path, written, warnings), headers={"ETag": f'"{written.dot}"'})
 
 
 async def delete(request: web.Request, visitor: Visitor) -> web.Response:
@@ -63,8 +65,9 @@ async def delete(request: web.Request, visitor: Visitor) -> web.Response:
     return answer(written_row(path, written))
 
 
-def _written(path: Path, written: Written) -> web.Response:
-    return answer(written_row(path, written), headers={"ETag": f'"{written.dot}"'})
+def _row(path: Path, written: Written, warnings: dict[Path, str]) -> dict[str, Any]:
+    row = written_row(path, written)
+    return row | {"warning": warnings[path]} if path in warnings else row
 
 
 async def select(request: web.Request, visitor: Visitor) -> web.Response:
@@ -101,7 +104,8 @@ async def batch(request: web.Request, visitor: Visitor) -> web.Response:
     ops = await writes_from((await object_in(request)).get("writes"))
     visitor.count_write()
     done = await visitor.kv.batch(ops, ack=ack_of(request), author=request.query.get("author"))
-    return answer({"written": [written_row(Path(op.path), w) for op, w in zip(ops, done, strict=True)]})
+    warnings = await stray_writes.review(visitor.kv, [Path(op.path) for op in ops if isinstance(op, Put)])
+    return answer({"written": [_row(Path(op.path), w, warnings) for op, w in zip(ops, done, strict=True)]})
 
 
 async def writes_from(writes: Any) -> list[Put | Del]:

@@ -112,6 +112,25 @@ def test_http(house, chip, tmp_path):
         assert (refused.status, refused.data["code"], refused.data["outcome"]) == (409, "not_carried_out", "failed")
 
 
+def test_a_stored_value_switches_nothing_and_hides_no_reading(house, tmp_path):
+    plug = {"topic": "plug", "command_topic": "plug/set", "kind": "switch", "dest": "home.plug.switch", "src": True}
+    house.client.set("agent.mqtt.house.plug", plug)
+    house.client.set("@.about.home.plug", {"type": "switch"})
+    house.client.set("mqtt.plug", "false")
+    house.start("agent", "run", "gpio", "house")
+    house.start("agent", "run", "mqtt", "house")
+    with WebProcess(house.node.address, folder=tmp_path) as web:
+        for path in ("home.lamp", "home.door", "home.plug.switch", "home.plug"):
+            house.waits(path, False)
+            assert "nothing was switched" in web.ask("PUT", f"entries/{path}", True).data["warning"]
+            house.waits(path, False)
+            assert web.ask("GET", f"points/{path}").data["value"] is False
+        writes = [{"path": path, "value": True} for path in ("home.plug.switch", "home.holiday", "home.lamp.set")]
+        rows = web.ask("POST", "batch", {"writes": writes}).data["written"]
+        assert ["warning" in row for row in rows] == [True, False, False]
+        house.waits("home.plug.switch", False)
+
+
 def test_mqtt(house, chip):
     port, heard, shown = free_port(), queue.SimpleQueue(), {}
     house.start("agent", "run", "gpio", "house")

@@ -44,6 +44,9 @@ class DeviceListener(Protocol):
     def reported(self, value: Any, delta: float = 0.0, *, is_cached: bool = False) -> bool:
         """Handle a reading. Returns True if that has changed the record."""
 
+    def restate(self) -> None:
+        """Write the last read-back again."""
+
     def dispatch(self, event: Callable[..., Any], *args: Any, **more: Any) -> Any:
         """Pass an event to the device's machine."""
 
@@ -183,9 +186,14 @@ class Outputs:
         """Record the address at which an output starts. Return True if it had another one."""
         before = self.addresses.value(output.src)
         is_replaced = self.addresses.start(output)
-        if output.src in self._records and self.addresses.value(output.src) != before:
-            self._writer.tell(*self.entry(output.src))
+        if self.addresses.value(output.src) != before:
+            self.restate_record(output.src)
         return is_replaced
+
+    def restate_record(self, src: Path) -> None:
+        """Queue the record for a command path again, if it has one."""
+        if src in self._records:
+            self._writer.tell(*self.entry(src))
 
     def save(self, src: Path, record: Record) -> None:
         """Queue the record for a command path."""

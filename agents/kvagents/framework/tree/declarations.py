@@ -34,6 +34,8 @@ class Declarations:
         self._changed: dict[Path, None] = {}
         self._refused: Final[set[Path]] = set()
         self._by_entry: Final = PointsByEntry()
+        self.unwritten: Final[set[Path]] = set()
+        """The new points that take commands, until the tree has their declarations."""
         self.revision = 0
         """Counts the changes of `sources`."""
 
@@ -157,6 +159,8 @@ class Declarations:
 
     def _declare(self, path: Path, source: Source) -> None:
         if self.sources.get(path) != source:
+            if path not in self.sources and source.set is not None:
+                self.unwritten.add(path)
             self._set(path, source)
             self._refused.discard(path)
             if source.relay is not None:
@@ -175,4 +179,6 @@ class Declarations:
         if source is not None:
             self.sources[path] = source
             self._by_entry.add(path, source.config)
+        else:
+            self.unwritten.discard(path)
         self.revision += 1

@@ -33,6 +33,9 @@ class OpenFeed(Protocol):
     def supersede(self, value: Any) -> None:
         """Note that another instance has taken a newer reading."""
 
+    def restate(self) -> None:
+        """Write the last reading again."""
+
     def doubt(self) -> None:
         """Mark the point as unknown until its next reading, and ask the device."""
 

@@ -68,6 +68,8 @@ class Reporter(Report):
         self._stepped_s = SYSTEM.stepped()
         self.still_set: Container[Path] = ()
         """The paths that the bindings write. Such a value stays when it is no longer computed."""
+        self.on_declared: Callable[[], None] = lambda: None
+        """Called when declarations have been written."""
         self.last_words: dict[Path, Any] = {}
         """Values to write when the agent says goodbye."""
         self.last_events: Final[list[tuple[Path, Any, str | None]]] = []
@@ -220,6 +222,9 @@ class Reporter(Report):
             self.points.not_written(changed)
             raise
         self._on_refusals(refusals)
+        if changed:
+            self.points.unwritten.difference_update(changed)
+            self.on_declared()
 
     def _on_refusals(self, refusals: Mapping[Path, KvError]) -> None:
         for path, error in refusals.items():

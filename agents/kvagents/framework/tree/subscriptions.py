@@ -24,6 +24,8 @@ class Subscriber:
     on_fenced: Callable[[Change], None] | None = None
     scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
     """Ends the subscriber's own stream, if it has one."""
+    is_reading: bool = False
+    """True if it only makes readings of events, and heeds their age."""
 
 
 @dataclass(eq=False)

@@ -1,7 +1,8 @@
-"""The events that no instance has handled during a takeover. Pure."""
+"""The events that no instance has handled during a takeover or before a start. Pure."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable
 from typing import Final
 
@@ -10,14 +11,21 @@ from kvnode.core.path import Path
 from kvnode.data.system.bounded_queue import BoundedQueue, value_bytes
 
 STARTING_S: Final = 10.0
-"""After a takeover, bindings that subscribe within this time get the missed events."""
+"""Bindings that subscribe within this time get the missed events."""
 MOST_MISSED: Final = 2000
 
 
 class MissedEvents:
-    """The events since the former instance was last heard. Each subscriber gets each of them once."""
+    """The events since the former instance was last heard. Each subscriber gets each of them once.
 
-    def __init__(self) -> None:
+    They are up to `gap_s` old, or `reading_gap_s` for a subscriber that only makes readings of them.
+    """
+
+    def __init__(self, gap_s: float = math.inf, reading_gap_s: float = 0.0) -> None:
+        self._gap_s: Final = gap_s
+        self.back_s: Final = max(gap_s, reading_gap_s)
+        self._newest: Final[dict[tuple[Hashable, Path, int], int]] = {}
+        """The number of the last event that each subscriber has got, by path and by run of a node."""
         self.events: Final = BoundedQueue[EventItem](MOST_MISSED, lambda event: value_bytes(event.value))
         self._given: Final[dict[tuple[Path, int, int], set[Hashable]]] = {}
         """For each configuration entry and event, the subscribers that have got it."""
@@ -28,7 +36,15 @@ class MissedEvents:
         given = self._given.setdefault((config, event.session, event.seq), set())
         is_new = subscriber not in given and given.isdisjoint(self._ended)
         given.add(subscriber)
+        place = subscriber, event.path, event.session
+        self._newest[place] = max(event.seq, self._newest.get(place, 0))
         return is_new
+
+    def is_due(self, subscriber: Hashable, event: EventItem, *, is_reading: bool) -> bool:
+        """Return False if an event may have been handled, or would replace a newer reading."""
+        if is_reading:
+            return event.seq >= self._newest.get((subscriber, event.path, event.session), 0)
+        return event.age < self._gap_s
 
     def end(self, subscriber: Hashable) -> None:
         """Note that a subscription has ended."""

@@ -43,6 +43,12 @@ class Volatile:
             self._watcher.resolve(self._root, self._place / pattern)
         self._written = wanted
 
+    def restate(self) -> None:
+        """Write all patterns again, for a node that has lost them."""
+        patterns = self._written
+        self._written = set()
+        self.keep(patterns)
+
     def add(self, pattern: str) -> None:
         """Make this pattern volatile for as long as the agent runs."""
         if pattern not in self._always:

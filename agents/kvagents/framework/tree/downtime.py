@@ -1,0 +1,56 @@
+"""Works out, when an agent starts, which of the events that its node remembers have not been handled.
+
+After a boot or an orderly stop, that is known. After a crash it is not, and no event may act twice. But a message that
+only becomes a reading leaves a trace: if it is newer than all readings, it has had no effect yet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import Final, NamedTuple
+
+from kvnode.client import Client, Reading, Refused
+from kvnode.client.points import visible
+from kvnode.core.path import Path
+from kvnode.model.dialling import NODES
+from kvnode.model.hosts import agent_of, run_of
+from kvnode.model.sources import STATUS
+
+_ROUNDING: Final = timedelta(milliseconds=5)
+"""Writes and events are dated in whole milliseconds, by different clocks."""
+
+
+class Downtime(NamedTuple):
+    """The time before an agent's start."""
+
+    began: datetime | None = None
+    """No instance has worked since then. None if that is unknown."""
+    read_until: datetime | None = None
+    """No later message has become a reading. None if none has since the node started."""
+
+
+async def read_downtime(kv: Client, agent: Path, points: Collection[Path]) -> Downtime:
+    """Find the last traces of an agent, in its status and at these points. Raises KvError."""
+    status = await visible(kv, STATUS / agent)
+    if status is None:
+        return Downtime()
+    node_record = await visible(kv, NODES / (kv.node,))
+
+    def predates_boot(write: Reading) -> bool:
+        return node_record is not None and write.node == kv.node and run_of(write.dot) != run_of(node_record.dot)
+
+    if node_record is not None and predates_boot(status):
+        return Downtime(began=node_record.time)
+    if isinstance(status.value, dict) and status.value.get("state") == "stopped":
+        return Downtime(status.time if status.node == kv.node else None, status.time)
+    read_until = status.time
+    for top in sorted({Path(point[:1]) for point in points}, key=str):
+        with suppress(Refused):
+            async with kv.tree(top, keys=True) as rows:
+                async for row in rows:
+                    is_reading = row.path in points and agent_of(row.author) == agent_of(status.author)
+                    if is_reading and not predates_boot(row):
+                        read_until = max(read_until, row.time)
+    return Downtime(None, read_until + _ROUNDING)

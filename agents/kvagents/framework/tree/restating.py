@@ -1,0 +1,69 @@
+"""Puts an agent's own entries back: those that its node has lost, and readings that a client has overwritten.
+
+Without its declaration, a command for a point would be stored as a plain value, and reach no device. And a device that
+reports only changes would never correct such a value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import suppress
+
+import anyio.lowlevel
+
+from kvagents.framework.services import Services
+from kvagents.framework.tree.questions import Question
+from kvagents.framework.tree.reads import reading_at, values_below
+from kvnode.client import KvError, Refused
+from kvnode.core.path import Path
+from kvnode.model.hosts import agent_of
+from kvnode.model.sources import SOURCES, source_of
+
+
+async def keep_declared(services: Services) -> None:
+    """After each reconnect, declare the points again that the node lacks."""
+    is_reconnect = False
+    async for node in services.kv.link_changes():
+        if node and is_reconnect and services.reporter.points.sources:
+            with suppress(KvError):  # another reconnect follows
+                await _declare_lost(services)
+        is_reconnect = True
+
+
+async def _declare_lost(services: Services) -> None:
+    declared = await values_below(services.kv, SOURCES)
+    sources = services.reporter.points.sources
+    lost = {point: source for point, source in sources.items() if source_of(point) not in declared}
+    if not lost:
+        return
+    services.reporter.points.not_written(lost)
+    services.volatile.restate()
+    await services.reporter.restate()
+    for point, source in lost.items():
+        if source.set is not None:  # a sensor's old reading must not look newer than one on another host
+            services.outputs.restate_record(source.set)
+            await _restate(services, point)
+
+
+async def restate_readings(services: Services, question: Question) -> AsyncIterator[bool]:
+    """Answer a client that has written to the points at ``paths``, once their readings are on their way back."""
+    paths = question.get("paths")
+    if isinstance(paths, list):
+        for point in await question.permitted([path for path in paths if isinstance(path, Path)], write=True):
+            await _restate(services, point)
+    await anyio.lowlevel.checkpoint()  # the writer sends them before the answer
+    yield True
+
+
+async def _restate(services: Services, point: Path) -> None:
+    """Write a point's last reading again, unless the tree has one of this agent. Raises KvError."""
+    source = services.reporter.points.sources.get(point)
+    if source is None:
+        return
+    with suppress(Refused):
+        stored = await reading_at(services.kv, point)
+        if stored is not None and agent_of(stored.author) == source.agent:
+            return
+    provider = services.feeds.get(point) or services.outputs.drivers.get(source.config)
+    if provider is not None:
+        provider.restate()
