@@ -1,4 +1,4 @@
-"""The files of a house, and the rights that ``kv apply`` derives from them."""
+"""The files of a house, and the rights that ``kv up`` derives from them."""
 
 from __future__ import annotations
 
@@ -13,8 +13,9 @@ from kvagents.framework.running import registry
 from kvhouse.files.compiling import House, compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
+from kvhouse.planning import roster
 from kvhouse.planning.checks import check
-from kvhouse.planning.grants import wanted_grants
+from kvhouse.planning.tree import Tree
 from kvnode.core.path import Path
 from kvnode.model.about import ABOUT
 
@@ -42,8 +43,10 @@ def checked_house(texts: Mapping[str, str], others: Mapping[Path, Any]) -> House
     return house
 
 
-def derived_rights(agents: Collection[Path], entries: Mapping[Path, Any]) -> dict[str, Any]:
-    """Return the rules of each agent's user, for a house file with these entries.
+def derived_rights(
+    agents: Collection[Path], entries: Mapping[Path, Any], held: Mapping[str, Any] | None = None
+) -> dict[str, Any]:
+    """Return the rules of each agent's user, for a house file with these entries. They follow the `held` ones.
 
     Unlike ``kv apply``, this accepts mistakes, so that a test can build its house step by step, or misconfigure it.
     """
@@ -52,4 +55,5 @@ def derived_rights(agents: Collection[Path], entries: Mapping[Path, Any]) -> dic
     house = compile_house(merge({"house.yaml": f"hosts: {host}\n{section_text('entries', own)}"}))
     tolerated = {root: dict[str, Any]() for root in agents} | own  # mistakes in these entries are only warnings
     tolerated |= {path: value for path, value in entries.items() if path.is_below(ABOUT)}
-    return wanted_grants(check(house, tolerated, is_complete=False))
+    tree = Tree(rows={}, record=None, records=[], held=dict(held or {}), lacks_servers=False)
+    return roster.rights(check(house, tolerated, is_complete=False).survey, tree, house.agents)

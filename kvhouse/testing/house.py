@@ -20,6 +20,8 @@ from anyio.abc import TaskGroup
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.running import registry
+from kvagents.framework.running.consequences import affected_by
+from kvagents.framework.running.edits import Edit
 from kvagents.framework.running.rights import joined
 from kvhouse.planning.applying import RELEASE_S, release_holds
 from kvnode.cli.session import CommandSession
@@ -232,20 +234,20 @@ class House:
     async def wire(self, role: Role, path: str, device: str, attributes: Mapping[str, Any] | None = None) -> Channel:
         """Connect something to a device, and configure it as the point `path`, with extra `attributes`."""
         self.channels[path] = self.device(device).wire(path, role, attributes or {})
-        await self._configure(self.channels[path])
+        await self.load(self._entries_of(self.channels[path]), self.host_of[device])
         return self.channels[path]
 
-    async def replace(self, path: str) -> None:
-        """Give a point the address of a new output of its device. The old one becomes the channel ``former.PATH``."""
+    async def replace(self, path: str) -> list[str]:
+        """Give a point a new output of its device, by :meth:`edit`. The old one becomes the channel ``former.PATH``."""
         channel = self.channel(path)
         former = self.devices[channel.device].replace(channel)
         self._former[former.path] = former
-        await self._configure(channel)
+        return await self.edit(self._entries_of(channel), self.host_of[channel.device])
 
-    async def _configure(self, channel: Channel) -> None:
+    def _entries_of(self, channel: Channel) -> dict[str, Any]:
         device = self.devices[channel.device]
         entry = Path(("agent", device.kind, device.name, "_".join(map(str, Path.parse(channel.path)))))
-        await self.load(device.entries(str(entry), channel), self.host_of[device.name])
+        return device.entries(str(entry), channel)
 
     async def add(self, program: Program) -> None:
         """Add a program of any other sort, such as a server, and start it."""
@@ -280,6 +282,18 @@ class House:
         written = {Path.parse(path): value for path, value in entries.items() if value is not ABSENT}
         await self._write(written, set(map(Path.parse, entries)) - written.keys(), host)
 
+    async def edit(self, entries: Mapping[str, Any], host: str | None = None) -> list[str]:
+        """Like :meth:`load`, and return the warnings that ``kv set`` or ``kv apply`` prints."""
+        change = Edit.of(
+            Del(Path.parse(path)) if value is ABSENT else Put(Path.parse(path), value)
+            for path, value in entries.items()
+        )
+        async with self.client(host) as kv:
+            with installed(self._kinds):
+                affected = await affected_by(kv, change)
+        await self.load(entries, host)
+        return list(map(str, affected))
+
     async def _write(self, entries: Mapping[Path, Any], gone: set[Path], host: str | None) -> None:
         async with self.client(host) as kv:
             self.entries.update(entries)
@@ -292,12 +306,12 @@ class House:
             self._authority.grant(during)
             await kv.batch([*(Put(path, value) for path, value in entries.items()), *map(Del, sorted(gone, key=str))])
             if during != self._rights:
-                await release_holds(CommandSession(kv, "", RELEASE_S), held, self._rights)
+                self._rights = dict(await release_holds(CommandSession(kv, "", RELEASE_S), held, self._rights))
                 self._authority.grant(self._rights)
 
     def _derive_rights(self) -> None:
         with installed(self._kinds):
-            self._rights = derived_rights(self._agents, self.entries)
+            self._rights = derived_rights(self._agents, self.entries, self._rights)
 
     def start_soon(self, errand: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Do something beside the story. It must end by itself."""

@@ -79,6 +79,8 @@ class Look(NamedTuple):
     """Who has the say over each output, as ``kv why`` tells it: ``safety``, ``hold``, ``person`` or ``rules``."""
     ended_rules: frozenset[str] = frozenset()
     """The names of the rules that have been active, and have ended."""
+    holds: Mapping[str, Any] = {}
+    """The values that ``kv holds`` lists."""
 
 
 @dataclass(slots=True)
@@ -153,6 +155,10 @@ class Journal:
     """The times in which each output was held back."""
     versions: dict[str, list[Version]] = field(default_factory=dict)
     """The texts of each edited rule, by its input."""
+    edits: list[tuple[float, list[str]]] = field(default_factory=list)
+    """The time of each edit of a running house, with the warnings that it has printed."""
+    replaced: dict[float, Channel] = field(default_factory=dict)
+    """The outputs that have lost their points, by the time of that edit."""
 
     def is_edited(self, output: str) -> bool:
         """Return True for an output of an edited rule, which has laws of its own."""

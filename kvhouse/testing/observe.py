@@ -105,6 +105,7 @@ async def look_at(house: House, host: str, more: Iterable[str] = ()) -> Look:
         now = SYSTEM.now()
         findings = [finding.what for finding in of_status(await kv.status())]
         findings += [what async for _, _, what, _ in open_error_findings(kv)]
+        holds = sorted(await kv.holds(), key=lambda hold: hold.level == "safety")
     points = Points()
     for path, reading in readings.items():
         points.take(path, reading.value)
@@ -128,6 +129,7 @@ async def look_at(house: House, host: str, more: Iterable[str] = ()) -> Look:
         0 if rules is None else rules.token,
         {text: who for text, path in declared.items() if (who := _decider(points.sources.get(path), readings))},
         frozenset(str(path[-1]) for path, reading in readings.items() if _is_ended_rule(path, reading.value)),
+        {str(hold.path): hold.value for hold in holds},
     )
 
 

@@ -25,6 +25,7 @@ from kvnode.data.text.yaml_text import native_documents
 from kvnode.model.outcomes import Outcome
 
 from . import (
+    assurance_laws,
     cause_laws,
     derived_laws,
     device_laws,
@@ -57,6 +58,7 @@ LOOK_EVERY_S: Final = 15.0
 QUIET_S: Final = 25.0
 """The time for which a house is watched after it has recovered."""
 CHECK: Final = "check laws"
+CHECK_ASSURANCES: Final = "check assurances"
 RULES: Final = "agent.rules.house"
 MORE_LAWS: Final = (
     *cause_laws.LAWS,
@@ -69,6 +71,7 @@ MORE_LAWS: Final = (
     *derived_laws.LAWS,
     *trial_laws.LAWS,
     *edit_laws.LAWS,
+    *assurance_laws.LAWS,
 )
 
 _PARTS: Final = {
@@ -123,7 +126,9 @@ def play(
             raise ScenarioError(f"line {number}: {line}: {error}") from None
 
     async def story(house: House) -> Journal:
-        player = _Player(house, kinds or {}, devices, watches=any(line == CHECK for _, line in lines))
+        player = _Player(
+            house, kinds or {}, devices, watches=any(line in (CHECK, CHECK_ASSURANCES) for _, line in lines)
+        )
         for number, line in lines:
             try:
                 await player.take(line)
@@ -404,6 +409,7 @@ class _Player:
             hold = self.journal.commands[-1]
             if (await kv.hold(path, value, seconds)).outcome is Outcome.DONE:
                 self.journal.acknowledged_holds.append(hold)
+                self.journal.answered_at[hold.time] = self._house.age_s
 
     @_step("release NAME[ on NAME]")
     async def _release(self, path: str, host: str | None) -> None:
@@ -413,7 +419,12 @@ class _Player:
 
     @_step("delete NAME")
     async def _delete(self, path: str) -> None:
-        await self._house.load({path: ABSENT})
+        self.journal.edits.append((self._house.age_s, await self._house.edit({path: ABSENT})))
+
+    @_step("change NAME TEXT")
+    async def _change(self, path: str, attributes: str) -> None:
+        entry = self._house.entries[Path.parse(path)] | _value(attributes)
+        self.journal.edits.append((self._house.age_s, await self._house.edit({path: entry})))
 
     @_step("rename NAME to NAME[ TEXT]")
     async def _rename(self, old: str, new: str, entry: str | None) -> None:
@@ -421,7 +432,9 @@ class _Player:
 
     @_step("replace NAME")
     async def _replace(self, path: str) -> None:
-        await self._house.replace(path)
+        time = self._house.age_s
+        self.journal.edits.append((time, await self._house.replace(path)))
+        self.journal.replaced[time] = self._house.channel(f"former.{path}")
 
     @_step("rename all rules")
     async def _rename_all(self) -> None:
@@ -653,6 +666,13 @@ class _Player:
         found, wanted = reading.value, _value(text)
         is_partial = how == "has" and isinstance(found, dict) and isinstance(wanted, dict)
         _same({key: found.get(key) for key in wanted} if is_partial else found, wanted)
+
+    @_step(CHECK_ASSURANCES)
+    async def _check_assurances(self) -> None:
+        self.journal.end = anyio.current_time()
+        law = assurance_laws.assurances_hold
+        if broken := [Broken(law.__name__, text) for text in law(self.journal)]:
+            raise LawsBroken(broken, self.journal)
 
     @_step(CHECK)
     async def _check(self) -> None:
