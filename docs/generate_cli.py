@@ -34,7 +34,7 @@ TARGET: Final = Path(__file__).parent / "reference" / "cli.md"
 WIDTH: Final = 80
 PLAIN_USAGES: Final = ("", "COMMAND [ARGS]...", "[COMMAND] [ARGS]...")
 """A usage line without arguments would only repeat the heading."""
-PLAIN_VALUES: Final = ("DIR", "FILE", "GROUP", "HOST", "LABEL", "N", "NAME", "NODE", "PATH", "SECONDS", "URL")
+PLAIN_VALUES: Final = ("DIR", "DURATION", "FILE", "GROUP", "HOST", "LABEL", "N", "NAME", "NODE", "PATH", "URL")
 """Values of options whose form needs no example."""
 
 HEAD: Final = """\

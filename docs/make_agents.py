@@ -90,8 +90,8 @@ def _titled_tables(name: str, schema_name: str) -> Iterator[str]:
 def _dependencies(schema_name: str) -> Iterator[str]:
     """A table of the attributes that depend on others."""
     dependencies = [dependency for dependency in declared_dependencies(schema_name) if dependency.when_idle]
-    if dependencies:
-        rows = [f"| {_listed(list(dependency.attributes))} | {dependency.when_idle} |" for dependency in dependencies]
+    rows = [f"| {_listed(list(dependency.attributes))} | {dependency.when_idle} |" for dependency in dependencies]
+    if rows:
         yield "\n".join(["| attributes | have [no effect](../../agents/index.md#warnings) |", "|---|---|", *rows])
 
 

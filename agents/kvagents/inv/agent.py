@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, replace
@@ -42,6 +43,8 @@ from kvnode.client import Change, Gap, Uptodate
 from kvnode.core.path import ROOT, Path, Pattern
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import Severity
+
+log: Final = logging.getLogger(__name__)
 
 SCHEMA: Final = "agent-inv"
 ARP_TABLE: Final = FilePath("/proc/net/arp")
@@ -235,6 +238,8 @@ class Inv(AgentKind[Spec | Person]):
             await household.run(spec, link)
             return
         view = _View()
+        if "pidfile" in link.machine.options and "dnsmasq" not in link.machine.options:
+            log.warning("--pidfile has no effect without --dnsmasq")
         feeds = spec.feeds_dnsmasq and "dnsmasq" in link.machine.options
         link.begin(path / (part,) for part in ("check", "seen", *(("dnsmasq", "reload") if feeds else ())))
         unsubscribe = link.subscribe(INV, view.hear, below=True)

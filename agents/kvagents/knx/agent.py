@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from typing import Any, ClassVar
 
 from kvagents.framework import (
+    IDENTITY,
     READS,
     WRITES,
     AgentKind,
@@ -18,6 +19,7 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Problem,
     Role,
     Terms,
     Tie,
@@ -34,6 +36,7 @@ from kvagents.knx.point import ServedPoint
 from kvagents.knx.special_points import served
 from kvagents.knx.telegrams import keep_log
 from kvnode.core.path import Path
+from kvnode.model.literals import MISFIT
 
 
 class Knx(AgentKind[Binding]):
@@ -71,6 +74,15 @@ class Knx(AgentKind[Binding]):
     def is_passive(self, spec: Binding) -> bool:
         """A point that sends nothing but read requests, and has no timer."""
         return isinstance(spec, KnxPoint) and not (spec.output or spec.respond or spec.reset_after_s or spec.travel)
+
+    def warnings(self, config: Config, plan: Plan[Binding]) -> Iterable[Problem]:
+        """Measurements whose data point type is a single bit."""
+        for path, spec in plan.bindings.items():
+            if not isinstance(spec, KnxPoint) or spec.input is None or spec.input.converter != IDENTITY:
+                continue
+            if spec.datapoint.is_binary and spec.input.unit not in (None, "%"):
+                message = f"{spec.datapoint.number} is on or off, and cannot carry a value in {spec.input.unit}"
+                yield Problem(path, message, "dpt", MISFIT, is_warning=True)
 
     def uses(self, path: Path, spec: Binding) -> Iterator[Use]:
         """The events of single telegrams, and the log."""

@@ -8,6 +8,7 @@ from typing import Final
 
 from kvnode.core.path import Path
 from kvnode.data.text.spelling import did_you_mean
+from kvnode.data.text.wildcards import star_advice
 
 MOST_HINTS: Final = 20
 """Only this many unknown paths get a suggestion, because each is compared with all known ones."""
@@ -22,6 +23,8 @@ def path_hint(path: Path, known: Collection[Path]) -> str:
 
     It compares one element at a time, because whole paths with a long common prefix always look alike.
     """
+    if advice := star_advice(str(path)):
+        return f"; {advice}"
     if len(path) > 1 and (longer := [str(one) for one in known if one[-len(path) :] == path]):
         return f"; paths with dots are written in full, such as {min(longer)}"
     if below := [str(one) for one in known if one[:-1] == path]:

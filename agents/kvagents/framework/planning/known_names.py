@@ -12,7 +12,9 @@ from functools import cached_property
 from string import digits
 from typing import Any, Final
 
+from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.hints import MOST_HINTS
+from kvagents.framework.planning.time_attributes import read_place
 from kvnode.core.path import Element, Path, PathError, Pattern
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.wildcards import star_advice
@@ -36,6 +38,14 @@ def names_in(value: Any, rule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         yield rule[NAMES], str(value)
 
 
+def _zone_mismatch(name: str) -> str:
+    try:
+        read_place({"zone": name})
+    except AttributeProblem as error:
+        return str(error)
+    return ""
+
+
 @dataclass
 class KnownNames:
     """The things that an attribute may name. While there are no `values` or no `hosts`, any such name passes."""
@@ -49,6 +59,8 @@ class KnownNames:
 
     def mismatch(self, sort: str, text: str) -> str:
         """Say why a name matches nothing, or return an empty text."""
+        if sort == "zone":
+            return _zone_mismatch(text)
         if sort in ("node", "host"):
             return self._host_mismatch(sort, text)
         if sort in ("pattern", "devices", "events") and (advice := star_advice(text)):

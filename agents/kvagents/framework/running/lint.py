@@ -1,13 +1,13 @@
 """Warns of configuration that is well formed, and wrong only in relation to something else. Pure.
 
-It finds attributes without an effect, names that match nothing, and inputs that share a path. ``kv plan`` asks here,
-and the commands that work on the tree do so through :mod:`.lint_tree`. These warnings are not among the problems of a
-plan, so they stop no binding and open no error.
+It finds attributes without an effect, contradictions, names that match nothing, and inputs that share a path.
+``kv plan`` asks here, and the commands that work on the tree do so through :mod:`.lint_tree`. These warnings are not
+among the problems of a plan, so they stop no binding and open no error.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from functools import cache, partial
 from typing import Any, Final
@@ -15,6 +15,7 @@ from typing import Any, Final
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.planning.attributes import Input
 from kvagents.framework.planning.config import Config, Plan, Problem
+from kvagents.framework.planning.contradictions import contradictions
 from kvagents.framework.planning.dependencies import SHARED_SCHEMA, attributes_of, idle_attributes
 from kvagents.framework.planning.known_names import PATH_SORTS, UNKNOWN_NAME, KnownNames, names_in
 from kvagents.framework.planning.use import WRITES, Role
@@ -39,7 +40,9 @@ def lint(survey: Survey, known: KnownNames) -> list[Problem]:
         if not _refused(plan):
             warnings += kind.warnings(config, plan)
         for path, schema in _checked_entries(survey, config):
-            warnings += idle_attributes(config, path, schema)
+            if plan.bindings or config.has_below(root):  # otherwise the entries that inherit them are still to come
+                warnings += idle_attributes(config, path, schema)
+            warnings += contradictions(config, path, schema)
             for key, sort, name in _names(config, path, schema):
                 if message := known.mismatch(sort, name):
                     warnings.append(Problem(path, message, key, UNKNOWN_NAME, is_warning=True))
@@ -101,7 +104,7 @@ def _checked_entries(survey: Survey, config: Config) -> Iterator[tuple[Path, str
             continue
         if path != config.root:
             yield path, subtrees.get(path[len(config.root)], schema)
-        elif config.has_below(path) or survey.plans[path].plan.bindings:  # otherwise its entries are still to come
+        else:
             yield path, schema
 
 
@@ -121,7 +124,12 @@ def _shared_dests(survey: Survey) -> Iterator[Problem]:
     writers: defaultdict[Path, dict[Path, None]] = defaultdict(dict)
     for root, planned in survey.plans.items():
         for spec in planned.plan.bindings.values():
-            for flow in survey.kinds[root].flows(spec):
+            flows = list(survey.kinds[root].flows(spec))
+            inputs = Counter((flow.path, flow.dest) for flow in flows if isinstance(flow, Input))
+            for (entry, dest), count in inputs.items():
+                if count > 1:
+                    yield Problem(entry, f"two of its values go to {dest}", code=SHARED_DEST, is_warning=True)
+            for flow in flows:
                 if isinstance(flow, Input):
                     if not flow.is_event:
                         writers[flow.dest][flow.path] = None

@@ -9,17 +9,20 @@ from typing import Any, Final
 
 from kvagents.framework.planning.config import Problem
 from kvagents.framework.planning.known_names import UNKNOWN_NAME
+from kvagents.framework.planning.use import WRITES, Use
 from kvagents.framework.running.edits import read_surroundings
 from kvagents.framework.running.lint import known_names, lint, named_paths
 from kvagents.framework.running.survey import Survey, survey
 from kvagents.framework.tree.reads import entries_below, value_at
 from kvnode.client import Client, Refused
-from kvnode.core.path import Path, PathError, Pattern
+from kvnode.core.path import ROOT, Path, PathError, Pattern
 from kvnode.model.applied import RECORD
 from kvnode.model.sources import STATUS
 
 MOST_NEIGHBOURS: Final = 1000
-"""If a name is missing, this many paths of its top-level subtree are read as candidates for a suggestion."""
+"""If a name is missing, this many paths of each top-level subtree are read as candidates for a suggestion."""
+MOST_TOPS: Final = 20
+_NOT_VALUES: Final = ("@", "agent", "inv", "mqtt", "web")
 _RULES: Final = Path(("agent", "rules"))
 
 
@@ -31,16 +34,30 @@ async def lint_tree(kv: Client, top: Path, given: Mapping[Path, Any] | None = No
     surveyed = survey({path: entry for path, entry in entries.items() if is_for_rules or not path.is_below(_RULES)})
     record = await _house_record(kv)
     hosts = await _hosts(kv, record.get("hosts", ()))
-    values = await _stored_near(kv, set(named_paths(surveyed)) - set(map(str, surveyed.points)))
+    names = {*named_paths(surveyed), *(str(use.target) for use in _rule_inputs(surveyed, record, top))}
+    values = await _stored_near(kv, names - set(map(str, surveyed.points)))
 
     def warnings_of(surveyed: Survey) -> list[Problem]:
-        warnings = lint(surveyed, known_names(surveyed, entries, values=values, hosts=hosts))
+        known = known_names(surveyed, entries, values=values, hosts=hosts)
+        warnings = lint(surveyed, known)
+        for use in _rule_inputs(surveyed, record, top):
+            if message := known.mismatch("target", str(use.target)):
+                warnings.append(Problem(use.entry, message, code=UNKNOWN_NAME, is_warning=True))
         return [warning for warning in warnings if warning.path.is_below(top) or top.is_below(warning.path)]
 
     warnings = warnings_of(surveyed)
     if not is_for_rules and any(warning.code == UNKNOWN_NAME for warning in warnings):
         return warnings_of(survey(entries, earlier=surveyed))
     return warnings
+
+
+def _rule_inputs(surveyed: Survey, record: Mapping[str, Any], top: Path) -> list[Use]:
+    """Return the paths that rules below `top` read and nothing writes. In a house, their own plan checks these."""
+    if record:
+        return []
+    written = {use.target for use in surveyed.uses if use.mode == WRITES}
+    of_rules = (use for use in surveyed.uses if use.entry.is_below(_RULES) and use.entry.is_below(top))
+    return [use for use in of_rules if use.is_needed and use.target not in written]
 
 
 async def _house_record(kv: Client) -> dict[str, Any]:
@@ -74,6 +91,10 @@ async def _stored_near(kv: Client, names: Collection[str]) -> set[Path]:
             stored.update(matches)
             if not matches:
                 tops.add(Path(pattern.prefix[:1]))
+    if tops:  # the mistake may be in the first element
+        with suppress(Refused):
+            children = await kv.children(ROOT, limit=MOST_TOPS)
+            tops.update(child.path for child in children if child.path[0] not in _NOT_VALUES)
     for top in tops:
         stored.update(await _stored(kv, Pattern.below(top), MOST_NEIGHBOURS))
     return stored

@@ -12,6 +12,8 @@ from contextlib import suppress
 from typing import Any, Final
 
 from kvagents.framework.claims.claim import CLAIMS
+from kvagents.framework.planning.dependencies import attributes_of
+from kvagents.framework.planning.known_names import KnownNames, names_in
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.tree.reads import value_at
 from kvnode.client import AckTimeout, Client
@@ -19,6 +21,17 @@ from kvnode.core.path import Path
 from kvnode.model.applied import digest
 
 log: Final = logging.getLogger(__name__)
+
+
+def warn_of_options(schema: str | None, options: Mapping[str, Any]) -> None:
+    """Log each option that names something which cannot exist, such as a misspelt time zone."""
+    if schema is None:
+        return
+    with suppress(FileNotFoundError):  # the schema of a plug-in
+        for key, value in options.items():
+            for sort, name in names_in(value, attributes_of(schema).get(key, {})):
+                if message := KnownNames().mismatch(sort, name):
+                    log.warning("--%s: %s", key, message)
 
 
 async def apply_options(kv: Client, root: Path, options: Mapping[str, Any], *, author: str | None = None) -> None:
