@@ -28,7 +28,7 @@ from kvagents.framework.driving.parts import SETTLE_S, Ask, Delivery, ErrorUpdat
 from kvagents.framework.driving.target import PROTECTIVE, Cause, Target
 from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import STOP, TILT, TRAVEL_S, difference
+from kvagents.framework.planning.habits import STOP, TILT, TRAVEL_S, difference, is_rounded_or_limited
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvnode.data.errors import Severity
@@ -265,12 +265,15 @@ class Sender:
         traits = part.traits
         habits = part.traits.habits
         is_reached = part.has(delivery.value) if answer is None else habits.is_close(delivery.value, answer)
-        if is_reached:
+        may_yet_move = answer is None and habits.is_temperature and not delivery.has_reported
+        if is_reached and not may_yet_move:
             part.reports.expected_since = -math.inf
         if traits.rules.repeat_s is not None and delivery is part.delivery:
             part.repeat_at = self.now + traits.rules.repeat_s
         is_urgent = delivery.cause is Cause.SAFETY and part.reports.value is not None and not habits.is_door
         wait_s = SETTLE_S if is_urgent else habits.patience_s
+        if answer is not None and not is_reached and _was_overruled(part, delivery):
+            return  # the read-back is a person's doing
         if traits.rules.is_action or (answer is None and not wait_s):
             self.finish(part, delivery, SENT)
         elif is_reached and (answer is not None or delivery.has_reported):
@@ -371,7 +374,9 @@ class Sender:
             result = difference(delivery.value, reported)
             has_moved = reported not in (delivery.before, delivery.overtakes) and delivery.before != delivery.value
             if result.outcome is Outcome.ADJUSTED:  # the old number may be a limit, or the write was lost
-                is_at_limit = delivery.attempts > 2 and self.now >= delivery.begun + habits.asleep_s
+                is_awake = self.now >= delivery.begun + habits.asleep_s
+                has_left_value = delivery.before == delivery.value and reported != delivery.overtakes
+                is_at_limit = delivery.attempts > 2 and (is_awake or has_left_value)
                 self._miss(part, delivery, result, is_final=has_moved or is_at_limit)
             else:
                 self._miss(part, delivery, result, is_final=has_moved and delivery.before is not None)
@@ -485,6 +490,11 @@ class Sender:
             self.error_updates.append(ErrorUpdate(part.key))
 
 
+def _was_overruled(part: PartState, delivery: Delivery) -> bool:
+    known = part.result(delivery.command)
+    return part.delivery is None and known is not None and known.outcome is Outcome.OVERRULED
+
+
 def _may_be_taken_back(part: PartState, delivery: Delivery) -> bool:
     """Return True for a wish whose rule has yet to see its sensors: a lapse, or one from before a power cut."""
     if delivery.command is None:
@@ -509,6 +519,10 @@ def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
         return result
     if part.traits.habits.has_motor:
         is_adjusted = part.traits.habits.is_near(wanted, reported)
+    elif part.traits.habits.is_temperature and is_number(before):
+        is_stuck = reported == before and part.error == "read_back"  # so this is not a limit
+        start = wanted if is_stuck else before
+        is_adjusted = is_rounded_or_limited(before=start, wanted=wanted, reported=reported)
     elif part.is_leased or part.traits.turn is not None or not is_number(before):
         is_adjusted = True  # the limits of a charger or an inverter change all the time
     else:

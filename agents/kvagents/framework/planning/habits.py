@@ -38,6 +38,8 @@ _TOLERANCES: Final = {"brightness": 1, "speed": 1, "percent": 1, "cover": 2, "co
 _NEAR_FOR_DOORS: Final = 5
 _NEAR_FOR_BLINDS: Final = 10
 """A motor that stops this many percent from its target has arrived as well as it can."""
+_COARSEST_STEP: Final = 1.0
+"""No thermostat rounds to more than whole degrees."""
 _ONE_MIRED: Final = 0.01
 """The largest step between two colour temperatures, as a fraction."""
 
@@ -77,6 +79,12 @@ class Habits:
     sleeps: bool = False
     sends_once: bool = False
     opens_a_way: bool = False
+    unit: str | None = None
+
+    @property
+    def is_temperature(self) -> bool:
+        """True if its kind or its unit is that of a temperature."""
+        return self.kind in ("setpoint", "temperature") or self.unit in ("°C", "°F")
 
     @property
     def has_motor(self) -> bool:
@@ -153,6 +161,15 @@ def difference(wanted: Any, found: Any) -> Result:
     """
     outcome = Outcome.ADJUSTED if _is_gradual(spelled_like(wanted, found)) and _is_gradual(found) else Outcome.FAILED
     return Result(outcome, f"was set to {shown(wanted)} but reports {shown(found)}", found)
+
+
+def is_rounded_or_limited(*, before: float, wanted: float, reported: float) -> bool:
+    """Return True if a temperature has stopped on its way to the wanted one, or at the first step beyond it."""
+    miss = abs(reported - wanted)
+    if miss <= _COARSEST_STEP / 2 or min(before, wanted) <= reported <= max(before, wanted):
+        return True
+    has_gone_the_right_way = (wanted - before) * (reported - before) > 0
+    return has_gone_the_right_way and miss < _COARSEST_STEP
 
 
 def _is_gradual(value: Any) -> bool:
