@@ -117,7 +117,7 @@ class Shift:
 
     state_address: int
     datapoint: Datapoint | None
-    step: float
+    step: float | None
     min: float
     max: float
 
@@ -341,7 +341,7 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
         siblings=() if device is None else tuple(path.parent / part for part in DEVICES[device] if part != path[-1]),
         reset_after_s=_read_reset(own, datapoint, has_input=input is not None),
         travel=_read_travel(own, meaning, has_input=input is not None),
-        shift=_read_shift(own, is_reported=input is not None and state != address),
+        shift=_read_shift(own, address, is_reported=input is not None and state != address),
         listens_to=tuple(listens_to),
         further_states=tuple(further_states),
         is_secured=own.get("secure", False) and not has_bus,
@@ -373,18 +373,20 @@ def _read_travel(own: Mapping[str, Any], meaning: str | None, *, has_input: bool
     )
 
 
-def _read_shift(own: Mapping[str, Any], *, is_reported: bool) -> Shift | None:
+def _read_shift(own: Mapping[str, Any], command_address: int, *, is_reported: bool) -> Shift | None:
     given = own.get("shift")
     if given is None:
         return None
     if not is_reported:
         raise AttributeProblem("shift", "needs the state_address of the setpoint, such as state_address: 3/0/2")
     with attribute_errors("shift"):
-        address = address_number(str(given["state_address"]))
+        address = address_number(str(given.get("state_address", command_address)))
         datapoint = Datapoint(type_number(given["dpt"])) if "dpt" in given else None
-    if datapoint is not None and datapoint.number not in ("6.010", "9.002"):
-        raise AttributeProblem("shift", "its dpt is 6.010 or 9.002")
-    return Shift(address, datapoint, given.get("step", 0.1), given.get("min", -6), given.get("max", 6))
+    if datapoint is not None and datapoint.number not in ("1.007", "6.010", "9.002"):
+        raise AttributeProblem("shift", "its dpt is 1.007, 6.010 or 9.002")
+    if datapoint is None and "state_address" not in given:
+        raise AttributeProblem("shift", "needs a dpt, or the state_address that reports the shift")
+    return Shift(address, datapoint, given.get("step"), given.get("min", -6), given.get("max", 6))
 
 
 def _device_of(config: Config, path: Path) -> str | None:

@@ -180,7 +180,11 @@ class ServedPoint:
         if self._feed is None:
             self._show_read_back(value)
         elif not is_echo:
-            self._feed.tell(value)
+            self._publish(value)
+
+    def _publish(self, value: Any) -> None:
+        assert self._feed is not None
+        self._feed.tell(value)
 
     def _show_read_back(self, raw: Any) -> None:
         """Keep the ``state`` of an output without a reading in step with what others have sent."""
@@ -220,10 +224,7 @@ class ServedPoint:
     async def _set(self, value: Any) -> Any:
         """Send a command, and return the state that the actuator reports if it has a state address."""
         point = self._point
-        try:
-            payload = point.datapoint.encode(value)
-        except ValueError as error:
-            raise Failed("value", str(error)) from None
+        payload = self._encode(value)
         await self._send(payload)
         if point.state_address == point.address:
             self._state = self._reported = payload
@@ -233,6 +234,12 @@ class ServedPoint:
         is_action = point.output is not None and point.output.rules.is_action
         is_prompt = point.confirm and not is_action and not self._patience_s
         return await self._confirmation(value, payload) if is_prompt else None
+
+    def _encode(self, value: Any) -> Payload:
+        try:
+            return self._point.datapoint.encode(value)
+        except ValueError as error:
+            raise Failed("value", str(error)) from None
 
     async def _send(self, payload: Payload) -> None:
         self._heard = anyio.Event()

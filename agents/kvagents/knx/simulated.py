@@ -1,7 +1,8 @@
 """A simulated KNX installation behind a gateway, for tests and for trying the agent without hardware.
 
 ``kv agent simulate knx`` provides ten lamps, switched at 1/0/1 to 1/0/10 with states from 1/1/1 up, and
-a thermometer at 4/0/1 that sends a new value every ten seconds.
+a thermometer at 4/0/1 that sends a new value every ten seconds. A thermostat reports its setpoint at 3/0/2, takes a
+shift at 3/0/3, and reports that at 3/0/4.
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWri
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
 from kvagents.framework.running.process import until_signal
 from kvagents.knx.datapoints import Datapoint, Payload, address_number
+from kvagents.knx.simulated_thermostat import COMMAND, Thermostat
 
 MAX_TUNNELS: Final = 16
 DEVICE: Final = IndividualAddress("1.1.1")
@@ -70,10 +72,14 @@ class Installation:
     """All telegrams received from tunnels. The payload of a read request is None."""
     silent: set[int] = field(default_factory=set)
     """The addresses whose devices are dead."""
+    thermostat: Thermostat | None = None
 
     def answer(self, address: int) -> Payload | None:
         """Return the answer to a read request, if a device gives one."""
-        return None if address in self.silent or address in self.reports else self.values.get(address)
+        if address in self.silent or address in self.reports:
+            return None
+        states = {} if self.thermostat is None else self.thermostat.states()
+        return states.get(address, self.values.get(address))
 
     def power_on(self) -> None:
         """Restart all devices. The actuators come back switched off, and do not say so."""
@@ -123,6 +129,10 @@ class Gateway:
 
     async def _obey(self, address: int, payload: Payload) -> None:
         """Take a write, whoever has sent it."""
+        if address == COMMAND and self.house.thermostat is not None:
+            for status, state in self.house.thermostat.obey(payload).items():
+                await self._say(status, state)
+            return
         self.house.values[address] = payload
         report = self.house.reports.get(address)
         if report is not None and report not in self.house.silent:
@@ -223,6 +233,7 @@ async def _send_temperatures(gateway: Gateway) -> None:
 
 async def _run(host: str, port: int) -> None:
     gateway = Gateway(lamps())
+    gateway.house.thermostat = Thermostat()
     async with until_signal() as tasks:
         port = await tasks.start(gateway.run, host, port)
         tasks.start_soon(_send_temperatures, gateway)

@@ -19,7 +19,7 @@ from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.listening import Effect
 from kvagents.knx.point import ANSWER_S, ServedPoint
 from kvagents.knx.running_points import points_on
-from kvagents.knx.shifted_setpoint import ShiftedSetpoint
+from kvagents.knx.setpoint import ServedSetpoint
 from kvnode.client import KvError
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.sources import Quality
@@ -231,10 +231,17 @@ class TimedBlind:
         await self._bus.write(self._point.address, self._direction.encode(is_down), is_secured=self._point.is_secured)
 
 
+def _is_reported_setpoint(point: KnxPoint) -> bool:
+    if point.input is None or point.output is None or point.output.rules.is_action:
+        return False
+    is_confirmed = point.confirm and point.state_address != point.address
+    return is_confirmed and point.input.kind == "setpoint" and point.datapoint.number == "9.001"
+
+
 def served(point: KnxPoint, link: Link, bus: KnxConnection) -> ServedPoint | TimedBlind:
     """Return the runner for a point."""
     if point.travel is not None:
         return TimedBlind(point, link, bus)
-    if point.shift is not None:
-        return ShiftedSetpoint(point, link, bus)
+    if point.shift is not None or _is_reported_setpoint(point):
+        return ServedSetpoint(point, link, bus)
     return ResettingPoint(point, link, bus) if point.reset_after_s else ServedPoint(point, link, bus)
