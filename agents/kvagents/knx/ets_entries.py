@@ -12,6 +12,7 @@ from kvagents.knx.config import DEVICES, STATE
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, path_of
 from kvagents.knx.ets_purpose import trade_of
+from kvagents.knx.ets_shift import is_room_setpoint
 from kvnode.core.path import Path
 from kvnode.model.about import ABOUT
 
@@ -47,8 +48,8 @@ def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path,
             entry["src"] = str(src / path)
         if group.shift is not None:
             entry["shift"] = {"state_address": address_text(group.shift.state), "dpt": group.shift.dpt}
-            if group.device is None:
-                entry["kind"] = "setpoint"
+        if group.device is None and is_room_setpoint(group):
+            entry["kind"] = "setpoint"
         if group.is_set or group.device is None:
             secured[root / path].append(group.is_secured)
     for path, flags in secured.items():

@@ -16,8 +16,8 @@ from typing import Final
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, Linked, Member, path_of
 from kvagents.knx.ets_purpose import TYPES, main_type, trade_of, with_purpose
-from kvagents.knx.ets_shift import join_shift, with_doubt
-from kvagents.knx.ets_words import STATUS, is_about_setpoint, is_base_setpoint, subject, title, words
+from kvagents.knx.ets_shift import join_shift, with_doubts
+from kvagents.knx.ets_words import STATUS, is_about_setpoint, is_base_setpoint, is_comfort, subject, title, words
 from kvnode.core.path import Path
 
 Key = Callable[[Group], Hashable]
@@ -42,7 +42,7 @@ def with_states(groups: Iterable[Group]) -> list[Group]:
         replace(group, dpt=None, guesses=()) if group.is_status and group.address in blank else group
         for group in _paired(_with_shifts(purposed))
     ]  # only a command can vouch for the type of a blank status, which may be a mere placeholder
-    return _with_unique_paths(_with_devices(_with_listening(list(map(with_doubt, found)))))
+    return _with_unique_paths(with_doubts(_with_devices(_with_listening(found))))
 
 
 def _actuators(group: Group) -> list[Linked]:
@@ -99,6 +99,17 @@ def _whole_name(group: Group) -> Hashable:
     return above, _in_any_order(_own_words(group))
 
 
+def _thermostat_name(group: Group) -> Hashable:
+    """The whole name of a setpoint, less the word "comfort", which the report of the present one lacks."""
+    if group.part != "setpoint":
+        return None
+    names = group.names
+    if not group.is_status:
+        names = tuple(" ".join(word for word in words(name) if not is_comfort(word)) for name in names)
+    is_linked = bool(group.objects)  # a central setpoint may have a placeholder for its report
+    return _whole_name(replace(group, names=names)), is_linked
+
+
 def _in_any_order(found: tuple[str, ...]) -> Hashable:
     """Words may move or repeat, but "Room 1 lamp 2" is not "Room 2 lamp 1"."""
     return frozenset(word for word in found if not word.isdecimal()), tuple(filter(str.isdecimal, found))
@@ -141,7 +152,7 @@ def _paired(groups: list[Group]) -> list[Group]:
         return group.names[:-1], _in_any_order(_own_words(group))
 
     rounds: list[tuple[Key, str | None]] = [(_function, None), (_channel, "by actuator channel")]
-    rounds += [(key, BY_NAME) for key in (same_place, _whole_name, name_below(1), name_below(0))]
+    rounds += [(key, BY_NAME) for key in (same_place, _whole_name, name_below(1), name_below(0), _thermostat_name)]
     commands = {group.address: group for group in groups if group.is_set and group.shift is None}
     statuses = {group.address: group for group in groups if group.is_status}
     joined: set[int] = set()

@@ -37,6 +37,8 @@ TYPES: Final = {
     "valve": "5.001",
 }
 """The usual type of each purpose."""
+STEP_TYPES: Final = ("1", "1.001", "1.007")
+"""The types that projects give to a single step of a setpoint."""
 _ROLES: Final = {
     "SwitchOnOff": ("switch", False),
     "InfoOnOff": ("switch", True),
@@ -113,6 +115,8 @@ def with_purpose(group: Group) -> Group:
     role = None if group.function is None else _ROLES.get(group.function.role)
     sizes = {linked.size for linked in group.objects}
     dpt = group.dpt or (_BY_SIZE.get(min(sizes)) if len(sizes) == 1 else None)
+    if dpt == "9.002" and _is_setpoint_in_kelvin(group):
+        dpt = "9.001"  # both have the same encoding
     if _is_shift(group, dpt):
         return _as_shift(group, dpt)
     if role is not None and dpt == "9.001" and TYPES[role[0]] != dpt:
@@ -139,6 +143,26 @@ def with_purpose(group: Group) -> Group:
     return found
 
 
+def _is_setpoint_in_kelvin(group: Group) -> bool:
+    """Return True for the report of a setpoint to which its maker has given the type of a difference."""
+    senders = [linked.text for linked in group.objects if linked.sends and not linked.listens]
+    said = purposes(" ".join((*group.names[-2:], *senders)))
+    if "setpoint" not in said or "shift" in said:
+        return False
+    return not said.isdisjoint(("actual", "temperature")) or STATUS in words(group.names[-1])
+
+
+def _is_setpoint_step(group: Group, dpt: str) -> bool:
+    """Return True for a bit that raises or lowers a setpoint, unlike one that resets or locks its shift."""
+    receivers = [linked.text for linked in group.objects if linked.listens and not linked.sends]
+    if any(map(is_setting, (group.names[-1], *receivers))):
+        return False
+    if dpt == "1.007":
+        said = purposes(" ".join((*group.names[-2:], *receivers)))
+        return trade_of(group) not in ("cover", "light") and not said.isdisjoint(("shift", "setpoint"))
+    return any("shift" in purposes(text) for text in receivers or group.names[-1:])
+
+
 def _is_shift(group: Group, dpt: str | None) -> bool:
     """Return True for the shift of a setpoint. A wall switch may have that word in the texts of all its objects."""
     texts = [*group.names[-2:], *(linked.text for linked in group.objects)]
@@ -146,11 +170,13 @@ def _is_shift(group: Group, dpt: str | None) -> bool:
         return any("shift" in purposes(text) for text in texts)
     if dpt in ("9", "9.001") or (dpt == "5" and group.dpt is None):
         return "shift" in purposes(group.names[-1])
-    return False
+    return dpt is not None and dpt in STEP_TYPES and _is_setpoint_step(group, dpt)
 
 
 def _as_shift(group: Group, given: str | None) -> Group:
     dpt = "9.002" if given in ("9", "9.001", "9.002") else "6.010"
+    if given is not None and given in STEP_TYPES:
+        dpt = "1.007" if given == "1" else given
     guesses = () if dpt == group.dpt else (f"the type is {dpt}",)
     return replace(group, dpt=dpt, part="shift", is_status=_is_status(group, "shift"), guesses=guesses)
 

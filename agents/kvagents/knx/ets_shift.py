@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, ShiftAddresses
+from kvagents.knx.ets_purpose import STEP_TYPES
 from kvagents.knx.ets_words import is_base_setpoint, is_preset
 
 
@@ -20,20 +21,21 @@ def join_shift(thermostat: list[Group], how: str) -> Group | None:
     """
     shifts = [group for group in thermostat if group.part == "shift" and group.is_set]
     statuses = [group for group in thermostat if group.part == "shift" and not group.is_set]
+    shifts = [group for group in shifts if group.dpt not in STEP_TYPES] or shifts
+    statuses = [group for group in statuses if group.dpt not in STEP_TYPES]
     if len(shifts) != 1 or len(statuses) > 1:
         return None
     shift = shifts[0]
     report = _report([group for group in thermostat if group.part == "setpoint"], shift)
     if report is None:
         return None
-    status = statuses[0] if statuses else shift
     assert shift.dpt is not None
-    guesses = [*report.guesses, f"it is set through the shift {address_text(shift.address)} ({shift.dpt}), {how}"]
-    if "6.010" in (shift.dpt, status.dpt):
-        guesses.append("a step of its shift is 0.1 K; if ETS shows another, add it to shift as step")
+    dpt = "1.007" if shift.dpt in STEP_TYPES else shift.dpt
+    status = statuses[0] if statuses and dpt != "1.007" else shift
+    guesses = [*report.guesses, f"it is set through the shift {address_text(shift.address)} ({dpt}), {how}"]
     return replace(
         report,
-        shift=ShiftAddresses(shift.address, shift.dpt, status.address),
+        shift=ShiftAddresses(shift.address, dpt, status.address),
         is_status=False,
         objects=shift.objects,
         is_secured=shift.is_secured,
@@ -62,9 +64,31 @@ def _is_base(group: Group) -> bool:
     return any(map(is_base_setpoint, (*group.names[-2:], *obeying)))
 
 
-def with_doubt(group: Group) -> Group:
-    """Add a note to a setpoint that remains without a way to set it."""
-    if group.part != "setpoint" or group.is_set:
-        return group
-    note = "it only reports; to be set, the thermostat needs a setpoint (9.001) or a shift (9.002 or 6.010)"
-    return replace(group, guesses=(*group.guesses, note))
+def with_doubts(groups: list[Group]) -> list[Group]:
+    """Add the reason to each part of a thermostat whose temperature cannot be set, or not be checked."""
+    with_setpoint = {group.device for group in groups if group.device and group.part == "setpoint"}
+    noted = []
+    for group in groups:
+        doubt = _doubt(group, has_setpoint=group.device in with_setpoint)
+        noted.append(group if doubt is None else replace(group, guesses=(*group.guesses, doubt)))
+    return noted
+
+
+def _doubt(group: Group, *, has_setpoint: bool) -> str | None:
+    if group.part == "setpoint" and not group.is_set:
+        return "it only reports; to be set, the thermostat needs a setpoint (9.001) or a shift (1.007, 6.010 or 9.002)"
+    if not group.is_set:
+        return None
+    if group.part == "shift":
+        return "it stays a plain shift; to set a temperature through it, name it in the entry of the reported setpoint"
+    if group.part == "mode" and not has_setpoint:
+        return "no setpoint was found for this operating mode; if it has one, list both under climate"
+    is_unreported = group.part == "setpoint" and group.state is None and group.shift is None
+    if is_unreported and _is_base(group):
+        return "it is a base setpoint without a report, so the room may get another temperature"
+    return None
+
+
+def is_room_setpoint(group: Group) -> bool:
+    """Return True for a setpoint that the agent has to set by watching its report."""
+    return group.shift is not None or (group.part == "setpoint" and group.state is not None and _is_base(group))

@@ -37,7 +37,7 @@ _PURPOSES: Final = {
     "position": "position(?:en)?|pos|hoehe|height|behanghoehe",
     "tilt": "lamelle\\w*|slats?|tilt|angle|winkel",
     "temperature": "(?:ist|raum)?temp(?:eratur|erature|eraturen|eraturmesswert)?|istwert",
-    "setpoint": "(?:basis|raum|temperatur)?soll(?:werte?|temperatur(?:en)?|temp)?(?:vorgabe)?|setpoints?|target",
+    "setpoint": "(?:basis|komfort|raum|temperatur)?soll(?:werte?|temperatur(?:en)?|temp)?(?:vorgabe)?|setpoints?|target",
     "shift": "(?:soll(?:wert|temperatur)?|temperatur)?verschiebung(?:en)?|sollwert(?:korrektur|offset|anpassung)|shift",
     "mode": "betriebsart(?:vorwahl)?|betriebsmodus|modus|mode|hvac",
     "valve": "stellwert|stellgroesse|ventil|valve|variable",
@@ -63,8 +63,11 @@ _SENSOR: Final = re.compile(
     "motion|presen[cz]|occupan|detect|contact|^leak|^smoke|^rain$|"
     "beweging|aanwezig|movimiento|rilevator|pritomnost|pohyb|obecnos|czujnik|bevegelse|roerelse|naervaro"
 )
-_SETTING: Final = re.compile("sperr|^(?:b?lock|inhibit|disabl|enabl|forc)|zwang|freigabe|reset|quitt|^leds?$|test")
-_BASE: Final = re.compile("^bas(?:is|e$|ic$)|^[kc]omfort|^standby|^eco|^nacht|^night|^frost|^hitze")
+_SETTING: Final = re.compile(
+    "sperr|^(?:b?lock|inhibit|disabl|enabl|forc)|zwang|freigabe|reset|ruecksetz|loesch|quitt|^leds?$|test"
+)
+_COMFORT: Final = re.compile("^bas(?:is|e$|ic$)|^[kc]omfort")
+_BASE: Final = re.compile(f"{_COMFORT.pattern}|^standby|^eco|^nacht|^night|^frost|^hitze")
 _EFFECTIVE: Final = re.compile(
     "akt|aktive[rs]?|active|wirksame?[rs]?|effektive?[rs]?|effective|momentane?[rs]?|anzeige"
 )
@@ -143,6 +146,11 @@ def is_special(name: str) -> bool:
 def is_base_setpoint(name: str) -> bool:
     """Return True for the setpoint of a single operating mode, or the base of all of them."""
     return any(_BASE.search(word) for word in words(name))
+
+
+def is_comfort(word: str) -> bool:
+    """Return True for a word that names the setpoint from which those of the other modes follow."""
+    return bool(_COMFORT.search(word))
 
 
 def is_effective_setpoint(name: str) -> bool:

@@ -59,6 +59,41 @@ def test_any_other_shift_is_a_value_of_its_own(rows: tuple[str, ...]):
     assert "src" in house["h.bad.sollwertverschiebung"]
 
 
+@pytest.mark.parametrize(
+    ("rows", "dpt"),
+    [
+        ((REPORT, "H|Bad|Sollwertverschiebung|1.007"), "1.007"),
+        ((REPORT, "H|Bad|Sollwertverschiebung|1.001", "H|Bad|Sollwertverschiebung Reset|1.001"), "1.007"),
+        ((REPORT, "H|Bad|Sollwert +/-|1.007", STATUS), "1.007"),
+        ((REPORT, SHIFT, "H|Bad|Sollwertverschiebung|1.007"), "9.002"),
+        (("H|Den|Setpoint temperature|9.002", "H|Den|Setpoint shift|9.002"), "9.002"),
+    ],
+)
+def test_the_import_finds_single_steps_and_a_report_in_kelvin(rows: tuple[str, ...], dpt: str):
+    entry = next(iter(imported(named(*rows)).values()))
+    assert (entry["address"], entry["state_address"], entry["dpt"]) == ("0/0/2", "0/0/1", "9.001")
+    assert entry["shift"]["dpt"] == dpt
+
+
+def test_a_comfort_setpoint_finds_its_report_by_name():
+    house = imported(named("H|Bad|Sollwert Komfort|9.001", "H|Bad|Sollwert Nacht|9.001", REPORT))
+    entry = house["h.bad.sollwert_komfort"]
+    assert (entry["state_address"], entry["kind"]) == ("0/0/3", "setpoint")
+
+
+@pytest.mark.parametrize(
+    ("row", "reason"),
+    [
+        (REPORT, "only reports"),
+        (SHIFT, "plain shift"),
+        ("H|Bad|Basissollwert|9.001", "without a report"),
+        ("Chauffage|Salon|Régime|20.102", "no setpoint was found"),
+    ],
+)
+def test_a_thermostat_that_cannot_be_set_is_listed_with_its_reason(row: str, reason: str):
+    assert reason in with_states(named(row))[0].guesses[-1]
+
+
 def test_a_comfort_setpoint_with_a_report_belongs_to_its_thermostat():
     command, report, temperature = named("H|Bad|Sollwert Komfort|9.001", REPORT, TEMPERATURE)
     command = replace(command, objects=(Linked("1.1.1 A", "Sollwert", "2 Bytes", listens=True, sends=False),))
