@@ -13,6 +13,7 @@ from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from enum import IntEnum
 from functools import partial
 from typing import Any, Final, cast
@@ -41,6 +42,7 @@ from kvagents.knx.datapoints import Payload
 from kvagents.knx.gateways import explain
 from kvagents.knx.keys import load_keys, sender_address
 from kvagents.knx.read_schedule import LineBudget, NextRead, ReadSchedule
+from kvagents.knx.secure_sender import SenderLinks, advance_sequence, routing_sender
 from kvagents.knx.unreadable import Unreadable
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.model.hosts import SILENCE_S
@@ -120,6 +122,7 @@ class KnxConnection:
         self._answered_at = math.inf
         self._cut_at = -math.inf
         self.unreadable: Final = Unreadable(bus, keyring)
+        self._links: Final = None if keyring is None else SenderLinks(keyring)
         self.lost: Final = anyio.Event()
         self.roams: Callable[[], bool] = lambda: False
         """Returns True if another host could take over the bus."""
@@ -186,8 +189,16 @@ class KnxConnection:
         self._require_key(address, is_secured=is_secured)
         await self._send(address, GroupValueResponse(payload), Urgency.ANSWER)
 
+    def unlinked(self, address: int) -> str | None:
+        """Return the message for a secured address whose devices do not know this sender, or None."""
+        return None if self._links is None else self._links.problem(self._xknx.current_address, address)
+
+    def _advance_sequence(self) -> None:
+        if self._links is not None and (data_secure := self._xknx.cemi_handler.data_secure) is not None:
+            advance_sequence(data_secure, self._xknx.current_address, datetime.now(UTC))
+
     def _require_key(self, address: int, *, is_secured: bool) -> None:
-        refusal = self.unreadable.refusal(address, is_secured=is_secured)
+        refusal = self.unreadable.refusal(address, is_secured=is_secured) or self.unlinked(address)
         if refusal is not None:
             raise Failed("secrets", refusal)
 
@@ -267,6 +278,7 @@ class KnxConnection:
             raise Lost("closed", f"the KNX gateway {self._bus} has closed the connection")
 
     async def _send_all(self) -> None:
+        self._advance_sequence()
         while True:
             while not self._jobs:
                 self._queued = anyio.Event()
@@ -276,6 +288,7 @@ class KnxConnection:
                 continue
             began = anyio.current_time()
             self._budget.count_telegram(began)
+            self._advance_sequence()
             try:
                 await self._xknx.cemi_handler.send_telegram(job.telegram)
                 self._hear(job.telegram, str(self._xknx.current_address), is_own=True)
@@ -371,7 +384,10 @@ class _Outlet:
 async def connected(bus: Bus, secrets: Mapping[str, Any]) -> AsyncGenerator[KnxConnection]:
     """Connect to a bus for the block, which is cancelled if the bus is lost. Raises :class:`Failed`."""
     keys = await load_keys(bus, secrets)
-    xknx = XKNX(connection_config=_settings(bus, keys, sender_address(bus, secrets)))
+    sender = sender_address(bus, secrets)
+    if sender is None and bus.host is None and keys.keyring is not None:
+        sender = routing_sender(keys.keyring)
+    xknx = XKNX(connection_config=_settings(bus, keys, sender))
     connection = KnxConnection(bus, xknx, keys.keyring)
     xknx.telegram_queue.register_data_secure_group_key_issue_cb(connection.on_dropped)
     xknx.telegram_queue.register_telegram_received_cb(connection.take)

@@ -21,12 +21,15 @@ class KeyErrors:
     def __init__(self, unreadable: Unreadable) -> None:
         self._unreadable: Final = unreadable
         self._points: Final[dict[Path, tuple[KnxPoint, Link]]] = {}
+        self._unlinked: Final[dict[Path, str]] = {}
         self._entries_by_address: defaultdict[int, list[Path]] | None = None
         """None until it is needed, which is never in a sound house."""
         unreadable.watch(self._on_change)
 
-    def add(self, point: KnxPoint, link: Link) -> None:
-        """Begin to report for a point."""
+    def add(self, point: KnxPoint, link: Link, unlinked: str | None) -> None:
+        """Begin to report for a point. `unlinked` says why its device would ignore the agent."""
+        if unlinked is not None and (point.output is not None or point.respond):
+            self._unlinked[point.path] = unlinked
         if not self._points:
             self._report_routing(point, link)
         self._points[point.path] = point, link
@@ -36,6 +39,7 @@ class KeyErrors:
     def remove(self, entry: Path) -> None:
         """Stop reporting for a point."""
         _, link = self._points.pop(entry)
+        self._unlinked.pop(entry, None)
         self._entries_by_address = None
         link.reporter.trust(entry, topic=KEYS)
 
@@ -63,7 +67,7 @@ class KeyErrors:
         reasons = {address: self._unreadable.reason(address) for address in _addresses(point)}
         if point.is_secured and reasons[point.address] is None:
             reasons[point.address] = self._unreadable.missing_key(point.address)
-        report_keys(link, point.path / KEYS, next(filter(None, reasons.values()), None))
+        report_keys(link, point.path / KEYS, next(filter(None, reasons.values()), self._unlinked.get(point.path)))
         loss = reasons[point.state_address] or self._unreadable.routing_problem
         if loss is None:
             link.reporter.trust(point.path, topic=KEYS)

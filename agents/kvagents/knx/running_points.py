@@ -56,7 +56,7 @@ class RunningPoints:
             self._ends.append(link.subscribe(self.answers.place, self.answers.load, config=config, below=True))
             self._ends.append(link.subscribe(NEEDS, partial(self._on_needs, connection), config=config, below=True))
         self._runners[runner.point.path] = runner
-        self._key_errors.add(runner.point, link)
+        self._key_errors.add(runner.point, link, connection.unlinked(runner.point.address))
         self._listeners = None
         return partial(self._remove, runner.point.path)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import xml.sax
 from base64 import b64encode
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from pathlib import Path as FilePath
 from typing import Any
@@ -30,6 +32,7 @@ from kvagents.framework import Connection, Failed, Machine
 from kvagents.knx import agent, gateways
 from kvagents.knx.bus import KnxConnection, connected
 from kvagents.knx.config import Bus
+from kvagents.knx.secure_sender import advance_sequence, routing_sender
 from kvagents.knx.simulated import Gateway, Installation
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import write_private
@@ -48,13 +51,22 @@ ON = write("1.001", True)
 @pytest.fixture(scope="module")
 def keyring_file(tmp_path_factory: pytest.TempPathFactory) -> FilePath:
     """It has the password 0815, a key for 1/0/1, and knows the simulated gateway's first tunnel."""
-    text = f"""<Keyring Project="Test" Created="2026-01-01T00:00:00" Signature="SIGNATURE">
+    return write_keyring(tmp_path_factory.mktemp("keys"))
+
+
+def interface(address: str, type: str, senders: str = "1.1.101") -> str:
+    group = f'<Group Address="{ADDRESS.raw}" Senders="{senders}"/>'
+    return f'<Interface IndividualAddress="{address}" Type="{type}">{group}</Interface>'
+
+
+def write_keyring(folder: FilePath, *interfaces: str) -> FilePath:
+    text = f"""<Keyring Project="Test" Created="2026-01-01T00:00:00" Signature="SIGNATURE">{"".join(interfaces)}
       <GroupAddresses><Group Address="{ADDRESS.raw}" Key="{b64encode(bytes(16)).decode()}"/></GroupAddresses>
       <Devices><Device IndividualAddress="1.1.101" SequenceNumber="5"/></Devices>
     </Keyring>"""
     content = KeyringSAXContentHandler("0815")
     xml.sax.parseString(text, content)  # the text is ours
-    file = tmp_path_factory.mktemp("keys") / "house.knxkeys"
+    file = folder / "house.knxkeys"
     file.write_text(text.replace("SIGNATURE", b64encode(sha256(content.output).digest()[:16]).decode()))
     return file
 
@@ -69,6 +81,7 @@ class SecuredWire(Wire):
 
     def __init__(self, keyring: Keyring, monkeypatch: pytest.MonkeyPatch, *, has_keyring: bool) -> None:
         super().__init__()
+        self.current_address = IndividualAddress("1.1.9")
         self._key = keyring.get_data_secure_group_keys()[ADDRESS]
         self._keyring = keyring if has_keyring else None
         self.data_secure = DataSecure.init_from_keyring(keyring) if has_keyring else None
@@ -164,6 +177,41 @@ async def test_routers_that_demand_keys_are_one_error(keyring, monkeypatch):
         await wire.say("1/0/1", ON)
         await anyio.sleep(20)
         assert (kv.at("v"), kv.errors()) == (True, [])
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(("sender", "is_linked"), [("0.0.9", True), ("1.1.8", True), ("15.15.250", False)])
+async def test_a_sender_that_is_not_linked_is_an_error(tmp_path, monkeypatch, sender: str, is_linked: bool):
+    file = write_keyring(tmp_path, interface("0.0.9", "Backbone", senders="1.1.101 1.1.8"))
+    wire = SecuredWire(sync_load_keyring(file, "0815"), monkeypatch, has_keyring=True)
+    wire.current_address = IndividualAddress(sender)
+    async with running(kv := point("1.001", dest="v", src="set")):
+        await wire.report(10)
+        assert ["such as 0.0.9" in message for message in kv.errors()] == ([] if is_linked else [True])
+        await command(kv, False)
+        assert (write("1.001", False) in wire.sent, kv.at("v")) == (is_linked, not is_linked)
+
+
+def test_routing_does_not_pick_one_of_several_tunnels(tmp_path):
+    file = write_keyring(tmp_path, interface("1.1.8", "Tunneling"), interface("1.1.9", "Tunneling"))
+    assert routing_sender(sync_load_keyring(file, "0815")) is None
+
+
+def test_sequence_numbers_overtake_those_of_a_lead_that_was_not_heard(keyring):
+    first, second = DataSecure.init_from_keyring(keyring), DataSecure.init_from_keyring(keyring)
+    numbers = []
+    for lead, minutes in ((first, 0), (second, 1), (first, 2), (first, -60)):
+        advance_sequence(lead, IndividualAddress("0.0.9"), datetime.now(UTC) + timedelta(minutes=minutes))
+        numbers.append(lead.get_sequence_number())
+    assert numbers == sorted(set(numbers))
+
+
+@pytest.mark.slow
+@pytest.mark.needs("unshare", "ip")
+def test_a_secured_device_obeys_each_lead_by_routing(tmp_path):
+    file = write_keyring(tmp_path, interface("1.1.8", "Tunneling", senders="0.0.9"), interface("0.0.9", "Backbone"))
+    program = ["unshare", "--net", sys.executable, "-m", "tests.agents.knx.with_secured_device", str(file)]
+    subprocess.run(program, check=True, env={**os.environ, "KNX_NAMESPACE": "1"})
 
 
 def test_the_keyring_is_used_behind_an_ordinary_gateway(keyring_file: FilePath):
