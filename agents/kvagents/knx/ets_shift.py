@@ -91,4 +91,6 @@ def _doubt(group: Group, *, has_setpoint: bool) -> str | None:
 
 def is_room_setpoint(group: Group) -> bool:
     """Return True for a setpoint that the agent has to set by watching its report."""
-    return group.shift is not None or (group.part == "setpoint" and group.state is not None and _is_base(group))
+    if group.shift is not None:
+        return True
+    return group.part == "setpoint" and group.state is not None and _is_base(group)

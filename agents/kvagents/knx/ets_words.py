@@ -37,7 +37,8 @@ _PURPOSES: Final = {
     "position": "position(?:en)?|pos|hoehe|height|behanghoehe",
     "tilt": "lamelle\\w*|slats?|tilt|angle|winkel",
     "temperature": "(?:ist|raum)?temp(?:eratur|erature|eraturen|eraturmesswert)?|istwert",
-    "setpoint": "(?:basis|komfort|raum|temperatur)?soll(?:werte?|temperatur(?:en)?|temp)?(?:vorgabe)?|setpoints?|target",
+    "setpoint": "(?:basis|komfort|raum|temperatur)?soll(?:werte?|temperatur(?:en)?|temp)?(?:vorgabe)?|"
+    "setpoints?|target",
     "shift": "(?:soll(?:wert|temperatur)?|temperatur)?verschiebung(?:en)?|sollwert(?:korrektur|offset|anpassung)|shift",
     "mode": "betriebsart(?:vorwahl)?|betriebsmodus|modus|mode|hvac",
     "valve": "stellwert|stellgroesse|ventil|valve|variable",

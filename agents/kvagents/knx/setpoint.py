@@ -27,6 +27,8 @@ READ_S: Final = 0.5
 """The wait for the answer to a read request, and for a report before one is requested."""
 SLOWEST_S: Final = 10.0
 """The wait for a changed setpoint, until the thermostat has shown how quick it is."""
+USUAL_S: Final = 2.0
+"""The same after a write that may well change nothing."""
 QUIET_S: Final = 0.15
 """An answer can take several telegrams, and is complete this long after the first."""
 FRESH_S: Final = 5.0
@@ -311,7 +313,7 @@ class ServedSetpoint(ServedPoint):
         if command.slowest_answer_s is not None:
             return min(2 * command.slowest_answer_s + READ_S, SLOWEST_S)
         is_shifted = self._status is not None and self._status[1] != 0
-        return SLOWEST_S if expects_change or is_shifted else ANSWER_S
+        return SLOWEST_S if expects_change or is_shifted else USUAL_S
 
     def _has_value_to_deliver(self) -> bool:
         driver = self._link.outputs.drivers.get(self._point.path)

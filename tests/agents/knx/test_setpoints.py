@@ -256,7 +256,7 @@ async def test_a_search_is_finished_after_a_restart(wire, dpt, author):
     room = Room(wire, Thermostat(dpt, reports_shift=False, mode="night"))
     async with room.served():
         await room.ask(20, author, wait_s=0)
-        while not room.setpoints:
+        while not room.setpoints:  # noqa: ASYNC110  # the time is virtual
             await anyio.sleep(0.01)
     assert room.thermostat.setpoint not in (18, 20)
     async with room.served():

@@ -13,10 +13,12 @@ import pytest
 from xknx.telegram import Telegram
 from xknx.telegram.apci import GroupValueWrite
 
+from kvagents.knx import simulated_thermostat
 from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.ets import with_states
 from kvagents.knx.ets_entries import as_before, changes, entries
 from kvagents.knx.ets_group import Function, Linked
+from tests.agents.knx.counterparts import Simulated
 from tests.agents.knx.test_house import ROOT, SRC, imported, named
 from tests.agents.knx.test_points import Wire, running, wire, write
 from tests.support.virtual_node import VirtualNode, anyio_backend
@@ -137,6 +139,13 @@ def test_an_unsupported_type_is_not_called_missing(tmp_path: FilePath, kv):
     assert "1/0/1 Light switch: the type 999.001 is not supported" in said
     assert "2 addresses have a type that is not supported" in said
     assert "no data point type" not in said
+
+
+def test_the_simulated_gateway_serves_its_thermostat(kv_here):
+    with Simulated() as gateway:
+        gateway.house.thermostat = simulated_thermostat.Thermostat()
+        kv_here("knx", "write", "3/0/3", "3", "--dpt", "6.010", "--host", gateway.address)
+        assert "22.5" in kv_here("knx", "read", "3/0/2", "--dpt", "9.001", "--host", gateway.address).out
 
 
 class Thermostat:
