@@ -16,7 +16,8 @@ from kvnode.cli.described import may_be_point
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError, Exit, complain, unwrap, usage
 from kvnode.cli.handler import Handler
-from kvnode.cli.hints import nothing_below
+from kvnode.cli.hints import nothing_below, warn_if_outside
+from kvnode.cli.idle_options import no_effect, overridden_by
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
 from kvnode.cli.sight import tell_unseen
@@ -95,6 +96,10 @@ async def watch(
     from kvnode.client import Gap, SavedWatch
     from kvnode.client.streams import RESUME_WAIT_S
 
+    warn_if_outside(path, pattern)
+    overridden_by("--snapshot", "--count")
+    if not program:
+        no_effect("--initial", when="without a COMMAND")
     if program and program != click.get_current_context().meta[AFTER_DASHES]:
         raise usage(f"unexpected argument {program[0]!r}; to run a command, write kv watch PATH -- COMMAND")
     if program and template is not None:
