@@ -681,6 +681,7 @@ components:
       properties:
         rows: {type: array, items: {$ref: "#/components/schemas/Entry"}}
         next: {type: [string, "null"]}
+        warning: {type: string, description: Explains a * in the pattern.}
     Child:
       type: object
       required: [path, is_entry, has_more]
@@ -1065,6 +1066,7 @@ components:
         watch: {type: integer}
         rows: {type: array, items: {$ref: "#/components/schemas/StreamRow"}}
         uptodate: {type: boolean}
+        warning: {type: string, description: Explains a * in the pattern.}
         gap: {type: string}
         pong: {type: boolean}
         problem: {$ref: "#/components/schemas/Problem"}

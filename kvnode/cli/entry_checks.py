@@ -125,9 +125,10 @@ def system_mistakes(path: Path, value: Any) -> Iterator[str]:
 
 def star_mistakes(path: Path, value: Any) -> Iterator[str]:
     """Yield the advice for an entry below ``@`` whose pattern has a ``*``."""
-    has_pattern = len(path) > 1 and path[0] == "@" and path[1] in WITH_PATTERNS and isinstance(value, dict)
-    if has_pattern and (advice := star_advice(str(value.get("pattern")))):
-        yield f"{path}: {advice}"
+    match tuple(path), value:
+        case ("@", subtree, *_), {"pattern": str(pattern)} if subtree in WITH_PATTERNS:
+            if advice := star_advice(pattern):
+                yield f"{path}: {advice}"
 
 
 def _is_declared(subtree: str) -> bool:

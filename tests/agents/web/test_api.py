@@ -288,3 +288,10 @@ def test_a_counter_is_one_entry(web: WebProcess):
     assert web.ask("PUT", place("counted"), 43, tag).data["code"] == "unsuitable"
     assert web.ask("DELETE", place("counted"), headers=tag).status == 200
     assert web.ask("GET", "entries?path=counted").data["rows"] == []
+
+
+def test_a_star_in_a_pattern_is_explained(web: WebProcess):
+    assert "did you mean home.#?" in web.ask("GET", "entries?pattern=home.*").data["warning"]
+    with viewer(web) as page:
+        page.send({"watch": 1, "pattern": "home.*"})
+        assert "did you mean home.#?" in page.until(lambda message: "watch" in message)["warning"]
