@@ -12,6 +12,7 @@ import anyio
 
 from kvnode.model.lan import default_gateways, read_routes
 
+from .container_bridge import is_bridge_to, router_beyond
 from .probes import FOR_DEVICES, FOR_ROUTERS, Dial, Method, Target, ask, target_at
 
 PROBE_S: Final = 1.2
@@ -43,6 +44,8 @@ class Lan:
     def __init__(self, link_ends: Callable[[], Iterable[tuple[str, str]]]) -> None:
         self._link_ends: Final = link_ends
         self._routers: Final[set[str]] = set()
+        self._bridges: Final[dict[str, str | None]] = {}
+        """The gateways within this machine, each with the router that is asked in its place, once that is known."""
         self._methods: Final[dict[str, Method]] = {}
         """The first of the methods by which each witness has ever answered. ARP says least about lost packets."""
 
@@ -52,6 +55,11 @@ class Lan:
         with suppress(OSError):
             routers = default_gateways(read_routes())
         self._routers.update(routers)
+        peers = [remote for local, remote in self._link_ends() if not _is_here(local, remote)]
+        for router in routers:
+            if router not in self._bridges and is_bridge_to(router, peers):
+                self._bridges[router] = None
+                self._methods.pop(router, None)
         are_local = [_is_here(local, remote) for local, remote in self._link_ends()]
         if not all(are_local):
             return [*routers, *devices]
@@ -70,7 +78,7 @@ class Lan:
         """Return True if another machine answers at this name or address."""
         if witness == THIS_MACHINE:
             return True
-        target = await _find(witness)
+        target = await self._target(witness)
         if target is None:
             return False
         known = self._methods.get(witness, Dial)
@@ -86,10 +94,17 @@ class Lan:
 
     async def count_answers(self, witness: str, packets: int) -> int:
         """Ask by the method that is known to work."""
-        target = None if witness == THIS_MACHINE else await _find(witness)
+        target = None if witness == THIS_MACHINE else await self._target(witness)
         if target is None:
             return 0
         return len(await ask(target, [self._methods.get(witness, Dial)] * packets, PROMPT_S, enough=packets))
+
+    async def _target(self, witness: str) -> Target | None:
+        if witness not in self._bridges:
+            return await _find(witness)
+        router = self._bridges[witness] or await router_beyond(witness, PROMPT_S)
+        self._bridges[witness] = router
+        return None if router is None else await _find(router)
 
 
 async def _find(witness: str) -> Target | None:
