@@ -32,7 +32,7 @@ RUN python3 libraries.py pyproject.toml "$KIND" > wanted.txt \
     && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
 
 FROM libraries AS build-node
-RUN python3 libraries.py pyproject.toml mdns,onewire,serial,trio > wanted.txt \
+RUN python3 libraries.py pyproject.toml knx,mdns,onewire,serial,trio > wanted.txt \
     && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
 
 FROM libraries AS build-home-assistant

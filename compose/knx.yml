@@ -1,5 +1,5 @@
 # A simulated KNX installation, and the agent that brings it into the nodes: kv list home.knx
-# For a real gateway, remove knx-gateway and knx-entries, and use kv knx import.
+# docs/install.md shows how to use a real gateway.
 services:
   knx-gateway:
     profiles: [knx]

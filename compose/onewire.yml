@@ -21,3 +21,17 @@ services:
     depends_on: [attic, cellar, garage, owserver]
     restart: unless-stopped
     networks: [cluster]
+
+  # The agent for a real owserver on this machine's loopback, which only the machine's own network reaches.
+  onewire-local:
+    profiles: [onewire-local]
+    build:
+      context: ..
+      target: agent
+      args: {KIND: onewire}
+    image: kvnode-onewire-local:local
+    command: [agent, run, onewire, local, --server, "127.0.0.1:4304", --dest, home.onewire,
+              --node, "127.0.0.1:27590", --node, "127.0.0.1:27591", --node, "127.0.0.1:27592"]
+    network_mode: host
+    depends_on: [attic, cellar, garage]
+    restart: unless-stopped

@@ -14,6 +14,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Final
 
 STATE: Final = PurePosixPath("/var/lib/kvagents")
+STORE: Final = PurePosixPath("/var/lib/kvnode")
 SOCKETS: Final = "sockets:/run/kvnode"
 HEADER: Final = "# Written by compose/secure.py. Run that again after adding a service.\n"
 
@@ -31,6 +32,7 @@ def secured(services: dict[str, Service]) -> dict[str, Any]:
     volumes: dict[str, Any] = {"sockets": {}, "admin": {}}
     command = ["cluster", "provision", *sockets, "--owner", "990", "--timeout", "120"]
     mounts = []
+    states = []
     for name, service in services.items():
         words = service.get("command") or []
         if service.get("entrypoint") or not _option(words, "--node"):
@@ -44,6 +46,7 @@ def secured(services: dict[str, Service]) -> dict[str, Any]:
         if words[0] != "agent":
             changed[name]["command"] = words
         mounts.append(mount | {"target": f"/keys/{name}"})
+        states.append(mount | {"target": str(STATE / name)})
         command += ["--user", name, role, str(f"/keys/{name}" / folder.relative_to(mount["target"]))]
         command += _grants(name, service)
     admin: Service = {
@@ -55,7 +58,16 @@ def secured(services: dict[str, Service]) -> dict[str, Any]:
         "environment": {"XDG_CONFIG_HOME": "/admin", "KV_NODE": f"unix:{sockets[0]}"},
         "volumes": [SOCKETS, "admin:/admin"],
     }
-    changed["admin"] = admin | {"profiles": ["admin"], "command": ["--help"]}
+    # For kv backup and kv restore, it also has the store of the first node, and the agents' folders.
+    store = _mount_for(STORE, next(iter(nodes.values())))
+    changed["admin"] = admin | {
+        "profiles": ["admin"],
+        "command": ["--help"],
+        "working_dir": "/admin",
+        "logging": {"driver": "none"},
+        "environment": admin["environment"] | {"XDG_STATE_HOME": str(STATE.parent), "KV_COMPOSE_DEMO": "1"},
+        "volumes": [*admin["volumes"], *([store] if store else []), *states],
+    }
     changed["keys"] = admin | {"command": command, "volumes": [*admin["volumes"], *mounts], "depends_on": [*nodes]}
     return {"services": changed, "volumes": volumes}
 

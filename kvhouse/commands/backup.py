@@ -15,7 +15,7 @@ from kvhouse.commands.shared import FOLDER
 from kvnode.cli.command import command
 from kvnode.cli.commands.store import fetch_backup, size_text, store_errors
 from kvnode.cli.console import Console
-from kvnode.cli.errors import complain, usage
+from kvnode.cli.errors import complain, reported, usage
 from kvnode.cli.progress import Progress
 from kvnode.cli.text import printable
 
@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 _FILE: Final = click.Path(dir_okay=False, allow_dash=True, path_type=FilePath)
 _PIPE: Final = FilePath("-")
 _LARGE_SCRATCH: Final = "/var/tmp"  # noqa: S108  # only the parent of a private folder; /tmp may be in memory
+_data = click.option(
+    "--data", type=FOLDER, metavar="DIR", help="The node's data folder (default: KVNODE_DATA, or the usual place)."
+)
 
 
 @command(
@@ -34,7 +37,7 @@ _LARGE_SCRATCH: Final = "/var/tmp"  # noqa: S108  # only the parent of a private
     examples=("sudo kv backup attic.tar", "kv backup attic.tar --force", "sudo kv backup - > /mnt/usb/attic.tar"),
 )
 @click.argument("file", type=_FILE)
-@click.option("--data", type=FOLDER, metavar="DIR", help="The node's data folder, if it is not in the usual place.")
+@_data
 @click.option("--force", is_flag=True, help="Replace FILE, once the new backup is complete.")
 @click.option("--no-recovery-code", is_flag=True, help="Leave out the recovery code, as the nightly backups do.")
 async def backup(
@@ -48,6 +51,7 @@ async def backup(
     from kvhouse.upkeep import archive
     from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
 
+    data = data or _configured_data()
     left_out = [admin_folder() / RECOVERY_FILE] if no_recovery_code else []
     if file == _PIPE:
         await _back_up_to_pipe(console, data, left_out)
@@ -75,6 +79,18 @@ async def _back_up_to_pipe(console: Console, data: FilePath | None, left_out: li
             archive.stream_backup(
                 sys.stdout.buffer, layout, archive.folders_of(layout, data), store, progress.show, left_out
             )
+
+
+def _configured_data() -> FilePath | None:
+    """Return the folder that ``kv node run`` takes from its environment, if it does. Raises CliError."""
+    if folder := os.environ.get("KVNODE_DATA"):
+        return FilePath(folder).expanduser()
+    if os.environ.get("KVNODE_CONFIG"):
+        from kvnode.node.config.load import ConfigError, load
+
+        with reported(ConfigError):  # a node without its key may neither listen nor announce itself
+            return load(flags={"insecure": True, "mdns": False}).config.data_dir
+    return None
 
 
 def _scratch() -> tempfile.TemporaryDirectory[str]:
@@ -112,26 +128,40 @@ def _layout_of(name: str, data: FilePath | None) -> Layout:
 @click.option(
     "--user/--system", "user", default=None, help="Restore for you, or for system services (default: as it was)."
 )
-async def restore(console: Console, file: FilePath, user: bool | None) -> None:
+@_data
+async def restore(console: Console, file: FilePath, user: bool | None, data: FilePath | None = None) -> None:
     """Restore a host from FILE, a backup of kv backup, or with - from standard input.
 
     The host must not have a store. The whole file is checked first, and no existing file is overwritten. The command
     then prints those that start the host as it was.
     """
-    from kvnode.service.installation import typed
+    data = data or _configured_data()
+    layout, header = _restore_from_pipe(user, data) if file == _PIPE else _restore(file, user, data)
+    data = data or layout.data
+    steps = _next_steps(layout, header, data)
+    text = "\n".join([printable(f"{layout.name} is restored to {data}"), *(f"next: {step}" for step in steps)])
+    console.answer({"restored": layout.name, "data": str(data), "next": steps}, text)
 
-    layout, header = _restore_from_pipe(user) if file == _PIPE else _restore(file, user)
+
+def _next_steps(layout: Layout, header: Header, data: FilePath) -> list[str]:
+    from kvnode.service import compose
+    from kvnode.service.installation import Installation, typed
+
+    installation = Installation(layout.places)
+    if layout.places.compose_node:
+        if installation.nodes:
+            return [compose.how_to_enable(layout.name, installation.container_folders())]
+        complain("after the node, repeat the install commands of the broker and the agents")
+        return ["kv node install --secure"]
+    if os.environ.get(compose.DEMO_VARIABLE):
+        return [str(installation.how_to_start())]
     is_as_it_was = header.is_system != layout.places.user
-    commands = header.commands if header.commands and is_as_it_was else [_first_command(layout)]
-    lines = [typed(layout.places, *words) for words in commands]
-    text = "\n".join(
-        map(printable, [f"{layout.name} is restored to {layout.data}", *(f"next: {line}" for line in lines)])
-    )
-    console.output().one({"restored": layout.name, "data": str(layout.data), "next": lines}, lambda: text)
+    commands = header.commands if header.commands and is_as_it_was else [_first_command(layout, data)]
     _mention_folders(commands)
+    return [printable(typed(layout.places, *words)) for words in commands]
 
 
-def _first_command(layout: Layout) -> list[str]:
+def _first_command(layout: Layout, data: FilePath) -> list[str]:
     """Tell from the restored files how the host was started."""
     from kvhouse.host.hosts import Settings
 
@@ -141,7 +171,7 @@ def _first_command(layout: Layout) -> list[str]:
         complain("after the node, repeat the install commands of the broker and the agents")
         return ["node", "install", "--config", str(config)]
     if saved is None and not layout.folder_of("web").exists():  # a house of release 0.3 has saved no settings
-        return ["node", "run", "--name", layout.name, "--data", str(layout.data)]
+        return ["node", "run", "--name", layout.name, "--data", str(data)]
     return ["up", "DIR" if saved is None else saved.folder, *(() if layout.places.user else ("--install",))]
 
 
@@ -152,28 +182,34 @@ def _mention_folders(commands: list[list[str]]) -> None:
                 complain(f"the house's files are not in the backup; first copy them to {folder}")
 
 
-def _restore_from_pipe(user: bool | None) -> tuple[Layout, Header]:
+def _restore_from_pipe(user: bool | None, data: FilePath | None) -> tuple[Layout, Header]:
     with _scratch() as scratch:
         file = FilePath(scratch, "standard input")
         with file.open("wb") as copy:
             shutil.copyfileobj(sys.stdin.buffer, copy)
-        return _restore(file, user)
+        return _restore(file, user, data)
 
 
-def _restore(file: FilePath, user: bool | None) -> tuple[Layout, Header]:
+def _restore(file: FilePath, user: bool | None, data: FilePath | None) -> tuple[Layout, Header]:
     from kvhouse.host.hosts import Layout
     from kvhouse.upkeep import archive
+    from kvnode.service.install import Places
     from kvnode.store.sqlite import FILE_NAME
 
     header = archive.read_header(file)
+    if node := Places.chosen(None).compose_node:
+        if node != header.node:
+            raise usage(f"this is a backup of {header.node}, but this machine is {node}; set KV_NAME in .env")
+        user = True
     layout = Layout.of(header.node, os.environ, user=not header.is_system if user is None else user)
     if not layout.places.user and os.geteuid() != 0:
         raise usage("restoring system services needs root; use sudo, or add --user")
-    if (layout.data / FILE_NAME).exists():
-        raise usage(f"{layout.data} has a store already; stop the host, and move its folders away first")
-    beside = layout.places.state.parent  # /tmp may be too small
-    beside.mkdir(parents=True, exist_ok=True)
+    folders = archive.folders_of(layout, data)
+    if (folders["node"] / FILE_NAME).exists():
+        raise usage(f"{folders['node']} has a store already; stop the host, and move its folders away first")
+    beside = data or layout.places.state.parent  # /tmp may be too small
+    beside.mkdir(mode=0o700 if data else 0o777, parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix=".kv-restore-", dir=beside) as scratch, store_errors():
-        archive.restore_backup(file, archive.folders_of(layout), FilePath(scratch))
+        archive.restore_backup(file, folders, FilePath(scratch))
     layout.places.make_agents_folder()
     return layout, header

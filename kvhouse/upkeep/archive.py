@@ -130,9 +130,14 @@ def stream_backup(
 ) -> None:
     """Write a backup to a stream, which may be a pipe. `store` is in a private scratch folder."""
     members = {}
+    # In the container image, the node's folder is also the home and the working directory.
+    others = (other.absolute() for other in (*folders.values(), store.parent))
+    within_node = [other for other in others if folders["node"].absolute() in other.parents]
     for top, folder in folders.items():
         for file in _files(folder, links=int(top == "agents")):
             inner = file.relative_to(folder)
+            if top == "node" and any(file.absolute().is_relative_to(other) for other in within_node):
+                continue
             if _is_wanted(top, folder, inner.parts[0]) and file not in left_out:
                 members[f"{top}/{inner}"] = file
     databases = {name: file for name, file in members.items() if _is_sqlite(file)}

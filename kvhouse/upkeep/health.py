@@ -97,11 +97,11 @@ class HealthReporter:
         """By the wall clock, which readers use to tell whether the report is overdue."""
         self._relapses: Final = Relapses()
 
-    async def run(self) -> None:
+    async def run(self, first_backup_s: float | None = None) -> None:
         """Report, and make the nightly backups, until cancelled."""
         async with anyio.create_task_group() as tasks:
             if self._backups is not None:
-                tasks.start_soon(self._backups.run)
+                tasks.start_soon(self._backups.run, first_backup_s)
             if self._watched.is_one_of_several:
                 tasks.start_soon(self._gateways.run)
             await self._keep_reporting()

@@ -54,12 +54,13 @@ class Backups:
         self._retry_at = 0.0
         self.health: BackupHealth | None = None
 
-    async def run(self) -> None:
+    async def run(self, first_s: float | None = None) -> None:
         """Make backups until cancelled. The folder may be on a server that hangs, so only threads touch it."""
         await self._look()
+        await anyio.sleep(LOOK_S if first_s is None else first_s)
         while True:
-            await anyio.sleep(LOOK_S)
             await self.back_up_if_due(SYSTEM.now().astimezone())
+            await anyio.sleep(LOOK_S)
 
     async def back_up_if_due(self, now: datetime) -> None:
         """Make a backup if one is due, and bring `health` up to date."""

@@ -139,6 +139,7 @@ class Node:
             status=lambda: self.clients.status(),
             compare_clocks=self.peers.compare_clocks,
             log=recent_lines,
+            allows_plain=lambda: self.membership.allows_plain,
         )
         inspector = Inspector(
             self.driver,

@@ -81,7 +81,8 @@ def install_line(names: Sequence[str], listen: str) -> str:
 
     address = parse_address(listen, DEFAULT_PORT)
     peer = f"{platform.node()}:{address.port}" if is_wildcard(address) else shlex.quote(listen)
-    return f"sudo kv node install --name {names[0] if len(names) == 1 else 'NAME'} --join CODE --peer {peer}"
+    kv = "kv" if Places.chosen(None).compose_node else "sudo kv"
+    return f"{kv} node install --name {names[0] if len(names) == 1 else 'NAME'} --join CODE --peer {peer}"
 
 
 async def wait_for(link: CommandSession, admin: Admin, names: Sequence[str], how: str, kind: str = NODE) -> None:

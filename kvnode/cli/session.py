@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, AsyncIterator, Iterator
+from collections.abc import AsyncIterable, AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
@@ -17,6 +17,7 @@ from .settings import GlobalOptions
 
 if TYPE_CHECKING:
     from kvnode.client import Client
+    from kvnode.codec.client_messages import Op
 
 _T = TypeVar("_T")
 
@@ -73,8 +74,17 @@ Session = CommandSession  # its former name
 @asynccontextmanager
 async def open_session(settings: GlobalOptions) -> AsyncIterator[CommandSession]:
     """Connect to the node that `settings` selects."""
+    from kvnode.client.api import observe_writes
+    from kvnode.core.path import Path
+
+    def note_configuration(ops: Sequence[Op]) -> None:
+        for op in ops:
+            if len(op.path) >= 3 and op.path[0] == "agent" and op.value is not None:
+                settings.configured.add(Path(op.path))
+
     address = node_address(settings.node)
     async with open_client(address, settings.timeout_s) as client:
+        observe_writes(client, note_configuration)
         yield CommandSession(client, address, settings.timeout_s)
 
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
+
+if TYPE_CHECKING:
+    from kvnode.core.path import Path
 
 FORMATS: Final = ("human", "json", "jsonl", "yaml", "csv")
 DEFAULT_TIMEOUT_S: Final = 5.0
@@ -13,10 +16,11 @@ DEFAULT_TIMEOUT_S: Final = 5.0
 class GlobalOptions:
     """The global options. The last occurrence of each wins, wherever it appears.
 
-    `endless` is set by commands that run until interrupted, for which Ctrl-C is a normal exit.
+    `endless` is set by commands that run until interrupted, for which Ctrl-C is a normal exit. `configured` has the
+    entries of agents that the command has written.
     """
 
-    __slots__ = ("endless", "format", "node", "timeout_given", "timeout_s")
+    __slots__ = ("configured", "endless", "format", "node", "timeout_given", "timeout_s")
 
     def __init__(self) -> None:
         self.node: str | None = None
@@ -24,6 +28,7 @@ class GlobalOptions:
         self.timeout_s = DEFAULT_TIMEOUT_S
         self.timeout_given = False
         self.endless = False
+        self.configured: set[Path] = set()
 
 
 Settings = GlobalOptions  # its former name

@@ -89,6 +89,7 @@ class Client:
     def __init__(self, session: Session, author: str = "") -> None:
         self._session: Final = session
         self._author: Final = author
+        self._on_written: Callable[[Sequence[p.Op]], None] | None = None
         self._additions: Final[WeakValueDictionary[tuple[Path, str], AdditionQueue]] = WeakValueDictionary()
 
     @property
@@ -415,6 +416,8 @@ class Client:
         answer = await self._session.call(request, timeout_s, again=again, run=run)
         if not isinstance(answer, p.Wrote) or len(answer.writes) != len(ops):
             raise unexpected(answer)
+        if self._on_written is not None:
+            self._on_written(ops)
         return written_of(answer)
 
     # -- built on compare-and-set and watches -----------------------------------------------------------------
@@ -699,6 +702,11 @@ class Client:
     ) -> Any:
         answer = await self._session.call(make(self._session.next_id()), timeout_s, read=read, again=again)
         return done_value(answer)
+
+
+def observe_writes(client: Client, callback: Callable[[Sequence[p.Op]], None]) -> None:
+    """Call `callback` with the operations of each write that a node has acknowledged to the client."""
+    client._on_written = callback
 
 
 def disown(client: Client) -> None:

@@ -15,6 +15,7 @@ from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvnode.data.system.user_folders import SANDBOX, config_home, sandbox, state_home
+from kvnode.service import compose
 from kvnode.service.errors import NOT_FOUND, REFUSED, USAGE, ServiceError
 from kvnode.service.unit import AGENT_STATE, HOMES, HOUSE_MARK, PROGRAM_START_S, STATE
 from kvnode.service.whereabouts import barrier, code, source, sudo
@@ -33,6 +34,8 @@ class Places:
     units: FilePath
     configs: FilePath
     state: FilePath
+    compose_node: str = ""
+    """The name of the machine's node, if its services are the containers of ``compose/host``."""
 
     @classmethod
     def of(cls, user: bool, env: Mapping[str, str]) -> Places:
@@ -40,12 +43,24 @@ class Places:
         if not user and sandbox(env) is None:
             return cls(False, SYSTEM_UNITS, SYSTEM_CONFIGS, FilePath(STATE))
         config = config_home(env)
-        return cls(True, config / "systemd/user", config / "kvnode", state_home(env) / "kvnode")
+        state = state_home(env) / "kvnode"
+        if node := env.get(compose.NODE_VARIABLE):  # its container must not see the folder of the admin key
+            return cls(True, config / "systemd/user", state / node, state, node)
+        return cls(True, config / "systemd/user", config / "kvnode", state)
 
     @classmethod
     def chosen(cls, user: bool | None) -> Places:
         """Return the requested locations. The default is the system's for root, and otherwise the user's."""
-        return cls.of(os.geteuid() != 0 if user is None else user, os.environ)
+        if user is None:
+            user = os.geteuid() != 0 or bool(os.environ.get(compose.NODE_VARIABLE))
+        return cls.of(user, os.environ)
+
+    def file_of(self, unit: str) -> FilePath:
+        """Return the file that installs a service: its unit, or the command of its container."""
+        if not self.compose_node:
+            return self.units / unit
+        prefix, _, folder = unit.removesuffix(".service").partition("-")
+        return (self.state if prefix == "kvnode" else self.agents) / folder / compose.COMMAND_FILE
 
     @property
     def agents(self) -> FilePath:
@@ -128,7 +143,7 @@ def refuse_in_sandbox() -> None:
 def carry_out(plan: InstallPlan, places: Places, *, start: bool, words: Sequence[str] = ("node", "install")) -> None:
     """Write the files and notify systemd. `words` is the invoking command, used in hints. Raises ServiceError."""
     write(plan, places, words)
-    if start or RUNNING.is_dir():
+    if plan.commands and (start or RUNNING.is_dir()):
         run(plan.commands)
 
 
@@ -194,16 +209,22 @@ def remove(places: Places, unit: str, what: str, keep: Sequence[FilePath]) -> tu
     Returns a report, as data and as text, of the removed unit and of the files in `keep` that remain.
     """
     refuse_in_sandbox()
-    file = places.units / unit
+    file = places.file_of(unit)
+    has_systemd = RUNNING.is_dir() and not places.compose_node
     if not file.exists():
         raise ServiceError(f"no service is installed for {what}: {file} does not exist", NOT_FOUND)
-    if RUNNING.is_dir():
+    if has_systemd:
         run([places.systemctl("disable", "--now", file.name)])
     try:
         file.unlink()
     except OSError as exc:
         raise ServiceError(f"{file}: {exc.strerror}") from None
-    if RUNNING.is_dir():
+    if has_systemd:
         run([places.systemctl("daemon-reload")])
     kept = [str(path) for path in keep if path.exists()]
-    return {"removed": str(file), "kept": kept}, "\n".join([f"removed {file}", *(f"kept {path}" for path in kept)])
+    lines = [f"removed {file}", *(f"kept {path}" for path in kept)]
+    if places.compose_node and unit.startswith("kvnode-"):
+        lines.append("next: docker compose --profile '*' down")
+    elif places.compose_node:
+        lines.append(f"next: {compose.how_to_disable(places.compose_node, file.parent.name)}")
+    return {"removed": str(file), "kept": kept}, "\n".join(lines)

@@ -1,19 +1,21 @@
 """Finds out what kvnode has installed on this host. All advice on starting and installing programs comes from here.
 
-A host has one installation: the system's services, or those of a user. Either a house describes it, or each service
-comes from an ``install`` command of its own.
+A host has one installation: the system's services, those of a user, or the containers of ``compose/host``. Either a
+house describes it, or each service comes from an ``install`` command of its own.
 """
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from kvnode.service import compose
 from kvnode.service.install import Places
-from kvnode.service.needs import Need, ProgramNeeds, ServiceAccount
+from kvnode.service.needs import Need, ProgramNeeds, ServiceAccount, visible_needs
 from kvnode.service.unit import HOUSE_MARK
 from kvnode.service.whereabouts import sudo
 
@@ -103,6 +105,41 @@ class InstalledUnit:
         return ServiceAccount(folder, frozenset(self.values("SupplementaryGroups")), sees_homes)
 
 
+class InstalledContainer(InstalledUnit):
+    """The program of a container, under the name that its unit would have."""
+
+    def __init__(self, places: Places, name: str) -> None:
+        self.places = places
+        self.name = name
+        self.lines = []
+        self.folder = places.file_of(name).parent
+
+    def arguments(self) -> list[str]:
+        """Return the arguments of its ``kv``."""
+        return compose.read_command(self.folder)
+
+    def install_words(self) -> list[str]:
+        """Return the arguments of the ``kv`` command that has installed it."""
+        if self.node:
+            return ["node", "install", "--name", self.node, "--secure"]
+        return [word for word in super().install_words() if word != "--user"]
+
+    def install_command(self) -> str:
+        """Return the command that installs it anew, and says how to start it."""
+        return typed(self.places, *self.install_words())
+
+    def program(self, label: str, needs: Sequence[Need], folder: Path) -> ProgramNeeds:
+        """Describe its program, without the devices, which only its own container sees."""
+        return super().program(label, visible_needs(self.places, needs), folder)
+
+
+def _containers(places: Places) -> list[InstalledContainer]:
+    folders = sorted(places.agents.glob("*"), key=lambda folder: ("-" in folder.name, folder.name))
+    names = [f"kvnode-{places.compose_node}", *(f"kvagent-{folder.name}" for folder in folders)]
+    containers = (InstalledContainer(places, f"{name}.service") for name in names)
+    return [container for container in containers if container.arguments()]
+
+
 class Installation:
     """The services in `places`."""
 
@@ -110,6 +147,8 @@ class Installation:
         self.places = places
         self.units: list[InstalledUnit] = []
         """In the order in which they are installed: nodes, servers, and agents."""
+        if places.compose_node:
+            self.units += _containers(places)
         for pattern in ("kvnode-*.service", "kvagent-*.service", "kvhouse-*.service"):
             for file in sorted(places.units.glob(pattern), key=lambda file: (file.name.count("-"), file.name)):
                 with suppress(OSError):
@@ -155,9 +194,17 @@ class Installation:
 
     def how_to_start(self) -> str | None:
         """Return the command that starts its node, or None if it has none."""
+        if self.places.compose_node:
+            return compose.UP if self.nodes else compose.FIRST_STEP
+        if os.environ.get(compose.DEMO_VARIABLE):
+            return "docker compose up --detach"
         for steward in self._stewards():
             return typed(self.places, *steward.install_words())
         return _systemctl(self.places, "start", *(unit.name for unit in self.nodes)) if self.nodes else None
+
+    def container_folders(self) -> list[str]:
+        """Return the folders of the agents and servers that are installed as containers."""
+        return [unit.folder.name for unit in self.units if isinstance(unit, InstalledContainer) and not unit.node]
 
     def how_to_join(self, host: str, invitation: str) -> str:
         """Return the command with which another host uses an invitation, if it is to be set up like this one."""
@@ -173,9 +220,16 @@ class Installation:
                 return _systemctl(self.places, "restart", unit.name) if unit.is_of_house else unit.install_command()
         if self.house_folder is not None:
             return " && ".join(typed(self.places, verb, self.house_folder) for verb in ("export", "apply"))
-        if self.nodes:
+        if os.environ.get(compose.DEMO_VARIABLE):
+            return shlex.join(["docker", "compose", "--profile", kind, "up", "--build", "--detach"])
+        if self.nodes or self.places.compose_node:
             return typed(self.places, "agent", "install", kind, name)
         return shlex.join(["kv", "agent", "run", kind, name])
+
+
+def how_to_run(kind: str, name: object) -> str:
+    """Return the command that gets an agent running on this host."""
+    return Installation.of_this_host().how_to_run(kind, str(name))
 
 
 def installed_units(prefix: str) -> Iterator[InstalledUnit]:

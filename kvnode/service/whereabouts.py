@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 import kvnode
+from kvnode.service.compose import NODE_VARIABLE
 
 SECURE_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 """sudo's search path (``secure_path``). It does not include virtual environments."""
@@ -20,12 +21,21 @@ TEMPORARY: Final = (Path("/tmp"), Path("/var/tmp"))  # noqa: S108  # nothing is 
 
 
 def sudo(*words: str) -> str:
-    """Return a sudo command line for this program, in a form that sudo can find."""
+    """Return a sudo command line for this program, in a form that sudo can find. Containers need no sudo."""
+    if os.environ.get(NODE_VARIABLE):
+        return shlex.join(["kv", *words])
     if shutil.which("kv", path=SECURE_PATH):
         return shlex.join(["sudo", "kv", *words])
     program = Path(sys.executable).with_name("kv")
     start = [str(program)] if program.exists() else [sys.executable, "-m", "kvnode"]
     return shlex.join(["sudo", *start, *words])
+
+
+def how_to_read_logs() -> str:
+    """Return the advice that leads to the messages of this host's programs."""
+    if os.environ.get(NODE_VARIABLE):
+        return "see docker compose ps --all, and docker compose logs"
+    return "see the messages of kv up, or journalctl -u 'kv*'"
 
 
 def code() -> list[Path]:

@@ -14,6 +14,7 @@ from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
 from kvnode.model.sources import STATUS, state_of
+from kvnode.service.installation import how_to_run
 
 BROKERS: Final = STATUS / ("broker",)
 CLIENTS: Final = Path(("@", "mqtt", "wills"))
@@ -33,7 +34,7 @@ async def problems_of(client: Client, view: View, agent: str, now: datetime) -> 
     state = state_of(await value_at(client, STATUS / ("hass", agent)), now)
     if state != "running":
         condition = "has never run" if state == "unknown" else f"is {state}"
-        found.append(Problem(f"hass/{agent}", f"the agent {condition}: kv agent run hass {agent}"))
+        found.append(Problem(f"hass/{agent}", f"the agent {condition}: {how_to_run('hass', agent)}"))
     if not any(state_of(value, now) == "running" for value in (await values_below(client, BROKERS)).values()):
         found.append(Problem("broker", "no broker is running: kv mqtt serve"))
     elif not any(map(_is_home_assistant, (await values_below(client, CLIENTS)).values())):

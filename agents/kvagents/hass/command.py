@@ -33,6 +33,7 @@ from kvnode.data.text.plural import counted
 from kvnode.model.about import ABOUT, About
 from kvnode.model.kinds import kind, kinds
 from kvnode.model.sources import STATUS, Source, source_of, state_of
+from kvnode.service.installation import how_to_run
 
 HOUSE: Final = "house"
 PATH: Final = PathParam()
@@ -155,7 +156,7 @@ async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: s
     entities = sum(len(device.entities) for device in view.devices)
     text = f"Home Assistant shows {counted(entities, 'value')} of {counted(len(view.devices), 'device')}"
     if not is_running:
-        text = f"{text} as soon as the agent runs: kv agent run hass {agent}"
+        text = f"{text} as soon as the agent runs: {how_to_run('hass', agent)}"
     console.answer({"agent": agent, "entities": entities, "devices": len(view.devices), "running": is_running}, text)
 
 

@@ -28,7 +28,7 @@ from kvnode.core.path import Path
 from kvnode.model.applied import RECORD
 from kvnode.model.dialling import BROKERS, house_address
 from kvnode.model.login_policy import LoginPolicy
-from kvnode.service import install, mosquitto
+from kvnode.service import compose, install, mosquitto
 from kvnode.service.install import Places
 from kvnode.service.installation import Installation
 
@@ -146,6 +146,8 @@ async def setup(
     is_usual = start and not user and not new_password
     if (conf or undo) and not is_usual:
         raise click.UsageError("--from and --undo cannot be combined with --user, --no-start or --new-password")
+    if (conf or undo) and Places.chosen(None).compose_node:
+        raise click.UsageError("a container cannot stop or start this machine's mosquitto; see kv mqtt import --help")
     is_house = await _is_house(console)
     if undo:
         takeover.undo(console, conf or mosquitto.CONF, is_house=is_house, dry_run=dry_run)
@@ -179,13 +181,15 @@ async def _set_up_host(
             trust = await session.client.trust.get()
         is_new = trust is None or trust.value("user", USER) is None
         todo = secured_steps(agent, add_user=is_new, new_token=is_new or new_password, more=more)
+    elif places.compose_node:
+        raise click.ClickException(f"the node is not running; start it with {Installation(places).how_to_start()}")
     else:
         secret = None if _has_login(users) and not new_password else secrets.token_urlsafe(PASSWORD_BYTES)
         todo = steps(agent, users, node=None if has_node else host.partition(".")[0], password=secret, more=more)
     if dry_run:
         console.answer({"commands": [str(step) for step in todo]}, "\n".join(map(str, todo)))
         return
-    if start and not install.RUNNING.is_dir():
+    if start and not places.compose_node and not install.RUNNING.is_dir():
         raise click.ClickException("systemd is not running; use --no-start to only write the files")
     if start:
         takeover.refuse_beside_mosquitto(PORT)
@@ -197,7 +201,11 @@ async def _set_up_host(
     password = printed.get(_NEW_TOKEN) or next((step.input.strip() for step in todo if step.input), None)
     refuse_unadmitted(printed.values())
     fields = {"broker": host, "addresses": _addresses(), "port": PORT, "username": USER, "password": password}
-    console.answer(fields, _instructions(fields))
+    text = _instructions(fields)
+    if places.compose_node:
+        fields["next"] = compose.how_to_enable(places.compose_node, ["mqtt", f"hass-{agent}"])
+        text += f"\nnext: {fields['next']}"
+    console.answer(fields, text)
 
 
 def _instructions(fields: dict[str, Any]) -> str:

@@ -16,6 +16,7 @@ from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.text.times import age
 from kvnode.model.sources import STATUS, state_of
+from kvnode.service.installation import how_to_run
 
 CHANNELS: Final = Path(("agent", "notify"))
 TEST_S: Final = 40.0
@@ -99,7 +100,7 @@ async def _test(console: Console, channel: str) -> None:
         with session.limit():
             name = find_named(await _channels(session.client), channel, "channel")
             if name[0] not in await _running(session.client):
-                raise Unreachable(f"the agent is not running; start it with: kv agent run notify {name[0]}")
+                raise Unreachable(f"the agent is not running; start it with: {how_to_run('notify', name[0])}")
             if name not in await maps_below(session.client, STATES):
                 raise Unreachable(
                     nearest(await open_errors(session.client, "notify"), name) or f"{name} has not started"

@@ -12,6 +12,7 @@ from kvagents.satellite.places import ENTRIES, STATUSES, status_of
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 from kvnode.model.sources import state_of
+from kvnode.service.installation import how_to_run
 
 
 async def read_boards(kv: Client) -> dict[Path, dict[str, Any]]:
@@ -26,7 +27,8 @@ async def read_boards(kv: Client) -> dict[Path, dict[str, Any]]:
         if entry["port"] == "tcp" and (listen := errors.get(Path((name[0], "@listen")))):
             own.append(listen)
         if state_of(statuses.get(Path(name[:1])), datetime.now(UTC)) != "running":
-            status["state"], own = "offline", [f"the agent is not running; start it: kv agent run satellite {name[0]}"]
+            status["state"] = "offline"
+            own = [f"the agent is not running; start it: {how_to_run('satellite', name[0])}"]
         boards[name] = {"name": str(name), "port": entry["port"], **status, "errors": list(dict.fromkeys(own))}
     return boards
 

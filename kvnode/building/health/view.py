@@ -51,6 +51,8 @@ class HouseView:
         problems = report.problems()
         if min(now.wall / 1000 - report.seen, (now.mono - self._started) / 1000) > OVERDUE_S:
             problems = [f"nothing watches the programs of {name}: kv up, or the service kvhouse-{name}, is not running"]
+            if not report.programs and report.backup is not None:
+                problems = [f"nothing backs {name} up: its container backup is not running"]
         value: dict[str, Any] = report.value() | {"problems": problems}
         if "node" in value["programs"]:  # systemd does not know the node's release
             value["programs"]["node"]["version"] = software_of(self._driver.replica.features) or ""

@@ -68,6 +68,8 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
         _check_free(bundle)
     out = console.output()
     found, node_config = _configuration(config)
+    if config is None:  # a file names its own node
+        console.node = console.node or os.environ.get("KV_NODE")
     answer = await _ask(console, node_config, house, bundle=bundle is not None)
     for finding in answer["findings"]:
         if finding not in found:
@@ -176,6 +178,9 @@ def _older_than_this_command(status: dict[str, Any]) -> list[dict[str, Any]]:
 def _address_of(config: NodeConfig) -> str:
     from kvnode.node.diagnosis.facts import reachable_form
 
+    socket = config.socket_path
+    if config.encrypted and socket is not None and os.access(socket, os.W_OK) and is_served(socket):
+        return f"unix:{socket}"  # its port wants a login
     return str(reachable_form(config.listen_address))
 
 

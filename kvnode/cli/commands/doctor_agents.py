@@ -75,8 +75,11 @@ async def _backups(client: Client) -> AsyncIterator[Finding]:
         reports = {str(row.path[-1]): HostHealth.from_value(row.value) async for row in rows}
     hosts = await hosts_of_house(client)
     for host, report in reports.items():
-        backup = None if report is None or host not in hosts else report.backup
-        if backup is None:
+        if report is None or report.backup is None:
+            continue
+        backup = report.backup
+        is_of_house = bool(report.programs) or host in hosts  # a backup container watches no programs
+        if is_of_house and host not in hosts:
             continue
         if backup.last:
             when = age(datetime.fromtimestamp(backup.last, UTC), datetime.now(UTC))
@@ -86,6 +89,8 @@ async def _backups(client: Client) -> AsyncIterator[Finding]:
         if backup.is_beside_data:
             what += "; its backups are all on the same disk as its data"
             way = "to keep them elsewhere, name a folder in the house's file, as in backup: /mnt/usb"
+            if not is_of_house:
+                way = "to keep them elsewhere, see the service backup in override.example.yml"
         yield ADVICE, "backups", what, way
 
 

@@ -18,6 +18,7 @@ from kvnode.data.system.entry_points import NEEDS, installed
 from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis.needs import needs_of_node, node_label
+from kvnode.service import compose
 from kvnode.service.host_checks import HostFinding, examine, of_time_source
 from kvnode.service.installation import Installation, installed_units, typed
 from kvnode.service.needs import ProgramNeeds
@@ -36,7 +37,7 @@ async def machine_findings(client: Client | None, config: NodeConfig | None, hou
     findings = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
     if client is None:  # otherwise the node has said it
         findings += of_time_source(system_time_source())
-    return [*findings, *_outdated_units(), *_nodes_beside_a_house()]
+    return [*findings, *_outdated_units(), *_nodes_beside_a_house(), *_profiles()]
 
 
 def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
@@ -44,7 +45,7 @@ def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
         match unit.arguments():
             case ["node", "run", "--config", file]:
                 with suppress(ConfigError, OSError):  # kv doctor --config reports these
-                    config = load(Path(file), env={}, flags={"insecure": True}).config
+                    config = load(unit.places.state / file, env={}, flags={"insecure": True}).config
                     yield config.name, unit.program(node_label(config), needs_of_node(config), unit.places.state)
 
 
@@ -65,3 +66,21 @@ def _nodes_beside_a_house() -> Iterator[HostFinding]:
             what = f"the node {unit.node} is installed beside the house, which does not have its data or its logins"
             remove = typed(installation.places, "node", "uninstall", unit.node)
             yield HostFinding("warning", "node", what, f"to get them back, see docs/how-to/upgrade.md; or run {remove}")
+
+
+def _profiles() -> Iterator[HostFinding]:
+    """Yield the differences between what is installed and what Compose starts."""
+    installation = Installation.of_this_host()
+    node = installation.places.compose_node
+    if not node:
+        return
+    folders = installation.container_folders()
+    enabled = compose.enabled_profiles()
+    for profile, folder in compose.folders_by_profile(node).items():
+        if profile in enabled and folder not in folders:
+            what = f"the profile {profile} is in .env, but {folder} is not installed"
+            way = f"run {compose.install_command(folder)}; or {compose.how_to_disable(node, folder)}"
+            yield HostFinding("error", "programs", what, way)
+        elif folder in folders and profile not in enabled:
+            what = f"{folder} is installed, but its profile is not in .env"
+            yield HostFinding("warning", "programs", what, compose.how_to_enable(node, [folder]))

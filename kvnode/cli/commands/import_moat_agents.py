@@ -10,6 +10,7 @@ from kvnode.data.importing.moat_agents import convert
 from kvnode.data.importing.moat_conversion import Conversion
 from kvnode.data.system.entry_points import AGENTS, complaint, installed
 from kvnode.data.text.plural import counted
+from kvnode.service.installation import how_to_run
 
 
 def add_agents(values: dict[Path, Any]) -> dict[str, Any]:
@@ -58,7 +59,7 @@ def describe(report: dict[str, Any]) -> list[str]:
     """Format the report as lines of text."""
     lines = ["Converted:"] if report.get("converted") else []
     for root, count in report.get("converted", {}).items():
-        check = "kv inv check" if root == "inv" else f"kv agent run {' '.join(root.split('.')[1:])}"
+        check = "kv inv check" if root == "inv" else how_to_run(*root.split(".", 2)[1:])
         lines.append(f"  {root}: {counted(count, 'entry', 'entries')} ({check})")
     for name, title in (("not_converted", "Not converted:"), ("review", "Review before you start the agents:")):
         if report.get(name):

@@ -23,6 +23,7 @@ from kvnode.cli.commands.node_install_secure import Securing
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.rows import check_names
+from kvnode.service import compose
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
 from kvnode.service.unit import STATE, Unit
@@ -52,6 +53,11 @@ def plan_install(
         config = places.configs / f"{name}.yaml"
         given = {"name": name, "data": str(places.state / name)} | dict(options)
         files.append((config, _yaml(given)))
+    if places.compose_node:
+        arguments = ["node", "run", "--config", str(config.relative_to(places.state))]
+        files.append((places.file_of(Unit(name, ()).file_name), compose.command_text(arguments)))
+        passing = ["pass the serial port to the service node, as in override.example.yml"] if devices else []
+        return InstallPlan(files, [], [*passing, compose.UP])
     words = [program, "-m", "kvnode", "node", "run", "--config", str(config.absolute())]
     unit = Unit(name, words, places.user, is_below_home(program, code), devices, {g.gr_name for g in grp.getgrall()})
     files.append((places.units / unit.file_name, unit.text()))
@@ -125,11 +131,16 @@ async def install(
 
     With --secure the node starts a secured cluster, and with --join or --invitation it joins one. It then listens on
     all addresses, and announces itself by mDNS, unless you give --listen. Its name defaults to the host name.
+
+    In the service admin of compose/host, this prepares the node's container instead, and needs one of those three.
     """
     places = Places.chosen(user)
     given = {key: value for key, value in options.items() if value not in (None, (), False)}
     securing = Securing(*(options[key] for key in Securing._fields))
     given = {key: value for key, value in given.items() if key not in Securing._fields}
+    if places.compose_node:
+        _check_for_container(places.compose_node, securing, config, given)
+        options["name"] = given["name"] = places.compose_node
     if securing.is_used_up and config is None and (config := _saved_config(places, options["name"])):
         given = {}
     if securing.is_wanted and config is None:
@@ -165,6 +176,18 @@ async def install(
         await securing.wait_for_hosts(console, settings)
 
 
+def _check_for_container(node: str, securing: Securing, config: FilePath | None, given: Mapping[str, Any]) -> None:
+    """Raise CliError for options that the container of the node cannot follow."""
+    if given.get("name", node) != node:
+        raise usage(f"this machine's node is {node}; to call it {given['name']}, set KV_NAME in .env")
+    if config is not None or "data" in given:
+        raise usage("a container takes neither --config nor --data; its files are in the KV_DIR of .env")
+    if not securing.is_wanted:
+        raise usage(f"a node in a container is always secured; install it with {compose.FIRST_STEP}")
+    if securing.invite:
+        raise usage("--invite needs a started node; leave it out, and use kv cluster invite once the container is up")
+
+
 def _saved_config(places: Places, name: str | None) -> FilePath | None:
     """Return the settings that an earlier run has written for the named node, or for the only one."""
     files = [file for file in places.configs.glob("*.yaml") if name in (None, file.stem)]
@@ -174,11 +197,12 @@ def _saved_config(places: Places, name: str | None) -> FilePath | None:
 def _warn_of_host(places: Places, config: NodeConfig, devices: Sequence[str]) -> None:
     from kvnode.node.diagnosis.needs import needs_of_node, node_label
     from kvnode.service.host_checks import warnings_before_start
-    from kvnode.service.needs import ProgramNeeds, new_account
+    from kvnode.service.needs import ProgramNeeds, new_account, visible_needs
 
-    is_installed = (places.units / Unit(config.name, ()).file_name).exists()
+    is_installed = places.file_of(Unit(config.name, ()).file_name).exists()
     account = new_account(places, places.state, devices)
-    program = ProgramNeeds(node_label(config), needs_of_node(config), account, is_installed, "this command again")
+    needs = visible_needs(places, needs_of_node(config))
+    program = ProgramNeeds(node_label(config), needs, account, is_installed, "this command again")
     complain(warnings_before_start([program]))
 
 

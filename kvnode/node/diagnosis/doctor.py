@@ -22,6 +22,8 @@ from kvnode.node.application import HealthContributor
 from kvnode.node.config.load import Settings
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.driver import Driver, system_wall_ms
+from kvnode.node.membership import Membership
+from kvnode.security.identity import Identity, IdentityError
 from kvnode.service.host_checks import of_port
 from kvnode.service.needs import ListeningPort, ProgramNeeds
 from kvnode.store.base import StoreError
@@ -42,6 +44,7 @@ class Doctor:
 
     `address` is its actual listening address. `status` returns its status including clients, `compare_clocks` queries
     the peers' clocks, and `log` returns its most recent log lines. `health` adds the application's findings.
+    `allows_plain` returns False once the cluster is locked.
     """
 
     def __init__(
@@ -54,7 +57,9 @@ class Doctor:
         status: Callable[[], dict[str, Any]],
         compare_clocks: Callable[[], Any],
         log: Callable[[], list[str]] = list,
+        allows_plain: Callable[[], bool] = lambda: True,
     ) -> None:
+        self._allows_plain: Final = allows_plain
         self._config: Final = config
         self._driver: Final = driver
         self._address: Final = address
@@ -96,10 +101,19 @@ class Doctor:
     async def _ports(self) -> list[Finding]:
         config, address = self._config, self._address
         why = await facts.probe(facts.reachable_form(address))
-        listening = findings.of_listening(
-            str(address), loopback=address.is_loopback, insecure=config.insecure, reachable=why
-        )
+        is_open = config.insecure and self._allows_plain()
+        listening = findings.of_listening(str(address), loopback=address.is_loopback, insecure=is_open, reachable=why)
         return list(listening)
+
+
+def _would_be_open(config: NodeConfig) -> bool:
+    """Return True if a stopped node will accept plain connections from the network."""
+    if not config.insecure or config.data_dir is None:
+        return config.insecure
+    try:
+        return Membership(None, config.name, Identity.load(config.data_dir)).allows_plain
+    except (IdentityError, OSError):
+        return False  # it does not start
 
 
 def _versions(status: Status) -> dict[str, str | None]:
@@ -116,7 +130,7 @@ async def examine_stopped(config: NodeConfig) -> list[Finding]:
         found += await anyio.to_thread.run_sync(_data_findings, config)
     found += await _port_findings(config)
     found += findings.of_listening(
-        config.listen, loopback=config.listen_address.is_loopback, insecure=config.insecure, reachable=None
+        config.listen, loopback=config.listen_address.is_loopback, insecure=_would_be_open(config), reachable=None
     )
     whys: dict[str, str | None] = {}
 

@@ -18,6 +18,7 @@ from kvagents.framework import Config, reading_at, values_below
 from kvagents.framework.cli.console import Console, ConsoleSession
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
+from kvnode.service.installation import how_to_run
 
 
 async def entries_of(session: ConsoleSession, kind: str) -> dict[Path, Any]:
@@ -53,7 +54,7 @@ async def why(console: Console, name: str) -> None:
     """Show the last decision."""
     site, value = await _read(console, name, "why")
     if not isinstance(value, dict) or "parts" not in value:
-        raise click.ClickException(f"no decision in the last 30 s; start the agent with: kv agent run ems {name}")
+        raise click.ClickException(f"no decision in the last 30 s; start the agent with: {how_to_run('ems', name)}")
     console.answer(value, "\n".join(why_lines(value, site.zone)) or "there is nothing to control")
 
 

@@ -16,6 +16,7 @@ from kvagents.framework import Config, reading_at, values_below
 from kvagents.framework.cli.console import Console, ConsoleSession
 from kvnode.client import Del, KvError, Put
 from kvnode.core.path import Path
+from kvnode.service.installation import how_to_run
 
 TEST_LEASE_MS: Final = 30_000
 POLL_S: Final = 1.0
@@ -42,7 +43,7 @@ async def _current(session: ConsoleSession, path: Path) -> Any:
 async def _decision(session: ConsoleSession, plant: Plant, name: str) -> Row:
     value = await _current(session, plant.dest / "why")
     if not isinstance(value, dict) or not {"summary", "parts"} <= value.keys():
-        raise click.ClickException(f"no decision in the last 30 s; start the agent with: kv agent run heat {name}")
+        raise click.ClickException(f"no decision in the last 30 s; start the agent with: {how_to_run('heat', name)}")
     return value
 
 

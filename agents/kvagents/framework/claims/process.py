@@ -12,6 +12,7 @@ from pathlib import Path as FilePath
 from typing import Final
 
 from kvagents.framework.claims.claim import Claim
+from kvnode.service.compose import PROGRAM_VARIABLE
 
 _BOOT_ID: Final = FilePath("/proc/sys/kernel/random/boot_id")
 
@@ -28,7 +29,10 @@ class Process:
     def own(cls) -> Process:
         """Identify this process. The host name includes the boot, because process IDs restart with each one."""
         boot = _BOOT_ID.read_text().strip() if _BOOT_ID.exists() else ""
-        return cls(f"{platform.node()}/{boot}", os.getpid())
+        name = platform.node()
+        if container := os.environ.get(PROGRAM_VARIABLE):  # containers share that name, but not their process IDs
+            name += f" ({container})"
+        return cls(f"{name}/{boot}", os.getpid())
 
     def runs_here(self, claim: Claim) -> bool:
         """Return True if the claim was made by this process."""

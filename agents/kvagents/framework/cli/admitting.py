@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path as FilePath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import anyio
 import asyncclick as click
@@ -42,7 +42,20 @@ from kvnode.security.statements import GRANT, SETTING, USER
 from kvnode.security.trustset import TrustSet
 
 LOOK_AGAIN_S: Final = 0.2
-_ASK: Final = "on the host with the admin key, run: "
+ASK: Final = "on the host with the admin key, run: "
+
+
+class Newcomer(NamedTuple):
+    """An agent or, without a `name`, a server that needs a key in `folder`."""
+
+    kind: str
+    name: str
+    folder: FilePath
+
+    @property
+    def admit_command(self) -> str:
+        """The command with which an admin admits it."""
+        return shlex.join(["kv", "agent", "admit", self.kind, *([self.name] if self.name else [])])
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +85,12 @@ class Candidate:
     @property
     def admit_command(self) -> str:
         """The command with which an admin admits it."""
-        return shlex.join(["kv", "agent", "admit", self.kind.kind, self.name])
+        return self.newcomer.admit_command
+
+    @property
+    def newcomer(self) -> Newcomer:
+        """The agent, as it asks for a key."""
+        return Newcomer(self.kind.kind, self.name, self.folder)
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +144,7 @@ async def before_run(console: Console, agent: Candidate, addresses: Sequence[str
         link = CommandSession(client, way, console.timeout_s)
         trust = await held_by(link)
         user = agent_keys.user_in(agent.folder, trust)
-        if await visible(client, RECORD) is not None or (user is not None and not _is_managed(trust, user, agent)):
+        if await visible(client, RECORD) is not None or (user is not None and not is_managed(trust, user, agent)):
             return list(addresses)
         may_ask = user is None and sys.stdin.isatty()
         if is_admin_of(trust) and (can_sign_unattended() or may_ask):
@@ -140,7 +158,7 @@ async def before_run(console: Console, agent: Candidate, addresses: Sequence[str
             if way in addresses or (trust.value(SETTING, "plain") or {}).get("allowed"):
                 return list(addresses)  # it gets in without a key
             await _write_options(client, trust, agent)
-            await _get_key(client, trust, agent, wait=True)
+            await _get_key(client, trust, agent.newcomer, wait=True)
         return await _without_socket(link, trust, agent, addresses)
 
 
@@ -201,17 +219,17 @@ async def before_install(console: Console, agent: Candidate, addresses: Sequence
             author = await _author_for_options(link.client, trust, agent)
             await override(link.client, root, agent.options, author=author)
         user = agent_keys.user_in(agent.folder, trust)
-        if user is not None and not _is_managed(trust, user, agent):
+        if user is not None and not is_managed(trust, user, agent):
             return Prepared(addresses, hints=[f"{user} keeps the rights that you gave it; see {agent.admit_command}"])
         if is_admin():
             admin = Admin(link, load_admin())
             async with admin.turn():
                 admission = await _admit(link, admin, agent)
-        elif user is not None or await _get_key(link.client, trust, agent, wait=wait):
+        elif user is not None or await _get_key(link.client, trust, agent.newcomer, wait=wait):
             trust = await held_by(link)
             admission = _described(trust, agent, [agent_keys.user_in(agent.folder, trust) or ""])
         else:
-            return Prepared(addresses, hints=[f"{_ASK}{agent.admit_command}; then repeat this command here"])
+            return Prepared(addresses, hints=[f"{ASK}{agent.admit_command}; then repeat this command here"])
         more = f"for other values: kv grant {agent.group} write 'PATTERN'"
         hint = f"when its configuration names new paths: {agent.admit_command}; {more}"
         return Prepared(await _without_socket(link, trust, agent, addresses), admission, [hint])
@@ -225,19 +243,29 @@ async def _write_options(client: Client, trust: TrustSet, agent: Candidate) -> N
 async def _author_for_options(client: Client, trust: TrustSet, agent: Candidate) -> str | None:
     """Return the author of an agent's entry if that is an agent. Adding options must not make the rest an admin's."""
     entry = await reading_at(client, ROOT / (agent.kind.kind, agent.name))
-    if entry is None or not is_by_an_agent(entry, trust, is_first=_held(trust, agent) is None):
+    if entry is None or not is_by_an_agent(entry, trust, is_first=held_rules(trust, agent) is None):
         return None
     return entry.principal if entry.principal in trust.names(USER) else agent.label
 
 
-async def _get_key(client: Client, trust: TrustSet, agent: Candidate, *, wait: bool) -> bool:
+async def ask_for_server(console: Console, kind: str, folder: FilePath, *, wait: bool) -> list[str]:
+    """Get a key for this host's broker or web server from an admin elsewhere. Returns what is left to do."""
+    server = Newcomer(kind, "", folder)
+    async with console.session() as link:
+        trust = await held_by(link)
+        if agent_keys.user_in(folder, trust) is not None or await _get_key(link.client, trust, server, wait=wait):
+            return []
+    return [f"{ASK}{server.admit_command}; then repeat this command here"]
+
+
+async def _get_key(client: Client, trust: TrustSet, agent: Newcomer, *, wait: bool) -> bool:
     """Ask the admins to sign a key of the agent. Returns True once one has, or False at once unless `wait`."""
     if agent_keys.take_if_admitted(agent.folder, trust):
         return True
-    await agent_keys.ask_for_admission(client, agent.kind.kind, agent.name, agent.folder)
+    await agent_keys.ask_for_admission(client, agent.kind, agent.name, agent.folder)
     if not wait:
         return False
-    complain(f"waiting; {_ASK}{agent.admit_command}")
+    complain(f"waiting; {ASK}{agent.admit_command}")
     known = b""
     while not agent_keys.take_if_admitted(agent.folder, trust):
         await anyio.sleep(LOOK_AGAIN_S)  # older nodes do not wait for a change
@@ -267,21 +295,58 @@ async def admit_everywhere(console: Console, agent: Candidate) -> Admission:
             raise click.UsageError(f"{agent.label} belongs to a house; kv apply gives it its rights")
         with link.limit():
             waiting = await agent_keys.waiting_keys(link.client, admin.trust, kind, name)
-        if not (waiting or _users_of(admin.trust, agent)):
+        if not (waiting or users_of(admin.trust, agent)):
             way = "first start it on its host, with kv agent run or kv agent install"
             raise click.UsageError(f"no agent {agent.label} has a key, or waits for one; {way}")
         await _sign_rights(link, admin, agent)
-        for host, key in waiting.items():
-            if admin.trust.whose(key) is None:
-                await agent_keys.add_user(admin, kind, name, host, key, groups=[agent.configured_group])
-            with link.limit():
-                await link.client.delete(agent_keys.NEWCOMERS / (kind, name, host))
-        users = _users_of(admin.trust, agent)
-        await _include(admin, agent, users)
-        return _described(admin.trust, agent, users)
+        await _sign_keys(link, admin, agent.newcomer, waiting, groups=[agent.configured_group])
+        return await _include_all(admin, agent)
 
 
-def _held(trust: TrustSet, agent: Candidate) -> Rules | None:
+async def renew_rights(link: CommandSession, admin: Admin, agent: Candidate) -> Admission:
+    """Bring the rights of an agent's users up to date, and sign no key. Needs a turn."""
+    await _sign_rights(link, admin, agent)
+    return await _include_all(admin, agent)
+
+
+async def admit_servers(console: Console, kind: str) -> Admission:
+    """Sign the keys of the brokers, or of the web servers, that wait on other hosts."""
+    is_operator = kind == "mqtt"  # a broker applies the rights of each client itself
+    async with administering(console) as (link, admin):
+        with link.limit():
+            waiting = await agent_keys.waiting_keys(link.client, admin.trust, kind, "")
+        if not waiting:
+            way = f"first run kv {kind} install on its host; for an agent, give its NAME"
+            raise click.UsageError(f"no server waits for a key; {way}")
+        await _sign_keys(link, admin, Newcomer(kind, "", FilePath()), waiting, operator=is_operator)
+        users = [owner[1] for key in waiting.values() if (owner := admin.trust.whose(key))]
+    return Admission(kind, users, [[["#"], [], READ], [["#"], [], WRITE]] if is_operator else [])
+
+
+async def _sign_keys(
+    link: CommandSession,
+    admin: Admin,
+    newcomer: Newcomer,
+    waiting: Mapping[str, bytes],
+    *,
+    operator: bool = False,
+    groups: Sequence[str] = (),
+) -> None:
+    for host, key in waiting.items():
+        if admin.trust.whose(key) is None:
+            await agent_keys.add_user(admin, newcomer.kind, newcomer.name, host, key, operator=operator, groups=groups)
+        with link.limit():
+            await link.client.delete(agent_keys.NEWCOMERS / (newcomer.kind, newcomer.name, host))
+
+
+async def _include_all(admin: Admin, agent: Candidate) -> Admission:
+    users = users_of(admin.trust, agent)
+    await _include(admin, agent, users)
+    return _described(admin.trust, agent, users)
+
+
+def held_rules(trust: TrustSet, agent: Candidate) -> Rules | None:
+    """Return the rules of the agent's last admission, if it has had one."""
     grant = trust.value(GRANT, agent.configured_group)
     return None if grant is None else _rules_in(grant)
 
@@ -290,12 +355,13 @@ def _rules_in(grant: Mapping[str, Any]) -> Rules:
     return [[list(texts), list(left_out), mode] for texts, left_out, mode, *_ in grant.get("rules", ())]
 
 
-def _is_managed(trust: TrustSet, user: str, agent: Candidate) -> bool:
+def is_managed(trust: TrustSet, user: str, agent: Candidate) -> bool:
+    """Return False for a user that was made by hand, and has not been admitted since."""
     groups = (trust.value(USER, user) or {}).get("groups", ())
     return agent.group in groups or agent.configured_group in groups
 
 
-def _users_of(trust: TrustSet, agent: Candidate) -> list[str]:
+def users_of(trust: TrustSet, agent: Candidate) -> list[str]:
     """Return the users that were made for an agent, which a rule for its very status shows."""
     status = STATUS / (agent.kind.kind, agent.name)
     return [
@@ -306,23 +372,25 @@ def _users_of(trust: TrustSet, agent: Candidate) -> list[str]:
 
 
 async def _sign_rights(link: CommandSession, admin: Admin, agent: Candidate) -> None:
-    held = _held(admin.trust, agent)
+    held = held_rules(admin.trust, agent)
     configured = await configured_rights(link.client, admin.trust, agent.kind, agent.name, agent.options, held)
     await admin.change(GRANT, agent.configured_group, {"rules": configured.rules})
     by_hand = rights_from(_rules_in(admin.trust.value(GRANT, agent.group) or {}))
+    of_users = [rights_of(admin.trust, user) for user in users_of(admin.trust, agent)] or [by_hand]
     lines = []
     for use, entry in configured.withheld.items():
-        if not by_hand.may(sample_of(use), mode_of(use)):
+        needed = (sample_of(use), mode_of(use))
+        if not by_hand.may(*needed) and not all(rights.may(*needed) for rights in of_users):
             grant = shlex.join(["kv", "grant", agent.group, mode_of(use), use.pattern.text])
             lines.append(f"not granted, because an agent wrote {entry}; if that is right, run: {grant}")
     complain("\n".join(dict.fromkeys(lines)))
 
 
 async def _include(admin: Admin, agent: Candidate, users: Sequence[str]) -> None:
-    """Give users the rights of the agent's configuration."""
+    """Give users the rights of the agent's configuration, and those that are granted to its group."""
     for user in users:
         value = dict(admin.trust.value(USER, user) or {})
-        groups = list(dict.fromkeys([*value.get("groups", ()), agent.configured_group]))
+        groups = list(dict.fromkeys([*value.get("groups", ()), agent.group, agent.configured_group]))
         await admin.change(USER, user, value | {"groups": groups})
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.admitting import Candidate, admit_everywhere, before_run
+from kvagents.framework.cli.admitting import Candidate, admit_everywhere, admit_servers, before_run
 from kvagents.framework.cli.console import (
     AgentGroup,
     Console,
@@ -21,8 +21,10 @@ from kvagents.framework.cli.console import (
     nodes_of,
     usage_errors,
 )
+from kvagents.framework.cli.host_needs import SERVERS
 from kvagents.framework.cli.install import install, uninstall
 from kvagents.framework.cli.listing import Rows, listing
+from kvagents.framework.cli.missing_step import see_to_agents as see_to_agents  # for kvnode.cli.follow_up
 from kvagents.framework.cli.new import new
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.cli.run_options import Kinds, params_of
@@ -83,16 +85,23 @@ agent: Final = AgentGroup(
 )
 
 
-@agent.subcommand("admit", examples=("kv agent admit modbus meters",))
+@agent.subcommand("admit", examples=("kv agent admit modbus meters", "kv agent admit mqtt"))
 @click.argument("kind")
-@click.argument("name")
-async def _admit(console: Console, kind: str, name: str) -> None:
+@click.argument("name", required=False)
+async def _admit(console: Console, kind: str, name: str | None) -> None:
     """Give agent NAME the rights that its configuration needs now, and print them. Needs the admin key.
 
     Also admits its instances that wait on other hosts. Running agents need no restart. Entries that an agent has
     written itself never add to its rights.
+
+    Without NAME, the kinds mqtt and web admit the brokers or web servers that wait. A broker gets all rights.
     """
-    admission = await admit_everywhere(console, Candidate(load_kind(kind), name))
+    if name:
+        admission = await admit_everywhere(console, Candidate(load_kind(kind), name))
+    elif kind in SERVERS:
+        admission = await admit_servers(console, kind)
+    else:
+        raise click.UsageError(f"name the agent, as in kv agent admit {kind} house")
     console.answer(admission.as_data(), admission.for_people())
 
 

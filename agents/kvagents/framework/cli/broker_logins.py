@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import platform
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import chain, count
@@ -13,11 +12,14 @@ from kvnode.client.errors import refused
 from kvnode.core.path import Path, Pattern
 from kvnode.model.dialling import BROKERS, house_address
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
+from kvnode.service.compose import host_name
 
 if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
 
 _PORT: Final = 1883
+LOOPBACK: Final = "127.0.0.1"
+"""The host of a broker that is known only by its published port."""
 
 
 class Program(NamedTuple):
@@ -117,7 +119,7 @@ async def make_login(
     address = min(addresses, key=lambda one: one.is_loopback, default=Address("tcp", "::", _PORT))
     host = address.host
     if host in ("::", "0.0.0.0"):  # noqa: S104  # nothing is bound
-        host = house_address(statuses.values()) or platform.node()
+        host = house_address(statuses.values()) or host_name() or LOOPBACK
     fields = {"host": host, "port": address.port, "user": user, "password": password}
     settings = PROGRAMS[program].settings.format(**fields, tls="on" if tls else "off (the app starts with it on)")
     settings = settings.replace("mqtt://", "mqtts://" if tls else "mqtt://")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -31,6 +31,8 @@ class ConfiguredRights:
 
     rules: Rules
     withheld: Mapping[Use, Path]
+    uses: Sequence[Use] = ()
+    """All uses of the agent."""
 
 
 def is_by_an_agent(row: Reading, trust: TrustSet, *, is_first: bool = False) -> bool:
@@ -72,7 +74,7 @@ async def configured_rights(
         origin = rights.origin_among(use, by_agents)
         if origin is not None and not granted.may(rights.sample_of(use), rights.mode_of(use)):
             withheld[use] = origin
-    return ConfiguredRights(rules, withheld)
+    return ConfiguredRights(rules, withheld, own)
 
 
 def _writer(row: Reading) -> tuple[str | None, str, bool]:

@@ -141,10 +141,11 @@ async def _prepare(
         with suppress(OSError):  # creating its folder says why
             places.make_agents_folder()
         return await before_install(console, agent, addresses, wait=wait)
+    hints = await give_key(console, places, agent.kind.kind, agent.name)
     if agent.options:
         async with console.client() as client:
             await override(client, ROOT / (agent.kind.kind, agent.name), agent.options)
-    return Prepared(addresses, hints=await give_key(console, places, agent.kind.kind, agent.name))
+    return Prepared(addresses, hints=hints)
 
 
 def _refuse_on_house(

@@ -1,4 +1,4 @@
-"""Installs an agent or related program as a systemd service, for ``kv agent install`` and ``kv mqtt install``."""
+"""Installs an agent or related program as a service, for ``kv agent install`` and ``kv mqtt install``."""
 
 from __future__ import annotations
 
@@ -15,13 +15,15 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, console_of
+from kvagents.framework.cli.admitting import ask_for_server, may_admit
+from kvagents.framework.cli.console import Console, Unreachable, console_of
 from kvagents.framework.cli.host_needs import SERVERS, needs_of_server
 from kvnode.client import KvError, parse_address
-from kvnode.service import install
+from kvnode.service import compose, install
 from kvnode.service.host_checks import warnings_before_start
 from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.needs import Need, ProgramNeeds, new_account
+from kvnode.service.installation import Installation
+from kvnode.service.needs import DeviceFile, Need, ProgramNeeds, new_account, visible_needs
 from kvnode.service.unit import AgentUnit
 from kvnode.service.whereabouts import code, sudo
 
@@ -74,6 +76,9 @@ def plan_service(places: Places, service: Service, *, start: bool, hints: Sequen
     import grp  # Windows lacks it, and other commands import this module
 
     folder = folder_of(places, service.kind, check_name(service.name))
+    if places.compose_node:
+        command = (folder / compose.COMMAND_FILE, compose.command_text(service.words))
+        return InstallPlan([command], [], [*hints, compose.how_to_enable(places.compose_node, [folder.name])])
     data = ["--data", str(folder)] if places.user or service.needs_data else []
     unit = AgentUnit(
         service.kind,
@@ -96,7 +101,11 @@ def plan_service(places: Places, service: Service, *, start: bool, hints: Sequen
 def warn_of_host(places: Places, service: Service, program: str, needs: Sequence[Need]) -> None:
     """Say what this machine lacks for a service that is about to be installed."""
     account = new_account(places, folder_of(places, service.kind, service.name), service.devices)
-    is_installed = (places.units / AgentUnit(service.kind, service.name, ()).file_name).exists()
+    is_installed = places.file_of(AgentUnit(service.kind, service.name, ()).file_name).exists()
+    for need in dict.fromkeys(needs):
+        if places.compose_node and isinstance(need, DeviceFile) and need.path:
+            click.echo(f"kv: pass {need.path} to the container of {program}, as in override.example.yml", err=True)
+    needs = visible_needs(places, needs)
     install = "this command again"
     for line in warnings_before_start([ProgramNeeds(program, needs, account, is_installed, install)]).splitlines():
         click.echo(f"kv: {line}", err=True)
@@ -115,6 +124,8 @@ def refuse_own_files(places: Places, service: Service, given: Mapping[str, str |
     """
     folder = folder_of(places, service.kind, service.name)
     for option, path in given.items():
+        if path is not None and places.compose_node and not FilePath(path).absolute().is_relative_to(folder):
+            raise click.UsageError(f"{option}: the container sees only {folder}: move {path} there")
         if path is not None and not places.user and not FilePath(path).is_relative_to(folder):
             raise click.UsageError(
                 f"{option}: a system service keeps its files in {folder}: move {path} there, or add --user"
@@ -171,7 +182,8 @@ class HostServer:
         hints: list[str] = []
         if not dry_run:
             check_readable(places)
-            hints = await give_key(console, places, kind, "", operator=self.is_operator)
+            wait = start and sys.stdin.isatty()
+            hints = await give_key(console, places, kind, "", operator=self.is_operator, wait=wait)
         plan = plan_service(places, server, start=start, hints=hints)
         if not dry_run:
             install.carry_out(plan, places, start=start, words=(kind, "install"))
@@ -201,12 +213,26 @@ async def is_secured(console: Console) -> bool:
         return False
 
 
-async def give_key(console: Console, places: Places, kind: str, name: str, *, operator: bool = False) -> list[str]:
-    """In a secured cluster, make the service a user with a key in its folder. Returns what is left to do by hand."""
+async def give_key(
+    console: Console, places: Places, kind: str, name: str, *, operator: bool = False, wait: bool = False
+) -> list[str]:
+    """In a secured cluster, make the service a user with a key in its folder. Returns what is left to do by hand.
+
+    With `wait`, a server waits for an admin on another host.
+    """
     if not await is_secured(console):
+        if places.compose_node:
+            start = Installation(places).how_to_start()
+            raise Unreachable(f"the node is not running, so there is no key to give; start it with {start}")
         return []
     folder = folder_of(places, kind, name)
-    if await console.enrol(kind, name, folder, operator=operator) is not None or (folder / "key.pem").exists():
+    if await console.enrol(kind, name, folder, operator=operator) is not None:
+        return []
+    if not name and await may_admit(console):
+        with suppress(OSError):  # creating its folder says why
+            places.make_agents_folder()
+        return await ask_for_server(console, kind, folder, wait=wait)
+    if (folder / "key.pem").exists():
         return []
     return key_hints(kind, name, places, operator=operator, host=await _local_node(console))
 

@@ -19,7 +19,8 @@ from kvagents.framework.machine import Machine, default_data
 from kvagents.framework.running.agent import Agent, AgentKind, Option
 from kvagents.framework.running.farewell import say_goodbye
 from kvagents.framework.running.health import report_health
-from kvagents.framework.running.server import Launch
+from kvagents.framework.running.late_key import run_with_key
+from kvagents.framework.running.server import Launch, first_node
 from kvnode.client import KvError, Options, connect, parse_address
 from kvnode.client.identity import Identity, identity_in
 from kvnode.core.path import Path
@@ -71,6 +72,8 @@ async def serve(
     try:
         options = Options(write_without_disk=True, hands_over=kind.hands_over)
         async with connect(addresses, author=author, patient=True, identity=identity, options=options) as kv:
+            if not overrides:  # writing those waits too, and logs why
+                await first_node(kv)
             here = partial(_name_of_node, addresses[0], author, identity)
             agent = Agent(kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)
             async with anyio.create_task_group() as tasks:
@@ -112,7 +115,9 @@ def agent_launch(
     addresses = checked_addresses(kind, name, nodes)
     identity_in(machine.data)
     machine = replace(machine, node=addresses[0])
-    return Launch(f"{kind.kind}/{name}", log_level, partial(serve, kind, name, addresses, overrides, machine=machine))
+    run = partial(serve, kind, name, addresses, overrides, machine=machine)
+    install = f"kv agent install {kind.kind} {name}"
+    return Launch(f"{kind.kind}/{name}", log_level, partial(run_with_key, run, machine.data, addresses, install))
 
 
 def main(kind: AgentKind[Any], argv: Sequence[str] | None = None, *, prog: str | None = None) -> int:

@@ -160,7 +160,7 @@ def missing_grants(grantee: str, rights: Rights, reads: Iterable[Pattern], write
         "write": [Pattern.exact(path) for path in writes if not rights.may(path, "write")],
     }
     return [
-        shlex.join(["kv", "grant", grantee, mode, *_shortened(patterns)])
+        shlex.join(["kv", "grant", grantee, mode, *shortened(patterns)])
         for mode, patterns in missing.items()
         if patterns
     ]
@@ -176,7 +176,8 @@ def _reads_some(rights: Rights, pattern: Pattern) -> bool:
     return any(top.is_below(pattern.prefix) or pattern.prefix.is_below(top) for top in tops)
 
 
-def _shortened(patterns: Collection[Pattern]) -> list[str]:
+def shortened(patterns: Collection[Pattern]) -> list[str]:
+    """Return the texts of some patterns, with their common parent in place of many."""
     by_top: dict[object, list[Pattern]] = {}
     for pattern in patterns:
         by_top.setdefault(pattern.prefix[:1], []).append(pattern)

@@ -13,6 +13,7 @@ from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.model.about import ABOUT
 from kvnode.model.sources import STATUS, state_of
+from kvnode.service.installation import how_to_run
 
 AGENTS: Final = Path(("agent", "inv"))
 HOUSE: Final = "house"
@@ -43,7 +44,7 @@ async def scan(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
                 while (name := await _agent(client)) is None:
                     await anext(changes)
     if name is None:
-        raise Failed("no_answer", "the inv agent is not running; start it with: kv agent run inv house")
+        raise Failed("no_answer", f"the inv agent is not running; start it with: {how_to_run('inv', HOUSE)}")
     try:
         return await _sweep(client, name)
     except Failed as error:

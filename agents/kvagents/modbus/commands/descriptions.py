@@ -13,6 +13,7 @@ from kvagents.framework.cli.console import Columns, Console, PathParam, command,
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.modbus.commands.lines import ADDRESS, LINE, address_of, attributes_of, device_of, points_of
 from kvnode.core.path import Path
+from kvnode.service.installation import Installation
 
 if TYPE_CHECKING:
     from kvagents.modbus.descriptions import Description
@@ -115,4 +116,5 @@ async def bind(
     async with console.client() as client:
         await check_agent_name(client, "modbus", agent)
         await client.set(path, entry, timeout=console.timeout_s)
-    console.answer({"path": str(path), "value": entry}, f"{path} is written; kv agent run modbus {agent} reads it")
+    reader = f"modbus/{agent}" if Installation.of_this_host().nodes else f"kv agent run modbus {agent}"
+    console.answer({"path": str(path), "value": entry}, f"{path} is written; {reader} reads it")

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncclick as click
 
-from kvagents.framework.cli.broker_logins import PROGRAMS, make_login
+from kvagents.framework.cli.broker_logins import LOOPBACK, PROGRAMS, make_login
 from kvagents.framework.cli.console import Console, command, usage_errors
 from kvnode.core.path import Pattern
+from kvnode.service.installation import Installation
 
 
 @command("login", examples=("kv mqtt login zigbee2mqtt", "kv mqtt login zigbee2mqtt --user garage --topic garage"))
@@ -33,5 +34,10 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
         made = await make_login(admin, link.client, program, user, patterns, tls=tls)
     console.answer(made.fields | {"login": made.label}, made.settings)
     if made.is_local:
-        click.echo('only this machine reaches the broker; for others, set broker: {listen: "[::]:1883"}', err=True)
+        way = 'set broker: {listen: "[::]:1883"}'
+        if Installation.of_this_host().outside_house:
+            way = "repeat kv mqtt install with --listen 0.0.0.0:1883"
+        click.echo(f"only this machine reaches the broker; for others, {way}", err=True)
+    elif made.fields["host"] == LOOPBACK:
+        click.echo("on another machine, use the address at which Docker publishes the broker's port", err=True)
     click.echo(f"to revoke this password: kv user remove {made.fields['user']} {made.label}", err=True)

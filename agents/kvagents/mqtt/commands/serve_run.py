@@ -11,6 +11,7 @@ from typing import Final
 
 import anyio
 
+from kvagents.framework.running.late_key import run_with_key
 from kvagents.framework.running.server import Launch
 from kvagents.mqtt.io.listeners import Certificate, ListenAddress
 from kvagents.mqtt.io.serve import Options, serve
@@ -57,7 +58,7 @@ def prepared(
         anonymous=allow_anonymous,
         address=address or "",
     )
-    return Launch("mqtt", log_level, partial(_run, options))
+    return Launch("mqtt", log_level, partial(run_with_key, partial(_run, options), folder, nodes, "kv mqtt install"))
 
 
 async def _run(options: Options) -> None:

@@ -1,0 +1,28 @@
+# The settings that all containers of compose.yml share. Further agents in compose.override.yml extend it too.
+services:
+  program:
+    image: kvnode-all:local
+    pull_policy: never
+    # This runs what an install command has left in the working directory.
+    entrypoint: [python3, -P, -m, kvnode.cli.container_entry]
+    init: true
+    # Behind a bridge, agents would not reach servers on loopback, and a node could not tell that its cable is out.
+    network_mode: host
+    user: ${KV_OWNER:?copy env.example to .env}
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    restart: unless-stopped
+    stop_grace_period: 30s
+    environment:
+      KV_COMPOSE_NODE: ${KV_NAME:?copy env.example to .env}
+      XDG_STATE_HOME: ${KV_DIR:?copy env.example to .env}
+      HOME: /tmp
+      TZ: ${KV_ZONE:-UTC}
+    tmpfs: [/var/lib/kvagents]  # or else the image leaves a nameless volume for each container
+    logging:
+      driver: json-file
+      options: {max-size: 5m, max-file: "2"}
+    healthcheck:
+      test: [CMD-SHELL, "find $$KV_HEALTH_FILE -newermt '-30 seconds' | grep -q ."]
+      interval: 15s
+      start_period: 5m

@@ -1,0 +1,40 @@
+"""The service ``backup`` of ``compose/host``: the nightly backups of a machine without a house.
+
+An argument names a folder in place of the usual one. Failures become errors in the tree, as those of a house do.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from functools import partial
+from typing import Final
+
+import anyio
+
+from kvagents.framework.running.health import report_health
+from kvagents.framework.running.server import Launch
+from kvhouse.host.hosts import Layout
+from kvhouse.host.lineup import Nightly, Watched
+from kvhouse.upkeep.health import HealthReporter
+from kvnode.client import connect
+from kvnode.security.identity import KEY
+from kvnode.service.compose import NODE_VARIABLE
+
+FIRST_BACKUP_S: Final = 60.0
+"""A backup that was missed while the machine was off is made this long after the start."""
+
+
+async def _serve(folder: str = "") -> None:
+    layout = Layout.of(os.environ[NODE_VARIABLE], os.environ)
+    nightly = Nightly(folder or str(layout.backups), is_default=not folder, key=str(layout.data / KEY))
+    watched = Watched(layout.name, processes={}, shared=[], nightly=nightly)
+    async with connect(f"unix:{layout.socket}", author="kv backup", patient=True) as client:
+        reporter = HealthReporter(client, str(layout.socket), watched)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(report_health, client)
+            await reporter.run(FIRST_BACKUP_S)
+
+
+if __name__ == "__main__":
+    sys.exit(Launch("backup", "info", partial(_serve, *sys.argv[1:2])).run())

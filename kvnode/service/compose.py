@@ -1,0 +1,103 @@
+"""The containers of ``compose/host/compose.yml``, as ``kv`` sees them from within one.
+
+That file is static, and ``kv`` has no access to Docker. So an ``install`` command leaves a program's arguments in its
+folder, in place of a unit. The container that mounts the folder runs them, and restarts when they are written again.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import platform
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+NODE_VARIABLE: Final = "KV_COMPOSE_NODE"
+"""The name of the machine's node. Every container of the file has this variable."""
+PROGRAM_VARIABLE: Final = "KV_COMPOSE_PROGRAM"
+"""The name of the folder whose program a container runs."""
+DEMO_VARIABLE: Final = "KV_COMPOSE_DEMO"
+"""Set in the service ``admin`` of the demo, whose agents have their arguments in its Compose files."""
+COMMAND_FILE: Final = "command.json"
+UP: Final = "docker compose up --detach --wait"
+FIRST_STEP: Final = "kv node install --secure; on a further machine, with the line that kv cluster invite prints"
+
+_SERVERS: Final = {"broker": "mqtt", "web": "web"}
+_ATTACHED: Final = ("gpio", "meter", "onewire", "satellite")
+_OF_HOUSE: Final = (
+    *("akumuli", "battery", "cal", "dbus", "ems", "esphome", "hass", "heat", "homekit", "http", "inv"),
+    *("job", "knx", "modbus", "mqtt", "notify", "ocpp", "pid", "rules", "schedule", "series", "wago"),
+)
+_FURTHER_AGENT: Final = """
+  {folder}:
+    extends: {{file: common.yml, service: program}}
+    depends_on: [node]
+    working_dir: ${{KV_DIR}}/kvagents/{folder}
+    volumes:
+      - type: bind
+        source: ${{KV_DIR}}/kvagents/{folder}
+        target: ${{KV_DIR}}/kvagents/{folder}"""
+
+
+def command_text(arguments: Sequence[str]) -> str:
+    """Return the content of a :data:`COMMAND_FILE`. The container adds ``--data``."""
+    return json.dumps({"arguments": list(arguments)}) + "\n"
+
+
+def read_command(folder: Path) -> list[str]:
+    """Return the arguments of ``kv`` that are installed in a folder. A missing or damaged file has none."""
+    try:
+        return [str(word) for word in json.loads((folder / COMMAND_FILE).read_bytes())["arguments"]]
+    except (OSError, ValueError, LookupError, TypeError):
+        return []
+
+
+def folders_by_profile(node: str) -> dict[str, str]:
+    """Return the folder that each profile runs on the machine of this node."""
+    return _SERVERS | {kind: f"{kind}-{node}" for kind in _ATTACHED} | {kind: f"{kind}-house" for kind in _OF_HOUSE}
+
+
+def profile_of(node: str, folder: str) -> str | None:
+    """Return the profile that runs a folder, or None if it needs a service in the override file."""
+    return next((profile for profile, own in folders_by_profile(node).items() if own == folder), None)
+
+
+def enabled_profiles() -> list[str]:
+    """Return the profiles that ``.env`` names."""
+    return os.environ.get("COMPOSE_PROFILES", "").replace(",", " ").split()
+
+
+def install_command(folder: str) -> str:
+    """Return the command that installs the agent or the server of a folder."""
+    kind, _, name = folder.partition("-")
+    return f"kv agent install {kind} {name}" if name else f"kv {kind} install"
+
+
+def how_to_enable(node: str, folders: Sequence[str]) -> str:
+    """Return the step that starts the containers of some folders. Lines for the override file may follow it."""
+    profiles = {folder: profile_of(node, folder) for folder in folders}
+    disabled = [profile for profile in profiles.values() if profile and profile not in enabled_profiles()]
+    further = "".join(_FURTHER_AGENT.format(folder=folder) for folder in folders if profiles[folder] is None)
+    edits = []
+    if disabled:
+        edits.append(f"add {','.join(disabled)} to COMPOSE_PROFILES in .env")
+    if further:
+        edits.append("put the lines below into compose.override.yml")
+    step = ", ".join([*edits, f"and run {UP}"]) if edits else UP
+    return f"{step}\nservices:{further}" if further else step
+
+
+def how_to_disable(node: str, folder: str) -> str:
+    """Return the step that removes the container of a folder. Without its profile, Compose would leave it running."""
+    profile = profile_of(node, folder)
+    if profile is None:
+        return f"remove {folder} from compose.override.yml, and run {UP} --remove-orphans"
+    return f"remove {profile} from COMPOSE_PROFILES in .env, and run docker compose rm --stop --force {profile}"
+
+
+def host_name() -> str | None:
+    """Return the machine's name, or None in a container that has only its own id for a name."""
+    name = platform.node()
+    return None if re.fullmatch("[0-9a-f]{12}", name) else name
