@@ -16,6 +16,7 @@ from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.system.time_source import TimeSource
 from kvnode.data.text.plural import counted
 from kvnode.service.host_checks import of_time_source
+from kvnode.service.whereabouts import how_to_read_logs
 
 Severity = Literal["error", "warning", "info"]
 
@@ -144,7 +145,7 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
         yield Finding("warning", "log", what, "check the terminal or program that reads the node's standard error")
     yield from of_reports(status["reports"])
     for problem in status.get("health", {}).get("problems", ()):
-        yield Finding("error", "programs", problem, "see the messages of kv up, or journalctl -u 'kv*'")
+        yield Finding("error", "programs", problem, how_to_read_logs())
 
 
 def _of_view(status: Mapping[str, Any]) -> Iterator[Finding]:
