@@ -38,6 +38,9 @@ def kv(kv_here, tmp_path, monkeypatch):
         ("import csv values.csv --dry-run --decimal ,", "--text", "--decimal has no effect"),
         ("import json tree.json --dry-run --separator /", "--separator :", "has split no key"),
         ("store check --data data", "values.csv", "--data has no effect"),
+        ("watch a", "--initial", "no effect without a COMMAND"),
+        ("node install --name a --dry-run", "--view home.*", "is not a wildcard"),
+        ("agent install rules house --dry-run --zone UTC", "--zone Berlin", "warning: --zone"),
         ("init house", "--place 52,13", "no effect without --from"),
         ("user add eva --agent knx/house", "--agent kxn/house", "no agent type called"),
         ("modbus read /nonexistent 0 --baud 9600", "--framing rtu", "has no effect"),
@@ -51,6 +54,11 @@ def kv(kv_here, tmp_path, monkeypatch):
 def test_a_mistake_is_named(kv, right, mistake, message):
     assert message not in kv(right)
     assert kv(f"{right} {mistake}").count(message) == 1
+
+
+def test_a_service_gets_the_full_path_of_a_folder(kv, tmp_path):
+    (tmp_path / "programs").mkdir()
+    assert str(tmp_path / "programs") in kv("agent install job house --dry-run --programs programs")
 
 
 def test_the_delimiter_of_columns_does_not_replace_that_of_paths(kv):

@@ -9,6 +9,7 @@ from typing import Any, Final
 import asyncclick as click
 
 from kvagents.framework import ROOT, Config, reading_at, values_below
+from kvagents.framework.cli.agent_names import warn_of_unknown_agent
 from kvagents.framework.cli.console import (
     AgentGroup,
     Console,
@@ -150,6 +151,7 @@ async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: s
     if wrong := read_plan(Config(root, {root: attributes})).problems:
         raise click.UsageError(str(wrong[0]))
     async with console.client() as client:
+        await warn_of_unknown_agent(client, "hass", agent)
         await _change(console, client, root, {**attributes, "enabled": True})
         view = await _view(client, await _spec(client, agent))
         is_running = await _runs(client, agent)
@@ -165,6 +167,7 @@ async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: s
 async def _off(console: Console, agent: str) -> None:
     """Remove all entities from Home Assistant. Per-value settings are kept for the next time."""
     async with console.client() as client:
+        await warn_of_unknown_agent(client, "hass", agent)
         await _change(console, client, ROOT / ("hass", agent), {"enabled": False})
         is_running = await _runs(client, agent)
         if not is_running:  # no agent will remove the entities, so do it here
@@ -243,6 +246,7 @@ async def _move(console: Console, old: Path, new: Path) -> None:
 async def _list(console: Console, agent: str) -> Rows:
     """List what Home Assistant shows: each value with its entity, name, device and area, and where it is set."""
     async with console.client() as client:
+        await warn_of_unknown_agent(client, "hass", agent)
         view = await _view(client, await _spec(client, agent))
     return [_listed(device, entity) for device in view.devices for entity in device.entities]
 
@@ -267,6 +271,7 @@ async def _check(console: Console, agent: str) -> int:
     any.
     """
     async with console.client() as client:
+        await warn_of_unknown_agent(client, "hass", agent)
         view = await _view(client, await _spec(client, agent))
         found = await problems_of(client, view, agent, datetime.now(UTC))
     rows = [{"about": item.about, "message": item.message} for item in found]

@@ -8,13 +8,22 @@ from typing import Final
 import asyncclick as click
 
 from kvagents.framework import AttributeProblem, Failed, ask
-from kvagents.framework.cli.console import AgentGroup, Console, PathParam, Unreachable, usage_errors
+from kvagents.framework.cli.console import (
+    AgentGroup,
+    Console,
+    PathParam,
+    Unreachable,
+    usage_errors,
+    warn,
+)
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.named_entries import find_named, maps_below, nearest, open_errors
+from kvagents.framework.tree.reads import values_below
 from kvagents.notify.message import DEFAULT_EVENTS, METHODS, PRIORITIES, STATES
 from kvnode.client import Client
 from kvnode.core.path import Path
 from kvnode.data.text.times import age
+from kvnode.model.channels import channels_in
 from kvnode.model.sources import STATUS, state_of
 from kvnode.service.installation import how_to_run
 
@@ -89,6 +98,9 @@ async def _send(
         await client.send(path, message)
         if not await _running(client):
             click.echo("warning: no running notify agent is visible, so the message may be late or lost", err=True)
+        channels = channels_in(await values_below(client, CHANNELS))
+        if channels and not any(channel.takes(path) for channel in channels):
+            warn(f"no channel has {path} among its events, so nobody is notified")
     console.answer({"path": str(path)}, f"sent to {path}")
 
 

@@ -22,6 +22,7 @@ from kvnode.cli.command import command
 from kvnode.cli.commands.node_install_secure import Securing
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
+from kvnode.cli.idle_options import only_with
 from kvnode.cli.rows import check_names
 from kvnode.service import compose
 from kvnode.service import install as service
@@ -134,6 +135,7 @@ async def install(
 
     In the service admin of compose/host, this prepares the node's container instead, and needs one of those three.
     """
+    only_with("--secure", "--yes")
     places = Places.chosen(user)
     given = {key: value for key, value in options.items() if value not in (None, (), False)}
     securing = Securing(*(options[key] for key in Securing._fields))
@@ -216,9 +218,12 @@ def _checked(places: Places, config: FilePath | None, options: Mapping[str, Any]
     if secured:  # the key that permits listening on the network is made later
         flags["insecure"] = True
     try:
-        found = load(config, env={}, flags=flags).config
+        settings = load(config, env={}, flags=flags)
     except ConfigError as exc:
         raise CliError("the configuration is invalid", Exit.USAGE, lines=exc.lines) from None
+    for warning in settings.warnings:
+        complain(f"warning: {warning}")
+    found = settings.config
     if found.data_dir is not None:
         check_data(places, found.data)
     return found

@@ -13,7 +13,7 @@ from kvagents.energy.heat.config import Plant, Source, read_plant
 from kvagents.energy.heat.report import Row, stages, status_cells, verdict, why_lines
 from kvagents.energy.times import DAY_S, moment
 from kvagents.framework import Config, reading_at, values_below
-from kvagents.framework.cli.console import Console, ConsoleSession
+from kvagents.framework.cli.console import Console, ConsoleSession, no_effect
 from kvnode.client import Del, KvError, Put
 from kvnode.core.path import Path
 from kvnode.service.installation import how_to_run
@@ -69,6 +69,8 @@ async def why(console: Console, name: str) -> None:
 
 async def set_(console: Console, name: str, mode: str, length_s: float | None) -> None:
     """Write the mode."""
+    if mode == "auto":
+        no_effect("--for", when="with the mode auto")
     if length_s is not None and not 1 <= length_s <= 366 * DAY_S:
         raise click.UsageError("--for must be between 1s and 366d")
     ttl_ms = None if length_s is None or mode == "auto" else int(length_s * 1000)

@@ -20,6 +20,7 @@ from kvagents.framework.cli.console import (
     load_kind,
     nodes_of,
     usage_errors,
+    warn,
 )
 from kvagents.framework.cli.host_needs import SERVERS
 from kvagents.framework.cli.install import install, uninstall
@@ -127,6 +128,8 @@ async def _status(console: Console, agent: Path, values: bool) -> None:
     """
     async with console.client() as client:
         found = await read_status(client, agent)
+    if agent and not found.agents:
+        warn(f"no agent matches {agent}; kv agent status lists all")
     now = datetime.now(UTC)
     if values:
         rows = [value.shown(now) for value in found.values]

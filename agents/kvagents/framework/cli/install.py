@@ -9,11 +9,22 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path as FilePath
 from typing import Any, Final
+from zoneinfo import available_timezones
 
 import asyncclick as click
 
 from kvagents.framework.cli.admitting import Candidate, Prepared, before_install, may_admit
-from kvagents.framework.cli.console import Console, address_option, command, console_of, parameters, usage_errors
+from kvagents.framework.cli.console import (
+    Console,
+    address_option,
+    command,
+    console_of,
+    only_with,
+    parameters,
+    usage_errors,
+    warn,
+    warn_of_stars,
+)
 from kvagents.framework.cli.host_needs import needs_of_agent
 from kvagents.framework.cli.run_options import Kinds, params_of
 from kvagents.framework.cli.systemd import (
@@ -31,8 +42,10 @@ from kvagents.framework.cli.systemd import (
     remove_service,
     warn_of_host,
 )
+from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.use import Tie
 from kvagents.framework.running.agent import ROOT, AgentKind
+from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.config_watch import override
 from kvagents.framework.running.run import machine_of, options_of
 from kvagents.framework.tree.reads import entries_below
@@ -91,6 +104,7 @@ async def _install(
     check_name(name)
     with usage_errors():
         attributes = options_of(kind, given)
+    _warn_of_options(kind, name, attributes, given)
     _refuse_on_house(places, kind, name, attributes, is_for_other_node=bool(given["node"] or console.node))
     addresses = given["node"] or ([console.node] if console.node else [])
     for address in addresses:
@@ -118,6 +132,19 @@ async def _install(
         data |= prepared.admission.as_data()
         shown.append(prepared.admission.for_people())
     console.answer(data, "\n".join([*shown, plan.for_people(dry_run)]))
+
+
+def _warn_of_options(kind: AgentKind[Any], name: str, attributes: dict[str, Any], given: Mapping[str, Any]) -> None:
+    """Warn of options that the service would reject or ignore, where nobody is looking."""
+    only_with("--certfile", "--keyfile")
+    only_with("--dnsmasq", "--pidfile")
+    if (zone := attributes.get("zone")) and zone not in available_timezones():
+        warn(f"--zone {zone} is not a time zone, such as Europe/Berlin")
+    warn_of_stars([given.get("pattern") or ""])
+    root = ROOT / (kind.kind, name)
+    for problem in planned(kind, Config(root, {root: attributes})).plan.problems:
+        if problem.key in attributes.keys() - {"zone"}:
+            warn(f"--{problem.key}: {problem.message}")
 
 
 async def _entries(console: Console, kind: AgentKind[Any], name: str, attributes: Mapping[str, Any]) -> dict[Path, Any]:
@@ -165,7 +192,10 @@ def _run_words(kind: AgentKind[Any], name: str, addresses: Sequence[str], given:
         words += ["--log-level", given["log_level"]]
     for option in kind.options:
         if option.local and given[option.key] is not None:
-            words += [f"--{option.key}", given[option.key]]
+            text = given[option.key]
+            if option.metavar in ("FILE", "DIR"):  # the service starts in another folder
+                text = str(FilePath(text).absolute())
+            words += [f"--{option.key}", text]
     if given["secrets"] is not None:
         words += ["--secrets", str(FilePath(given["secrets"]).absolute())]
     return words

@@ -5,7 +5,12 @@ from __future__ import annotations
 import asyncclick as click
 
 from kvagents.framework.cli.broker_logins import LOOPBACK, PROGRAMS, make_login
-from kvagents.framework.cli.console import Console, command, usage_errors
+from kvagents.framework.cli.console import (
+    Console,
+    command,
+    usage_errors,
+    warn,
+)
 from kvnode.core.path import Pattern
 from kvnode.service.installation import Installation
 
@@ -25,6 +30,9 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     from kvnode.cli.admin import administering
     from kvnode.cli.rows import check_names
 
+    for text in topic:
+        if "*" in text:
+            warn(f"* in {text} is not a wildcard; --topic includes all topics below the one that it names")
     check_names([user or program])
     if user and "." in user:
         raise click.UsageError(f"{user!r}: the name must not contain a dot")
