@@ -210,13 +210,14 @@ async def command_group(
 async def main_part(client: Entries, path: Path) -> Path:
     """Return the point that `path` stands for: itself, or a part of the device at that path.
 
-    A value at the path itself counts, unless an agent declares a device there. Then it is only a stray write.
+    A value at the path itself counts, unless an agent provides that device. Then it is only a stray write.
     """
     points = await load_meaning(client, path)
     meant = points.main_of(path)
     if meant == path and (mode := await _mode_for(client, points, path)) is not None:
         meant = points.commanded(path, None, mode)
-    is_own = meant != path and points.misdirected(path) is None and await visible(client, path) is not None
+    is_device = meant in points.sources or points.misdirected(path) is not None
+    is_own = meant != path and not is_device and await visible(client, path) is not None
     return path if is_own else meant
 
 

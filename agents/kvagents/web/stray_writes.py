@@ -13,6 +13,7 @@ from kvagents.framework.tree.questions import ask
 from kvnode.client import Client, KvError
 from kvnode.client.points import load_meaning
 from kvnode.core.path import Path
+from kvnode.model.points import Points
 from kvnode.model.questions import RESTATE
 from kvnode.model.sources import SOURCES
 
@@ -30,7 +31,7 @@ async def review(kv: Client, written: Iterable[Path]) -> dict[Path, str]:
             source = points.sources.get(path)
             if source is not None and source.set != path:
                 overwritten.setdefault(source.agent, []).append(path)
-            elif points.misdirected(path) is None and points.group(path) is None:
+            elif source is not None or not _is_device(points, path):
                 continue
             is_sensor = source is not None and source.set is None
             advice = "it takes no commands" if is_sensor else f"to switch it, use POST commands/{path}"
@@ -40,6 +41,11 @@ async def review(kv: Client, written: Iterable[Path]) -> dict[Path, str]:
             for agent, paths in overwritten.items():
                 tasks.start_soon(_restate, kv, agent, paths)
     return warnings
+
+
+def _is_device(points: Points, path: Path) -> bool:
+    has_main_part = points.main_of(path) in points.sources
+    return has_main_part or points.misdirected(path) is not None or points.group(path) is not None
 
 
 async def _restate(kv: Client, agent: str, paths: list[Path]) -> None:
