@@ -28,6 +28,10 @@ from .week_reader import read_week, refuse_leftover
 from .weeks import WEEK, Week
 
 WORDS: Final = {"true": True, "on": True, "yes": True, "false": False, "off": False, "no": False}
+UNUSED: Final = "unused"
+"""The code of a warning about an attribute that has no effect."""
+UNKNOWN_NAME: Final = "unknown_name"
+"""The code of a warning about a name that matches nothing."""
 MISFIT: Final = "value"
 """The error code of a value or comparison that does not fit its point."""
 UNMATCHED: Final = "unmatched"

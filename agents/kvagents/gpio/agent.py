@@ -19,7 +19,6 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
-    Problem,
     Role,
     Tie,
     Withheld,
@@ -34,7 +33,6 @@ from kvagents.gpio.config import OUTPUTS, Pin, read_pin
 from kvagents.gpio.sensing import count, press, read
 from kvagents.gpio.switching import Timed, define_level, write
 from kvnode.core.path import Path
-from kvnode.model.literals import MISFIT
 from kvnode.service.needs import DeviceFile, Need
 
 HINT = '{"chip": "pinctrl-rp1"}, and below it {"line": 17, "mode": "read", "dest": "home.door"}'
@@ -66,16 +64,6 @@ class Gpio(AgentKind[Pin]):
     def plan(self, config: Config) -> Plan[Pin]:
         """Turn the configuration entries into bindings."""
         return plan_bindings(config, checker_for("agent-gpio"), read_pin, HINT)
-
-    def warnings(self, config: Config, plan: Plan[Pin]) -> Iterable[Problem]:
-        """Entries that share a line, which only one of them can open."""
-        users: dict[tuple[str, int | str], list[Path]] = {}
-        for path, pin in plan.bindings.items():
-            users.setdefault((pin.chip, pin.line), []).append(path)
-        for paths in users.values():
-            for path, other in zip(paths, [*paths[1:], paths[0]], strict=True):
-                if other != path:
-                    yield Problem(path, f"{other} uses this line too", "line", MISFIT, is_warning=True)
 
     def flows(self, spec: Pin) -> Iterable[Input | Output | None]:
         """The line's value, and a counter's rate."""

@@ -31,10 +31,10 @@ from kvagents.framework import (
     read_meaning,
     read_path,
 )
-from kvagents.framework.planning.dependencies import UNUSED
 from kvagents.meter.line import TIMEOUT_S, MeterLine, listen
 from kvagents.meter.telegram import Telegram, kind_of
 from kvnode.core.path import Path, Pattern
+from kvnode.model.literals import UNUSED
 from kvnode.model.sources import PartOf
 
 HINT: Final = '{"port": "/dev/ttyUSB0", "dest": "home.grid"}'

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kvagents.framework import Config, Problem
-from kvagents.framework.planning.known_names import UNKNOWN_NAME
 from kvagents.modbus.descriptions import Description
 from kvagents.modbus.devices_below import find_devices
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.wildcards import star_advice
+from kvnode.model.literals import UNKNOWN_NAME
 
 
 def unknown_points(config: Config) -> Iterator[Problem]:

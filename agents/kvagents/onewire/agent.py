@@ -29,12 +29,12 @@ from kvagents.framework import (
     valid_text,
 )
 from kvagents.framework.driving.drive import drive
-from kvagents.framework.planning.dependencies import UNUSED
 from kvagents.onewire.bindings import Polled, Reads, bindings
 from kvagents.onewire.config import parse_server, plan
 from kvagents.onewire.owserver import Owserver
 from kvnode.core.path import Path
 from kvnode.data.text.times import parse_duration
+from kvnode.model.literals import UNUSED
 
 
 def _read_seconds(text: str) -> float:

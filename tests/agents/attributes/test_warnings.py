@@ -39,6 +39,10 @@ def warnings_of(agents):
         (METER + ", interval: 60, stale_after: 30}", "stale_after: is less than interval: 60"),
         ("http: {url: 'http://a.example', dest: a.b, interval: 1h, stale_after: 90}", "is less than interval: 1h"),
         ("knx: {host: k.example, address: 1/2/3, dpt: '1.001', kind: power, dest: a.b}", "cannot carry a value in W"),
+        (GPIO + "{line: 1, dest: home/door}", "did you mean home.door?"),
+        ("mqtt.house.a: {adopt: 'z/*', dest: home}", "is not a wildcard"),
+        ("notify.house.a: {ntfy: 'https://n.example/t', events: home.notfy}", "messages go to home.notify"),
+        ("series.house.a: {keep: 30d}", "keep: has no effect"),
         ("job.house.a: {program: a, interval: 60, where: nowhere}", "where: there is no host nowhere"),
         ("series: {pattern: home.hal.#}", "no value matches home.hal.#; did you mean home.hall?"),
         ("series: {pattern: home.hall}", "write home.hall.#"),
@@ -113,3 +117,4 @@ def test_the_commands_on_a_tree_agree(node, kv_here):
         assert warning in edited.err
         assert warning in checked.out
         assert warning in kv("doctor", "--format", "json").out
+    assert "did you mean off?" in kv("edit", "agent.gpio.a.pump", "fail_safe=of").err

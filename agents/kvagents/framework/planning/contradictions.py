@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import pairwise
 from typing import Any, Final
@@ -25,6 +25,20 @@ def contradictions(config: Config, path: Path, schema: str) -> Iterator[Problem]
     for keys in read_schema(schema).get(ASCENDING, ()):
         yield from _out_of_order(config, path, keys)
     yield from _ignored_unit(config, path)
+
+
+def duplicates(config: Config, bindings: Iterable[Path], schema: str) -> Iterator[Problem]:
+    """Yield a warning for each binding that agrees with another in all attributes under ``x-unique``."""
+    keys = read_schema(schema).get("x-unique")
+    if keys is None:
+        return
+    users: dict[tuple[Any, ...], list[Path]] = {}
+    for path in bindings:
+        users.setdefault(tuple(config.attribute(path, key) for key in keys), []).append(path)
+    for paths in users.values():
+        for path, other in pairwise([*paths, paths[0]]):
+            if other != path:
+                yield Problem(path, f"{other} uses this {keys[-1]} too", keys[-1], MISFIT, is_warning=True)
 
 
 def _out_of_order(config: Config, path: Path, keys: Sequence[str]) -> Iterator[Problem]:
@@ -53,8 +67,9 @@ def _amount(value: Any) -> float | None:
 def _ignored_unit(config: Config, path: Path) -> Iterator[Problem]:
     unit = config.own(path).get("unit")
     kind = kinds().get(str(config.attribute(path, "kind")))
-    is_adopted = "part" in config.own(path)  # its unit is the device's word, not the user's
-    if not isinstance(unit, str) or kind is None or kind.unit is None or is_adopted:
+    if "part" in config.own(path):  # it was adopted, with the unit that its device announces
+        return
+    if not isinstance(unit, str) or kind is None or kind.unit is None:
         return
     if unit_in_force(kind.unit, unit) != unit:
         message = f"{unit} is not a unit of {kind.name}, so the value counts as {kind.unit}"

@@ -15,9 +15,9 @@ from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.planning.schema_check import resolved
 from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema
+from kvnode.model.literals import UNUSED
 
 SHARED_SCHEMA: Final = "agent-binding"
-UNUSED: Final = "unused"
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,9 +18,9 @@ from kvagents.framework.planning.time_attributes import read_place
 from kvnode.core.path import Element, Path, PathError, Pattern
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.wildcards import star_advice
+from kvnode.model.channels import DEFAULT_EVENTS
 
 NAMES: Final = "x-names"
-UNKNOWN_NAME: Final = "unknown_name"
 PATH_SORTS: Final = ("value", "target", "pattern", "devices")
 _ANY_HOST: Final = ("any", "each")
 _TYPO_SIMILARITY: Final = 0.75
@@ -46,6 +46,33 @@ def _zone_mismatch(name: str) -> str:
     return ""
 
 
+def _dest_mismatch(text: str) -> str:
+    if "/" in text and "." not in text:
+        return f"the elements of a path are separated by dots; did you mean {text.strip('/').replace('/', '.')}?"
+    return ""
+
+
+def _topics_mismatch(text: str) -> str:
+    return f"* in {text} is not a wildcard: + matches one level, and # the rest" if "*" in text else ""
+
+
+def _events_mismatch(text: str) -> str:
+    start = ".".join(text.split(".")[: len(DEFAULT_EVENTS)])
+    usual = str(DEFAULT_EVENTS)
+    if not start.startswith(usual) and get_close_matches(start, [usual], cutoff=0.9):
+        return f"messages go to {usual}, not to {start}"
+    return star_advice(text)
+
+
+_BY_SPELLING: Final[Mapping[str, Callable[[str], str]]] = {
+    "zone": _zone_mismatch,
+    "dest": _dest_mismatch,
+    "topics": _topics_mismatch,
+    "events": _events_mismatch,
+}
+"""The sorts of names that are checked without a look at the house."""
+
+
 @dataclass
 class KnownNames:
     """The things that an attribute may name. While there are no `values` or no `hosts`, any such name passes."""
@@ -59,13 +86,13 @@ class KnownNames:
 
     def mismatch(self, sort: str, text: str) -> str:
         """Say why a name matches nothing, or return an empty text."""
-        if sort == "zone":
-            return _zone_mismatch(text)
+        if sort in _BY_SPELLING:
+            return _BY_SPELLING[sort](text)
         if sort in ("node", "host"):
             return self._host_mismatch(sort, text)
-        if sort in ("pattern", "devices", "events") and (advice := star_advice(text)):
+        if sort in ("pattern", "devices") and (advice := star_advice(text)):
             return advice
-        if sort == "events" or not self.values:
+        if not self.values:
             return ""
         try:
             if sort == "devices" and any(map(Pattern(text).matches, self.find_devices())):

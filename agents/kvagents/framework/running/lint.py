@@ -15,15 +15,16 @@ from typing import Any, Final
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.planning.attributes import Input
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.contradictions import contradictions
+from kvagents.framework.planning.contradictions import contradictions, duplicates
 from kvagents.framework.planning.dependencies import SHARED_SCHEMA, attributes_of, idle_attributes
-from kvagents.framework.planning.known_names import PATH_SORTS, UNKNOWN_NAME, KnownNames, names_in
+from kvagents.framework.planning.known_names import PATH_SORTS, KnownNames, names_in
 from kvagents.framework.planning.use import WRITES, Role
 from kvagents.framework.running.survey import SHARED_DEST, Survey
 from kvnode.core.path import Path
 from kvnode.data.schemas import read_schema, schema_file
 from kvnode.model.about import ABOUT
 from kvnode.model.device_model import find_devices
+from kvnode.model.literals import UNKNOWN_NAME
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES
 
@@ -39,6 +40,7 @@ def lint(survey: Survey, known: KnownNames) -> list[Problem]:
         plan = survey.plans[root].plan
         if not _refused(plan):
             warnings += kind.warnings(config, plan)
+        warnings += duplicates(config, plan.bindings, _schema_of(kind) or SHARED_SCHEMA)
         for path, schema in _checked_entries(survey, config):
             if plan.bindings or config.has_below(root):  # otherwise the entries that inherit them are still to come
                 warnings += idle_attributes(config, path, schema)

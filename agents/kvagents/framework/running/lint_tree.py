@@ -8,7 +8,6 @@ from contextlib import suppress
 from typing import Any, Final
 
 from kvagents.framework.planning.config import Problem
-from kvagents.framework.planning.known_names import UNKNOWN_NAME
 from kvagents.framework.planning.use import WRITES, Use
 from kvagents.framework.running.edits import read_surroundings
 from kvagents.framework.running.lint import known_names, lint, named_paths
@@ -17,6 +16,7 @@ from kvagents.framework.tree.reads import entries_below, value_at
 from kvnode.client import Client, Refused
 from kvnode.core.path import ROOT, Path, PathError, Pattern
 from kvnode.model.applied import RECORD
+from kvnode.model.literals import UNKNOWN_NAME
 from kvnode.model.sources import STATUS
 
 MOST_NEIGHBOURS: Final = 1000

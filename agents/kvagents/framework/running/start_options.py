@@ -7,8 +7,10 @@ as at each restart of a container, leaves the entry alone. So the newer of the t
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Mapping
 from contextlib import suppress
+from pathlib import Path as FilePath
 from typing import Any, Final
 
 from kvagents.framework.claims.claim import CLAIMS
@@ -32,6 +34,12 @@ def warn_of_options(schema: str | None, options: Mapping[str, Any]) -> None:
             for sort, name in names_in(value, attributes_of(schema).get(key, {})):
                 if message := KnownNames().mismatch(sort, name):
                     log.warning("--%s: %s", key, message)
+
+
+def warn_of_secrets(file: FilePath | None) -> None:
+    """Log a secrets file that was named and is missing. It is read on demand, so it may still be created."""
+    if file is not None and not os.path.exists(file):
+        log.warning("--secrets: %s does not exist", file)
 
 
 async def apply_options(kv: Client, root: Path, options: Mapping[str, Any], *, author: str | None = None) -> None:

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Any
 
 from kvagents.framework import Problem
 from kvagents.rules.parsing.rule import Rule
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.channels import PRIORITIES, QUESTION_KEYS, ConfiguredChannel
-
-UNUSED: Final = "unused"
+from kvnode.model.literals import UNUSED as UNUSED
 
 
 def unused_attributes(rule: Rule, own: Mapping[str, Any]) -> Iterator[Problem]:
