@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import failures_as, no_effect, warn_of_stars
+from kvagents.framework.cli.console import failures_as, no_effect
 from kvnode.cli.durations import Seconds
 from kvnode.core.path import Path
 
@@ -94,7 +94,6 @@ def specs_of(address: str, registers: tuple[str, ...], given: Mapping[str, Any])
 
     entry = {**attributes_of(given), **address_of(address)}
     if "device" in entry:
-        warn_of_stars(registers)
         no_effect("--type", "--register-type", "--order", "--bit", "--length", when="with --device")
         return _planned({HERE: {**entry, "device": device_of(entry["device"]), "points": list(registers or ("#",))}})
     entries: dict[Path, Any] = {HERE: entry}

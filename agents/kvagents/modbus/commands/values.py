@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, ValueParam, command, parameters
+from kvagents.framework.cli.console import Console, ValueParam, command, parameters, warn_of_stars
 from kvagents.modbus.commands.lines import ADDRESS, LINE, VALUE, connected, line_of, points_of, specs_of
 from kvnode.core.path import Path, Pattern
 
@@ -44,6 +44,7 @@ async def read(console: Console, address: str, register: tuple[str, ...], **give
     from kvagents.modbus.group_config import Group
     from kvagents.modbus.layout import Layouts
 
+    warn_of_stars(register)
     specs = specs_of(address, register, given)
     points = {name: spec for name, spec in specs.items() if isinstance(spec, ModbusPoint) and spec.input is not None}
     groups = [spec for spec in specs.values() if isinstance(spec, Group) and _chosen(spec, register)]
