@@ -51,4 +51,4 @@ class Days(click.IntRange):
         days = _amount(value, _DAY_S)
         if not days.is_integer():
             self.fail(f"{value!r} is not a whole number of days", param, ctx)
-        return super().convert(days, param, ctx)
+        return super().convert(int(days), param, ctx)
