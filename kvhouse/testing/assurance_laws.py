@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from .journal import Journal
 from .laws import REACTION_S
+from .wallbox import LOOK_S
 from .wiring import Channel
 
 _STAYS: Final = re.compile(r"(\S+) stays (on|off|at -?\d+(?:\.\d+)?)")
@@ -38,7 +39,8 @@ def _false_outcomes(journal: Journal) -> Iterator[str]:
         output = journal.channels.get(command.path)
         if output is None or output.role not in _LEVELS:
             continue
-        if not _has_value(output, command.value, command.time, journal.answered_at[command.time]):
+        sampling_s = LOOK_S if journal.kinds[output.device] == "ocpp" else 0.0
+        if not _has_value(output, command.value, command.time, journal.answered_at[command.time] + sampling_s):
             yield f"{output.path} = {command.value} was called done at {command.time:.1f} s, but never arrived"
 
 

@@ -536,14 +536,20 @@ class Client:
         requires. With `ttl`, the command is a lease. Raises Refused (``read_only``, ``bad_value``) and the errors of
         :meth:`set`.
         """
+        from kvnode.model.outcomes import Outcome, Result
+
+        from .entries import ONLY_STORED, may_lack_devices
         from .points import command_group, command_path, fitted, group_writes, load_commanded, outcomes
 
         with time_limit(timeout):
+            is_catching_up = await may_lack_devices(self)
             points, where = await load_commanded(self, path_of(path), value)
             if (writes := group_writes(points, where, value, ttl)) is not None:
                 return await command_group(self, points, writes, timeout, author)
             value = fitted(points, where, value)
             written = await self.set(command_path(where, points.sources.get(where)), value, ttl=ttl, author=author)
+            if is_catching_up and not points.is_point(where):
+                return Result(Outcome.SENT, ONLY_STORED)
             return (await outcomes(self, points, {where: written.dot}, timeout))[where]
 
     async def hold(

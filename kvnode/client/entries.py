@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 START_WAIT_S: Final = 15.0
 START_POLL_S: Final = 0.1
+ONLY_STORED: Final = "it was only stored: the node is catching up, and may not know of a device there yet"
 
 
 class Entries(Protocol):
@@ -72,6 +73,14 @@ async def reading_or_none(client: Entries, path: Path) -> Reading | None:
         return await client.get(path)
     except NotFound:
         return None
+
+
+async def may_lack_devices(client: NodeEntries) -> bool:
+    """Return True if the node has yet to get the tree from its peers, so that a plain path may be a device's."""
+    if client.behind == 0:
+        return False
+    status = await client.status()
+    return status.get("behind", 0) != 0
 
 
 async def wait_for_start(client: NodeEntries, timeout_s: float = START_WAIT_S) -> None:
