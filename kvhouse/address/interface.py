@@ -6,15 +6,14 @@ This needs the capabilities CAP_NET_ADMIN and CAP_NET_RAW. All calls raise OSErr
 from __future__ import annotations
 
 import errno
-import os
 import socket
-import struct
 from contextlib import suppress
 from ipaddress import IPv4Address
 from typing import Final
 
 import anyio
 
+from kvhouse.address import netlink
 from kvhouse.address.connections import Connection, accepted, established, tickle
 from kvnode.building.election.probes import FOR_DEVICES, ask, target_at
 from kvnode.model.lan import arp_request, arp_sender, arp_socket, interface_for, read_routes
@@ -25,17 +24,19 @@ PROBES: Final = 3
 PROBE_S: Final = 0.1
 
 _NOBODY: Final = IPv4Address(0)
-_NEW_ADDRESS: Final = 20
-_DELETE_ADDRESS: Final = 21
-_REQUEST_WITH_ACK: Final = 0x005
-_CREATE_OR_REPLACE: Final = 0x500
-_LOCAL: Final = 2
-_LIFETIMES: Final = 6
-_HEADER: Final = struct.Struct("=IHHII")
+
+
+def is_assigned_here(address: IPv4Address) -> bool:
+    """Return True if this machine has an address that kvnode has not added."""
+    return any(assignment.address == address and not _is_ours(assignment) for assignment in netlink.assignments())
+
+
+def _is_ours(assignment: netlink.Assignment) -> bool:
+    return assignment.prefix == netlink.HOST_PREFIX and assignment.lifetime_s <= LIFETIME_S
 
 
 class Interface:
-    """The interface on which `address` belongs."""
+    """The interface on which `address` belongs. It never changes an address that the machine has as its own."""
 
     def __init__(self, address: IPv4Address) -> None:
         name = interface_for(address, read_routes())
@@ -56,13 +57,14 @@ class Interface:
 
     def renew(self) -> None:
         """Add the address, or extend its lifetime."""
-        lifetimes = struct.pack("=HHIIII", 20, _LIFETIMES, LIFETIME_S, LIFETIME_S, 0, 0)
-        self._ask_kernel(_NEW_ADDRESS, _CREATE_OR_REPLACE, lifetimes)
+        self._refuse_own()
+        netlink.add(self._index, self._address, LIFETIME_S)
 
     def remove(self) -> None:
         """Remove the address, if it is there."""
+        self._refuse_own()
         try:
-            self._ask_kernel(_DELETE_ADDRESS, 0, b"")
+            netlink.delete(self._index, self._address)
         except OSError as error:
             if error.errno != errno.EADDRNOTAVAIL:
                 raise
@@ -97,12 +99,7 @@ class Interface:
         """Return True if a machine answers at the address, beyond ARP. A proxy for ARP also answers for a dead one."""
         return bool(await ask(target_at(socket.AF_INET, str(self._address)), FOR_DEVICES, PROBES * PROBE_S))
 
-    def _ask_kernel(self, kind: int, flags: int, attributes: bytes) -> None:
-        """Send a request about the address, with a prefix of 32 bits so that no route changes."""
-        body = struct.pack("=BBBBI", socket.AF_INET, 32, 0, 0, self._index)
-        body += struct.pack("=HH4s", 8, _LOCAL, self._address.packed) + attributes
-        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-            kernel.send(_HEADER.pack(_HEADER.size + len(body), kind, _REQUEST_WITH_ACK | flags, 1, 0) + body)
-            (result,) = struct.unpack_from("=i", kernel.recv(4096), _HEADER.size)
-        if result:
-            raise OSError(-result, os.strerror(-result))
+    def _refuse_own(self) -> None:
+        if is_assigned_here(self._address):
+            how = "give the host another address, or choose a free one for the house"
+            raise OSError(errno.EADDRINUSE, f"it is this host's own, so it cannot move; {how}")

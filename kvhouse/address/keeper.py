@@ -175,7 +175,7 @@ class _Keeper:
             self._worked_at = SYSTEM.steady()
             self._book.works(_RECORD, SYSTEM.now())
         elif SYSTEM.steady() >= self._worked_at + PATIENCE_S:
-            message = f"devices and bookmarks cannot reach this host at {self._address}: {problem}"
+            message = f"this host cannot hold {self._address} for devices and bookmarks: {problem}"
             if not any(record.message == message for record in self._book.open()):
                 self._book.fail(_RECORD, ADDRESS, message, SYSTEM.now())
         if changed := self._book.take_changed():
