@@ -5,10 +5,12 @@ from __future__ import annotations
 import posixpath
 import shlex
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from kvagents.mqtt.mosquitto_listeners import Listener, Security, differences, listener_options, shared_security
+from kvagents.mqtt.mosquitto_plugins import Plugins
+from kvagents.mqtt.mosquitto_values import value_of
 from kvagents.mqtt.ports import PORT
 from kvnode.data.text.encodings import encoding_of
 
@@ -36,9 +38,10 @@ _FIXED: Final = {
 }
 """The one value that this broker can reproduce for each of these settings, and the reason."""
 _BRIDGE_FILES: Final = {"bridge_cafile": "ca", "bridge_certfile": "certificate", "bridge_keyfile": "key"}
-_RESTRICTIONS: Final = frozenset({"bind_interface", "capath", "crlfile", "mount_point", "psk_hint"})
+_RESTRICTIONS: Final = frozenset(
+    {"bind_interface", "capath", "crlfile", "enable_proxy_protocol", "mount_point", "psk_hint"}
+)
 """Settings of a listener that this broker lacks. Without them, it would let more clients in, or let them see more."""
-_TRUE: Final = ("true", "1")
 _PSK: Final = "bridge_psk"
 _LOGIN: Final = "login"
 """Holds a bridge's login during parsing, because its address may come later in the file."""
@@ -98,22 +101,26 @@ def _settings(
             except OSError as error:
                 found.not_taken.append((number, key, f"{error.filename}: {error.strerror}"))
         else:
-            yield number, key + where, key, value
+            try:
+                yield number, key + where, key, value_of(key, value)
+            except ValueError as error:
+                raise ValueError(f"line {number}{where}: {key}: {error}") from None
 
 
 def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
-    """Parse a configuration file and those that it includes. Raises ValueError if one is not text."""
+    """Parse a configuration file and those that it includes. Raises ValueError if mosquitto would refuse one."""
     found = Imported()
     listeners: list[Listener] = []
     listener = default = Listener(str(PORT))
     is_per_listener = False
+    plugins = Plugins()
     bridge: dict[str, Any] | None = None
     for number, label, key, value in _settings(data, found, folder):
         if key in _FIXED:
             if value != _FIXED[key][0]:
                 found.not_taken.append((number, label, _FIXED[key][1]))
         elif key == "per_listener_settings":
-            is_per_listener = value in _TRUE
+            is_per_listener = value == "true"
         elif key == "connection":
             bridge = found.bridges[value] = {"topics": []}
         elif bridge is not None and _of_bridge(bridge, found, key, value):
@@ -126,9 +133,14 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
             port, _, address = value.partition(" ")
             listener = Listener(port, address.strip(), Security() if is_per_listener else default.security)
             listeners.append(listener)
-        elif not _of_listener(listener, key, value) and not _of_broker(found, key, value):
+        elif not (
+            _of_listener(listener, key, value)
+            or _of_broker(found, key, value)
+            or plugins.read(key, value, listener, is_per_listener=is_per_listener)
+        ):
             found.not_taken.append((number, label, _why(key)))
     listeners = listeners or _local_listeners(found, Security() if is_per_listener else default.security)
+    _finish_logins(listeners, plugins)
     _leave_out_weakened(found, listeners)
     _take_listeners(found, listeners)
     for name in [name for name, entry in found.bridges.items() if "bridge" not in entry or not entry["topics"]]:
@@ -138,6 +150,13 @@ def read_conf(data: bytes, folder: Folder | None = None) -> Imported:
         if secret := entry.pop(_LOGIN, None):
             found.secrets[entry["bridge"]] = secret
     return found
+
+
+def _finish_logins(listeners: list[Listener], plugins: Plugins) -> None:
+    for listener in listeners:
+        plugins.apply_to(listener)
+        if listener.allow_anonymous is not None:
+            listener.security = replace(listener.security, allow_anonymous=listener.allow_anonymous)
 
 
 def _leave_out_weakened(found: Imported, listeners: list[Listener]) -> None:
@@ -212,14 +231,16 @@ def _of_bridge(bridge: dict[str, Any], found: Imported, key: str, value: str) ->
 
 def _of_listener(listener: Listener, key: str, value: str) -> bool:
     """Apply a listener setting. Return False if `key` is not one."""
-    if key == "protocol":
+    if key == "protocol" and value == "http_api":
+        listener.restrictions.add("protocol http_api")
+    elif key == "protocol":
         listener.websocket = value == "websockets"
     elif key in ("certfile", "keyfile", "cafile"):
         listener.tls[key] = value
     elif key == "require_certificate":
-        listener.requires_certificate = value in _TRUE
+        listener.requires_certificate = value == "true"
     elif key == "use_identity_as_username":
-        listener.names_by_certificate = value in _TRUE
+        listener.names_by_certificate = value == "true"
     elif key == "socket_domain":
         listener.domain = value
     elif key == "password_file":
@@ -227,7 +248,9 @@ def _of_listener(listener: Listener, key: str, value: str) -> bool:
     elif key == "acl_file":
         listener.security.acl_file = value
     elif key == "allow_anonymous":
-        listener.security.allow_anonymous = value in _TRUE
+        listener.security.allow_anonymous = value == "true"
+    elif key == "listener_allow_anonymous":
+        listener.allow_anonymous = value == "true"
     elif key in _RESTRICTIONS:
         listener.restrictions.add(key)
     else:
@@ -245,8 +268,8 @@ def _of_broker(found: Imported, key: str, value: str) -> bool:
 
 
 def _why(key: str) -> str:
-    if key.startswith(("auth_", "plugin")):
-        return "plug-ins are not supported"
+    if key.startswith(("auth_", "plugin", "global_plugin")):
+        return "plug-ins are not supported, except for those for password and ACL files"
     if key.startswith("psk"):
         return "TLS works with certificates only"
     if key.startswith("max_") or key.endswith(("_limit", "_expiration")):

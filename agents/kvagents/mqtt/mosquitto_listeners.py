@@ -36,6 +36,8 @@ class Listener:
     security: Security = field(default_factory=Security)
     domain: str = ""
     websocket: bool = False
+    allow_anonymous: bool | None = None
+    """Its ``listener_allow_anonymous``, which overrides the general setting."""
     tls: dict[str, str] = field(default_factory=dict)
     requires_certificate: bool = False
     names_by_certificate: bool = False

@@ -46,7 +46,23 @@ CASES = [
     (f"{USERS}; {A}; {CERTIFIED}", "a certificate alone"),
     (f"{USERS}; listener {{a}} ::", "only IPv6"),
     (A, "admits nobody"),
+    (f"listener {{a}} # all addresses; {USERS}; allow_anonymous 1 # for now", None),
+    (f"{A} # here; {TLS}; require_certificate true # plugs; use_identity_as_username true # too", None),
 ]
+PASSWORDS = "/usr/lib/mosquitto_password_file.so; plugin_opt_password_file {users}"
+OF_2_1 = [
+    (f"{A}; listener_allow_anonymous true", f"{A}; allow_anonymous true"),
+    (f"{USERS}; {A}; listener_allow_anonymous false; allow_anonymous true", f"{USERS}; {A}"),
+    (f"global_plugin {PASSWORDS}; {A}; {B}", f"{USERS}; {A}; {B}"),
+    (f"{A}; {B}; plugin {PASSWORDS}", f"{USERS}; {A}; {B}"),
+    (f"plugin_load p {PASSWORDS}; {A}; plugin_use p; {B}; plugin_use p", f"{USERS}; {A}; {B}"),
+    (
+        f"plugin_load p {PASSWORDS}; {A}; listener_allow_anonymous true; {B}; plugin_use p",
+        f"{APART}{A}; allow_anonymous true; {B}; {USERS}",
+    ),
+    (f"{USERS}; {A}; plugin /usr/lib/mosquitto_acl_file.so; plugin_opt_acl_file acl", f"{USERS}; {A}; acl_file acl"),
+]
+"""Settings of mosquitto 2.1, each with its equivalent in 2.0."""
 
 
 @pytest.fixture
@@ -110,3 +126,38 @@ async def test_the_move_is_refused_just_if_other_clients_would_get_in(lines, ref
     else:
         assert refusal in reason
         assert ours != theirs
+
+
+def imported_from(lines: str):
+    return read_conf(lines.format(a=1883, b=1884, users="users").replace("; ", "\n").encode())
+
+
+@pytest.mark.parametrize(("new", "old"), OF_2_1)
+def test_the_settings_of_2_1_mean_the_same_as_the_older_ones(new: str, old: str):
+    assert imported_from(new) == imported_from(old)
+
+
+@pytest.mark.parametrize(
+    ("lines", "reason"),
+    [
+        (f"{USERS}; {A}; protocol http_api", "protocol http_api"),
+        (f"password_file other; {A}; plugin {PASSWORDS}", "more than one password_file"),
+        (f"{USERS}; {A}; global_plugin /usr/lib/mosquitto_dynamic_security.so", "plug-ins are not supported"),
+    ],
+)
+def test_what_this_broker_cannot_do_stops_the_move(lines: str, reason: str):
+    assert reason in obstacle(imported_from(lines), secured=False)
+
+
+@pytest.mark.parametrize("line", ["require_certificate True", "allow_anonymous no", "protocol ws", "socket_domain 4"])
+def test_a_value_that_mosquitto_refuses_is_refused(line: str, tmp_path: Path):
+    (tmp_path / "conf").write_text(f"listener {free_port()} 127.0.0.1\n{line}\n")
+    assert b"Invalid" in subprocess.run(["mosquitto", "-c", tmp_path / "conf"], capture_output=True, timeout=60).stderr
+    with pytest.raises(ValueError, match=f"line 2: {line.split()[0]}: expected"):
+        read_conf((tmp_path / "conf").read_bytes())
+
+
+def test_comments_end_the_lines_of_a_bridge_but_not_its_password():
+    imported = imported_from("connection b # x; address there:1883 # x; topic # both 1 # x; remote_password a #b")
+    assert imported.bridges == {"b": {"bridge": "there:1883", "topics": ["# both 1"]}}
+    assert imported.secrets == {"there:1883": {"password": "a #b"}}
