@@ -33,8 +33,9 @@ def installed_programs(installation: Installation, layout: Layout) -> Iterator[I
     for unit in installation.outside_house:
         options = {key: value for key, value in unit.options().items() if key not in MANAGED}
         match unit.arguments():
-            case ["node", "run", "--config", file] if unit.node == layout.name:
-                yield InstalledProgram(unit, NODE, _node_options(FilePath(file), layout))
+            case ["node", "run", *_] if unit.node == layout.name and "config" in unit.options():
+                in_file = _node_options(FilePath(unit.options()["config"]), layout)
+                yield InstalledProgram(unit, NODE, in_file | options)
             case ["agent", "run", kind, name, *_] if _uses_this_host(unit, layout):
                 usual = layout.folder_of(kind, name) / SECRETS
                 if FilePath(secrets := options.pop("secrets", usual)) != usual:
@@ -43,6 +44,9 @@ def installed_programs(installation: Installation, layout: Layout) -> Iterator[I
                 yield InstalledProgram(unit, kind if name == DEFAULT_NAME else f"{kind}.{name}", options)
             case [server, *_] if server in _SERVERS:
                 yield InstalledProgram(unit, _SERVERS[server], options)
+            case []:
+                how = "let its ExecStart run kv itself, or remove the service"
+                raise CliError(f"cannot read the options of {unit.name}; {how}", Exit.REFUSED)
 
 
 def _uses_this_host(unit: InstalledUnit, layout: Layout) -> bool:

@@ -29,6 +29,20 @@ def _systemctl(places: Places, *words: str) -> str:
     return shlex.join([*(() if places.user else ("sudo",)), *places.systemctl(*words)])
 
 
+def _joined_lines(text: str) -> Iterator[str]:
+    """Yield the lines of a unit. A backslash continues a line, even past comments (systemd.syntax(7))."""
+    begun = ""
+    for line in map(str.strip, [*text.splitlines(), ""]):
+        backslashes = len(line) - len(line.rstrip("\\"))
+        if line.startswith(("#", ";")):
+            yield line
+        elif backslashes % 2:
+            begun += f"{line[:-1]} "
+        else:
+            yield begun + line
+            begun = ""
+
+
 class InstalledUnit:
     """A unit in `places`, with its drop-ins. Raises OSError."""
 
@@ -36,7 +50,7 @@ class InstalledUnit:
         self.places = places
         self.name = name
         files = [places.units / name, *sorted((places.units / f"{name}.d").glob("*.conf"))]
-        self.lines = [line.strip() for file in files for line in file.read_text("utf-8", "replace").splitlines()]
+        self.lines = [line for file in files for line in _joined_lines(file.read_text("utf-8-sig", "replace"))]
 
     @property
     def is_of_house(self) -> bool:
@@ -64,7 +78,10 @@ class InstalledUnit:
     def arguments(self) -> list[str]:
         """Return the arguments of its ``kv``."""
         words = self.values("ExecStart")
-        return words[3:] if words[1:3] == ["-m", "kvnode"] else []
+        for at, word in enumerate(words):
+            if Path(word.lstrip("-+!:")).name == "kv" or words[at - 1 : at + 1] == ["-m", "kvnode"]:
+                return words[at + 1 :]
+        return []
 
     def options(self) -> dict[str, Any]:
         """Return the options of its ``kv``. That of a flag is True, and that of a repeated one is a list."""

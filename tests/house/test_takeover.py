@@ -121,3 +121,19 @@ def test_a_restore_prints_the_commands_of_its_backup(kv_here, root: Path) -> Non
         "next: kv node install --config /srv/kvnode/attic.yaml --user",
         "next: kv mqtt install --listen '[::]:1883' --cluster-users --user",
     ]
+
+
+@strict
+@pytest.mark.parametrize("program", ["kv", "-/usr/bin/kv", "/usr/bin/python3 -P -m kvnode", "/usr/local/bin/wrapper"])
+def test_a_command_line_that_was_edited_by_hand_is_read_or_refused(install, root: Path, program: str) -> None:
+    install("node install --name attic --secure --yes")
+    install("mqtt install")
+    (drop_ins := root / "systemd/user/kvagent-mqtt.service.d").mkdir()
+    command = f"{program} mqtt serve \\\n  --listen [::]:1884 \\\n# --insecure \\\n  --cluster-users"
+    (drop_ins / "override.conf").write_text(f"[Service]\nExecStart=\nExecStart={command}\n")
+    (root / "house.yaml").write_text("zone: UTC")
+    if program.endswith("wrapper"):
+        assert "cannot read the options of kvagent-mqtt" in install("up . --install --dry-run", code=4)
+    else:
+        assert options_of("kvagent-mqtt") == {"listen": "[::]:1884", "cluster-users": True}
+        assert "[::]:1884" in install("up . --install --dry-run")
