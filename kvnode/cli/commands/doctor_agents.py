@@ -152,7 +152,8 @@ async def _unread(client: Client) -> AsyncIterator[Finding]:
 async def _ignored(client: Client) -> AsyncIterator[Finding]:
     for child in await client.children(_SYSTEM):
         if child.path[1] not in (*KEYS, *WITH_PATTERNS):
-            lines = list(system_mistakes(child.path, None))
+            entry = await visible(client, child.path)
+            lines = list(system_mistakes(child.path, entry and entry.value))
         else:  # nodes report their invalid types, policies and retention rules
             check = system_mistakes if child.path[1] in ("about", "volatile") else star_mistakes
             async with client.tree(child.path) as rows:

@@ -190,6 +190,11 @@ class ClusterUsers:
         value = write.value if isinstance(write, Put) else None
         return refusal_of_value(self._household, rights, path, value, states=self._values.rule_states.items())
 
+    def is_restricted(self, user: str) -> bool:
+        """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
+        rights = self._rights_of(user)
+        return rights is not None and not rights.is_adult
+
     def marked(self, user: str, author: str) -> str:
         """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
         rights = self._rights_of(user)

@@ -43,6 +43,9 @@ class Roles(Protocol):
     def refusal(self, user: str, write: Put | Del) -> str | None:
         """Say why a user may not make a write. The text completes "may not"."""
 
+    def is_restricted(self, user: str) -> bool:
+        """Return True for a child or a guest, whose commands are meant to be refused at times."""
+
     def marked(self, user: str, author: str) -> str:
         """Add the marks that a node gives to this user's own writes."""
 
@@ -213,7 +216,9 @@ class TreeUpstream:
 
     def _refuse(self, item: IncomingMessage, reason: Reason, why: str) -> None:
         """Refuse a message. MQTT 3.1.1 cannot signal this, so it is acknowledged and only reported."""
-        self._report_refusal(item.message.source, item.message.topic, reason, why)
+        is_intended = reason == Reason.NOT_AUTHORIZED and self.roles is not None and self.roles.is_restricted(item.user)
+        if not is_intended:
+            self._report_refusal(item.message.source, item.message.topic, reason, why)
         if len(self._refused) >= MAX_REFUSED:
             self._refused.clear()
         if reason in (Reason.NOT_AUTHORIZED, Reason.PAYLOAD_FORMAT_INVALID):  # the node's refusals come too late
