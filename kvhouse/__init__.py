@@ -1,7 +1,7 @@
 """A house as one folder of YAML files: ``kv init``, ``plan``, ``apply``, ``up`` and their relatives.
 
 This package builds on the node and on the agents; neither knows it. ``kv`` finds its commands by entry points. The
-modules ``compact``, ``gateways`` and ``demo`` are programs that are started by name.
+modules ``compact``, ``losses`` and ``demo`` are programs that are started by name.
 
 =============== ========================================================================
 folder          job

@@ -1,48 +1,89 @@
 """Finds the gateways that run on the hosts, such as Zigbee2MQTT and knxd, and counts what stops with each.
 
 A gateway either dials a broker, which says so in its status, or is a server that an agent dials at a host's address.
-``python -m kvhouse.gateways SOCKET HOST`` prints those of one host, for its health report.
 """
 
 from __future__ import annotations
 
-import asyncio
-import sys
-from collections.abc import Collection, Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final
 
 import msgspec
 
 from kvagents.framework import values_below
 from kvagents.framework.claims.buses import is_local
+from kvagents.framework.cli.broker_logins import login_policies
 from kvagents.framework.planning.use import Tie, Use
-from kvagents.framework.running.survey import Survey, survey
-from kvhouse.planning.tree import SETTINGS
-from kvnode.client import Client, connect
-from kvnode.client.points import visible
+from kvagents.framework.running.survey import Survey
+from kvagents.mqtt.adoption.gateways import HOME_ASSISTANT
+from kvhouse.host.inheritance import listeners_in
+from kvhouse.host.lineup import BROKER
+from kvhouse.runtime.launching import normalised
+from kvnode.client import Client
 from kvnode.core.path import Path, Pattern
-from kvnode.model.applied import RECORD
+from kvnode.data.clock import SYSTEM
 from kvnode.model.device_model import find_devices
-from kvnode.model.dialling import BROKERS, NODES, LocalClient, hosts_by_address, local_clients
-from kvnode.model.health import Gateway
+from kvnode.model.dialling import (
+    CALLERS,
+    DIALLED,
+    NODES,
+    Caller,
+    LocalClient,
+    callers_in,
+    hosts_by_address,
+    house_address,
+    local_clients,
+)
+from kvnode.model.health import HEALTH, Gateway, HostHealth
+from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, Source
+from kvnode.model.sources import SOURCES, STATUS, Source, state_of
 
 _RULES: Final = Path(("agent", "rules"))
 _SERVERS: Final = {"knx": "knxd", "onewire": "owserver"}
 
 
 class Whereabouts(msgspec.Struct, frozen=True):
-    """The clients of the brokers that run on the hosts, and the host that has each IP address."""
+    """Where the running house is dialled, and from where."""
 
     clients: Collection[LocalClient] = ()
+    """The clients of the brokers that run on the hosts."""
     hosts: Mapping[str, str] = {}
+    """The host that has each IP address."""
+    address: str = ""
+    """The house's address."""
+    callers: Mapping[str, Collection[Caller]] = {}
+    policies: Mapping[str, LoginPolicy] = {}
+    ports: Mapping[str, Collection[int]] = {}
+    """The clients on other machines, the logins and the open ports of each host's broker."""
+    lacking: Mapping[str, Collection[str]] = {}
+    """The programs of each host that lack a file."""
+    agents: Mapping[Path, tuple[str, Collection[str]]] = {}
+    """The host of each running agent, and the address that each of its devices has dialled."""
 
 
 async def read_whereabouts(client: Client) -> Whereabouts:
-    """Read what the brokers and the nodes know."""
-    hosts = hosts_by_address(await values_below(client, NODES))
-    return Whereabouts(local_clients((await values_below(client, BROKERS)).values()), hosts)
+    """Read what the nodes, the brokers and the agents know."""
+    async with client.tree(STATUS, f"{STATUS}.+.+") as rows:
+        statuses = {Path(row.path[2:]): row async for row in rows}
+    running = {root: row for root, row in statuses.items() if state_of(row.value, SYSTEM.now()) == "running"}
+    brokers = {str(root[2]): row.value for root, row in running.items() if root[1] == BROKER}
+    callers = await values_below(client, CALLERS)
+    reports = {path[-1]: HostHealth.from_value(value) for path, value in (await values_below(client, HEALTH)).items()}
+    return Whereabouts(
+        clients=local_clients(row.value for root, row in statuses.items() if root[1] == BROKER),
+        hosts=hosts_by_address(await values_below(client, NODES)),
+        address=house_address(brokers.values()),
+        callers={host: callers_in(callers.get(CALLERS / (host,))) for host in brokers},
+        policies=await login_policies(client),
+        ports={host: [at.port for _, at in listeners_in(normalised(status))] for host, status in brokers.items()},
+        lacking={str(host): report.lacking for host, report in reports.items() if report is not None},
+        agents={
+            root: (row.node, list((row.value.get(DIALLED) or {}).values()))
+            for root, row in running.items()
+            if root[1] != BROKER
+        },
+    )
 
 
 def find_gateways(
@@ -50,15 +91,16 @@ def find_gateways(
 ) -> dict[str, list[Gateway]]:
     """Return the gateways of each host that have devices in the house. `placement` has its agents. Pure."""
     entries: dict[tuple[str, str], set[Path]] = {}
+    users = users_by_topic(found)
     for client in known.clients:
-        entries.setdefault((client.host, client.name), set()).update(_users_of(found, client.topic))
+        entries.setdefault((client.host, client.name), set()).update(users.get(client.topic, ()))
     for host, name, entry in dialled_servers(found, placement, known.hosts):
         entries.setdefault((host, name), set()).add(entry)
     gateways: dict[str, list[Gateway]] = {}
     for (host, name), own in sorted(entries.items()):
-        points = {path: source for entry in own for path, source in _points_of(found, entry).items()}
-        if points:
-            gateways.setdefault(host, []).append(_counted(found, name, points))
+        gateway = counted_as(found, name, own)
+        if gateway.devices and name != HOME_ASSISTANT:
+            gateways.setdefault(host, []).append(gateway)
     return gateways
 
 
@@ -81,17 +123,24 @@ def dialled_servers(
                 yield host, _SERVERS.get(str(root[1]), f"the {root[1]} server on port {bus[2]}"), entry
 
 
-def _users_of(found: Survey, topic: str) -> Iterator[Path]:
-    """Yield the entries of MQTT agents that use a topic below this one."""
-    top = Path(("mqtt", *topic.split("/")))
-    return (use.entry for use in found.uses if use.entry[:2] == ("agent", "mqtt") and use.names(top))
+def users_by_topic(found: Survey) -> dict[str, set[Path]]:
+    """Return, for each topic, the entries of MQTT agents that have points and use it or one below it."""
+    users: dict[str, set[Path]] = {}
+    for use in found.uses:
+        if use.entry[:2] == ("agent", "mqtt") and use.pattern.prefix[:1] == ("mqtt",) and _points_of(found, use.entry):
+            levels = list(map(str, use.pattern.prefix[1:]))
+            for size in range(1, len(levels) + 1):
+                users.setdefault("/".join(levels[:size]), set()).add(use.entry)
+    return users
 
 
 def _points_of(found: Survey, entry: Path) -> Mapping[Path, Source]:
     return found.plans[Path(entry[:3])].points.get(entry, {})
 
 
-def _counted(found: Survey, name: str, sources: Mapping[Path, Source]) -> Gateway:
+def counted_as(found: Survey, name: str, entries: Iterable[Path]) -> Gateway:
+    """Count the devices of these entries, and the rules that use them."""
+    sources = {path: source for entry in entries for path, source in _points_of(found, entry).items()}
     points = Points()
     for path, source in sources.items():
         points.take(SOURCES / path, source.value())
@@ -106,17 +155,3 @@ def _touches(use: Use, paths: Collection[Path]) -> bool:
     if use.below or isinstance(use.target, Pattern):
         return any(map(use.pattern.matches, paths))
     return use.target in paths
-
-
-async def _of_host(socket: str, host: str) -> list[Gateway]:
-    entries: dict[Path, Any] = {}
-    async with connect(f"unix:{socket}") as client:
-        for top in SETTINGS:
-            entries |= await values_below(client, top)
-        record, known = await visible(client, RECORD), await read_whereabouts(client)
-    placement = {} if record is None else record.value.get("hosts", {})
-    return find_gateways(survey(entries), placement, known).get(host, [])
-
-
-if __name__ == "__main__":
-    sys.stdout.buffer.write(msgspec.json.encode(asyncio.run(_of_host(*sys.argv[1:]))))

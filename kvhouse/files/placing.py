@@ -7,21 +7,23 @@ off goes on controlling its own devices. The same holds for single rules, which 
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kvagents.framework.planning.use import WRITES, Role, Tie
 from kvagents.framework.running.survey import Survey, survey
-from kvhouse.files.model import House
+from kvhouse.files.model import Host, House
 from kvnode.core.path import Path
-from kvnode.model.health import Gateway
 
 HOUSE_RULES: Final = Path(("agent", "rules", "house"))
+_LOOPBACK_URL: Final = re.compile(r"https?://(localhost\b|127\.|\[::1\])", re.IGNORECASE)
 
 
 def place_agents(house: House) -> list[str]:
     """Give hosts to the agents that the files list under none. Return the mistakes."""
+    _unpin_hass(house)
     unlisted = [root for root in house.agents if not hosts_of(house, root)]
     if not unlisted:
         return []
@@ -31,7 +33,7 @@ def place_agents(house: House) -> list[str]:
     problems = []
     for root in unlisted:
         key = root[1] if root[2] == "house" else Path(root[1:])
-        if not leading or _needs_a_host(found, root):
+        if not leading or needs_a_host(found, root):
             why = "it opens devices or runs programs of one host" if leading else "no host may lead"
             problems.append(house.agents[root].says(f"{why}; add {key}: {{}} to one of the hosts"))
         elif (name := _host_of_controller(house, found, root, outputs[root])) is not None:
@@ -50,12 +52,20 @@ def hosts_of(house: House, root: Path) -> list[str]:
     return [name for name, host in house.hosts.items() if root in host.agents]
 
 
-def what_stops(house: House, gateways: Mapping[str, Sequence[Gateway]] | None = None) -> Iterator[str]:
-    """Say for each host which agents and gateways stop with it."""
-    for name, host in house.hosts.items() if len(house.hosts) > 1 else ():
-        own = sorted(f"{root[1]}/{root[2]}" for root in host.agents if hosts_of(house, root) == [name])
-        own += map(str, (gateways or {}).get(name, ()))
-        yield f"without {name}: " + (f"{', '.join(own)} stop{'s' * (len(own) == 1)}" if own else "all agents go on")
+def _unpin_hass(house: House) -> None:
+    """Let a ``hass`` without options roam. A takeover lists it under its host, since it may have no entry."""
+    for root in (root for root in house.agents if root[1] == "hass"):
+        hosts = [house.hosts[name] for name in hosts_of(house, root)]
+        if len(hosts) == 1 and hosts[0].may_lead and not _is_local_hass(house, hosts[0], root):
+            del hosts[0].agents[root]
+
+
+def _is_local_hass(house: House, host: Host, root: Path) -> bool:
+    options = host.agents[root]
+    if options is not None and options.value:
+        return True
+    entry = house.entries.get(root)
+    return isinstance(entry, dict) and _LOOPBACK_URL.match(str(entry.get("url"))) is not None
 
 
 def _survey(house: House) -> Survey:
@@ -73,8 +83,8 @@ def _as_enabled(path: Path, entry: Any) -> Any:
     return entry
 
 
-def _needs_a_host(found: Survey, root: Path) -> bool:
-    """A port on which an agent is dialled counts as a bus of its machine, but any host can open it."""
+def needs_a_host(found: Survey, root: Path) -> bool:
+    """Return True if an agent cannot move. A port on which it is dialled does not count: any host can open that."""
     return root in found.kinds and Tie.HOST in found.ties(root) and found.kinds[root].tie is not Tie.DIALLED
 
 

@@ -1,7 +1,8 @@
 """Keeps the hosts of a house in agreement with its last apply.
 
 The options of each host travel in the record of the apply. Secrets, and the files that options name, stay on their
-hosts. The record has a fingerprint of each, so that a host can say when its copy differs.
+hosts. The record has a fingerprint of each, so that a host can say when its copy differs. Only the broker's logins are
+copied, by :mod:`kvhouse.upkeep.shared_logins`.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from kvhouse.host.hosts import Layout, Options, name_of, root_of
 from kvnode.core.path import ROOT, Path
 from kvnode.model.applied import digest, record_of
 
-SHARED_FILES: Final = ("cafile", "users", "acl", "programs")
+SHARED_FILES: Final = ("cafile", "programs")
 """The options whose files are to be the same everywhere. A certificate and its key may be a host's own."""
 FINGERPRINT_BYTES: Final = 3
 """So few that a right guess of a secret cannot be told from many wrong ones."""
@@ -82,6 +83,18 @@ def differences(
         if _fingerprint(_content(folder / name), applied["salt"]) != applied["files"][name]:
             found[Path(("file", name))] = f"{name} on {host} is not as it was applied; copy it there, and run kv apply"
     return found
+
+
+def without_secrets(record: Mapping[str, Any], entries: Mapping[Path, Any], layout: Layout) -> set[str]:
+    """Return the agents that need secrets, and have none on this host.
+
+    The token for Home Assistant may be in the folder of one host's agent, where no apply has seen it.
+    """
+    needing = set((record.get("fingerprints") or {}).get("secrets", {}))
+    for path, entry in entries.items():
+        if path.parent == ("agent", "hass") and isinstance(entry, dict) and "url" in entry:
+            needing.add(name_of(path))
+    return {agent for agent in needing if founding.secrets_of(layout, root_of(agent)) is None}
 
 
 def _shared_files(options: Options) -> Iterator[str]:

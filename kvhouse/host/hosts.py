@@ -11,7 +11,8 @@ from typing import Any, Final
 import msgspec
 
 from kvhouse.files.compiling import Host, House
-from kvhouse.host.lineup import ADDRESS, NODE, Description, Lineup
+from kvhouse.host.inheritance import LISTENERS, WILDCARDS, Inheritance, inheritances
+from kvhouse.host.lineup import ADDRESS, BROKER, NODE, Description, Lineup
 from kvhouse.runtime.launching import FILES, normalised
 from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
@@ -27,14 +28,13 @@ from kvnode.service.install import Places
 PORTS: Final = {"node": 27590, "broker": 1883, "web": 27580}
 SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web", ADDRESS: "house-address"}
 LOOPBACK: Final = "127.0.0.1"
-WILDCARDS: Final = ("0.0.0.0", "::")  # noqa: S104  # only compared
 MOUNTED: Final = FilePath("/run/kvnode-socket")
 """Where a system service sees the folder of its own socket."""
 SOCKET: Final = "node.sock"
 SOCKETS: Final = "sockets"
 SETTINGS_SUFFIX: Final = ".host.json"
 PROGRAMS: Final = "programs"
-BROKER_LISTENERS: Final = ("listen", "tls-listen", "websocket", "tls-websocket")
+BROKER_LISTENERS: Final = tuple(LISTENERS)
 
 
 def choose_host(house: House, name: str | None) -> Host:
@@ -150,6 +150,9 @@ class Settings(msgspec.Struct, frozen=True):
     own_digest: str = ""
     applied_digest: str = ""
     """The digests of the options in its own files, and in the last apply that it has seen."""
+    inherited: Inheritance | None = None
+    applied_inherited: Inheritance | None = None
+    """The options that its broker takes from other hosts, by its own files and by the last apply."""
     former_folder: str = ""
     """Another folder from which the host ran before, until the files in `folder` are found to be the applied ones."""
 
@@ -167,6 +170,7 @@ class Settings(msgspec.Struct, frozen=True):
             founder=founders[0] if founders and len(house.hosts) > 1 else "",
             backup=own.backup,
             own_digest=own.digest(),
+            inherited=inheritances(house)[host.name] if len(house.hosts) > 1 else None,
         )
 
     def after(self, saved: Settings | None) -> Settings:
@@ -175,9 +179,34 @@ class Settings(msgspec.Struct, frozen=True):
             return self
         applied = saved.applied if saved.own_digest == self.own_digest else None
         agents = saved.agents | self.agents
-        return msgspec.structs.replace(self, agents=agents, applied=applied, applied_digest=saved.applied_digest)
+        return msgspec.structs.replace(
+            self,
+            agents=agents,
+            applied=applied,
+            applied_digest=saved.applied_digest,
+            applied_inherited=saved.applied_inherited,
+        )
+
+    @property
+    def is_one_of_several(self) -> bool:
+        """True if the house has other hosts."""
+        return (self.applied_inherited or self.inherited) is not None
+
+    @property
+    def inheritance(self) -> Inheritance:
+        """The options that its broker takes from other hosts."""
+        return self.applied_inherited or self.inherited or Inheritance()
 
     def in_force(self) -> Settings:
+        """Return the settings with the applied and the inherited options."""
+        settings = self._as_applied()
+        return settings.with_broker(self.inheritance.added_to(settings.servers[BROKER]))
+
+    def with_broker(self, options: Mapping[str, Any]) -> Settings:
+        """Return the settings with these options for the broker."""
+        return msgspec.structs.replace(self, servers=self.servers | _located({BROKER: options}, FilePath(self.folder)))
+
+    def _as_applied(self) -> Settings:
         """Return the settings with the `applied` options. The folder of an agent's programs stays the host's own."""
         if self.applied is None:
             return self

@@ -61,6 +61,15 @@ class Nightly(msgspec.Struct, frozen=True):
     key: str
 
 
+class LoginFile(msgspec.Struct, frozen=True):
+    """This host's copy of the file that an `option` of the broker on `owner` names, and the file for its checksum."""
+
+    option: str
+    owner: str
+    file: str
+    checksum: str
+
+
 class Watched(msgspec.Struct, frozen=True):
     """The programs that a host's watcher reports on, with their processes and, under systemd, their units."""
 
@@ -71,8 +80,9 @@ class Watched(msgspec.Struct, frozen=True):
     units: dict[str, str] = {}
     systemctl: list[str] = []
     is_one_of_several: bool = False
-    has_gateway_servers: bool = False
-    """True if an agent dials a server on this host."""
+    logins: list[LoginFile] = []
+    missing: dict[str, list[str]] = {}
+    """The files that each program has to do without."""
 
 
 class Lineup(msgspec.Struct, frozen=True):

@@ -5,20 +5,21 @@ from __future__ import annotations
 import os
 import re
 import socket
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from importlib import metadata
 from pathlib import Path as FilePath
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from kvagents.framework.running import registry
+from kvhouse.address.vacancy import taken_here
 from kvhouse.files.compiling import Host, House
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import Item
 from kvhouse.host.hosts import PORTS, Layout, Settings, lineup, local, name_of, user_of_program
-from kvhouse.host.lineup import NODE, Description, Lineup
+from kvhouse.host.lineup import ADDRESS, NODE, Description, Lineup
 from kvhouse.runtime.launching import FILES, MANAGED, BadOption, launch_of, node_settings, normalised
 from kvnode.cli.errors import complain
 from kvnode.client import AddressError
@@ -80,15 +81,20 @@ def _try(program: Description) -> None:
             launch_of(msgspec.structs.replace(program, options=options))
 
 
-def check_here(host: Host, programs: Lineup, layout: Layout, listening: Mapping[str, str] | None) -> Iterator[str]:
+def check_here(
+    host: Host, programs: Lineup, layout: Layout, listening: Mapping[str, str] | None, may_lack: Collection[Any] = ()
+) -> Iterator[str]:
     """Yield the reasons for which a host's programs cannot start on this machine.
 
-    `listening` has the addresses that its servers use now. With None, ports are not looked at.
+    `listening` has the addresses that its servers use now. With None, ports are not looked at. The files in
+    `may_lack` need not exist.
     """
     for name, item in _items(host).items():
         for key in programs.programs[name].options.keys() & set(FILES):
-            if not os.path.exists(file := programs.programs[name].options[key]):
+            file = programs.programs[name].options[key]
+            if not os.path.exists(file) and file not in may_lack:
                 yield _says(item, key, f"{file} does not exist")
+    yield from _own_address(programs)
     users = [user_of_program(one) for one in programs.programs.values() if one.kind != NODE]
     for path in (layout.socket, *map(layout.socket_of, users)):
         if len(os.fsencode(path)) > MAX_SOCKET_BYTES:
@@ -97,6 +103,11 @@ def check_here(host: Host, programs: Lineup, layout: Layout, listening: Mapping[
             break
     if listening is not None and (refusal := taken_port(programs, listening)):
         yield refusal
+
+
+def _own_address(programs: Lineup) -> Iterator[str]:
+    if ADDRESS in programs.programs:
+        yield from taken_here(programs.programs[ADDRESS].options["address"], programs.host)
 
 
 def check_installed(programs: Lineup) -> None:
@@ -127,6 +138,7 @@ def check_applied(programs: Lineup, listening: Mapping[str, str]) -> Iterator[st
     for program in programs.programs.values():
         files = (program.options[key] for key in FILES if program.options.get(key))
         yield from (f"{file} does not exist" for file in files if not os.path.exists(file))
+    yield from _own_address(programs)
     for address in programs.listeners.values():
         try:
             family, kind, _, _, place = socket.getaddrinfo(local(address)[0], 0, type=socket.SOCK_STREAM)[0]

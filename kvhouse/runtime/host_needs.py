@@ -15,6 +15,7 @@ from kvagents.framework.running import registry
 from kvagents.framework.running.run import machine_of
 from kvagents.framework.running.survey import by_agent
 from kvhouse.files.folder import SECRETS
+from kvhouse.host.broker_files import usable
 from kvhouse.host.hosts import (
     LOOPBACK,
     PORTS,
@@ -108,7 +109,7 @@ def _of_files(folder: FilePath, saved: Settings | None, *, is_user: bool) -> lis
     house = applying.load(folder)
     host = choose_host(house, None if saved is None else saved.name)
     layout = Layout.of(host.name, os.environ, user=is_user)
-    settings = Settings.of(house, host, folder).after(saved).in_force()
+    settings = usable(Settings.of(house, host, folder).after(saved), layout)
     programs = lineup(settings, layout, roster.placement(house)[host.name])
     if _has_free_ports(layout, programs):
         anywhere = settings.at(dict.fromkeys(PORTS, f"{LOOPBACK}:0"))

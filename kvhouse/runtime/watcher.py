@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 import os
 import signal
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Any, Final
 
@@ -18,7 +18,7 @@ import msgspec
 from kvagents.framework.running.server import Launch
 from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse.host.lineup import WATCHER, Watched
-from kvhouse.upkeep.health import HealthReporter
+from kvhouse.upkeep.health import LOOK_S, HealthReporter
 from kvnode.client import Change, Client, Reading, Uptodate, connect
 from kvnode.core.path import Path
 from kvnode.model.about import ABOUT
@@ -55,7 +55,17 @@ def launch(socket: str, seen: str, supervisor: int, watched: Mapping[str, Any]) 
 async def _serve(socket: str, seen: str, supervisor: int, watched: Watched) -> None:
     async with connect(f"unix:{socket}", author="kv up", patient=True) as client, anyio.create_task_group() as tasks:
         tasks.start_soon(HealthReporter(client, socket, watched).run)
+        tasks.start_soon(_wait_for_files, [file for files in watched.missing.values() for file in files], supervisor)
         await _watch(client, seen, supervisor)
+
+
+async def _wait_for_files(missing: Collection[str], supervisor: int) -> None:
+    """Wake the supervisor when a file that a program lacks has appeared. Nothing announces that."""
+    while missing:
+        await anyio.sleep(LOOK_S)
+        if any(map(os.path.exists, missing)):
+            os.kill(supervisor, signal.SIGUSR1)
+            await anyio.sleep(RETRY_S)
 
 
 async def _watch(client: Client, seen: str, supervisor: int) -> None:

@@ -13,10 +13,11 @@ import msgspec
 
 from kvhouse.host.lineup import ADDRESS, BROKER, NODE, SHARED, Watched
 from kvhouse.upkeep import processes
-from kvhouse.upkeep.gateway_watch import GatewayWatch
+from kvhouse.upkeep.loss_watch import LossWatch
 from kvhouse.upkeep.nightly import Backups
 from kvhouse.upkeep.processes import GUESTS, SETTLED_S, SUPERVISED, Process
 from kvhouse.upkeep.services import Services
+from kvhouse.upkeep.shared_logins import share_logins
 from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
 from kvnode.client import Client, Del, KvError, Put
 from kvnode.core.path import Path
@@ -29,6 +30,8 @@ LOOK_S: Final = 2.0
 LOOK_AT_SERVICES_S: Final = 1.0
 """systemd shows why a service has failed only until it restarts it, two seconds later."""
 _BACKUP: Final = Path(("backup",))
+_LOGINS: Final = "logins"
+_CODES: Final = {_BACKUP[0]: "backup_failed", _LOGINS: "config"}
 _SUBJECTS: Final = {
     NODE: "the node",
     BROKER: "the MQTT broker",
@@ -89,7 +92,9 @@ class HealthReporter:
         self._services: Final = Services(watched.systemctl, watched.units) if watched.units else None
         self._book: Final = ErrorBook(Path(("host", watched.host)))
         self._backups: Final = Backups(watched.host, socket, watched.nightly) if watched.nightly else None
-        self._gateways: Final = GatewayWatch(client, socket, watched.host, has_servers=watched.has_gateway_servers)
+        self._losses: Final = LossWatch(client, socket, watched.host)
+        self._unshared: dict[str, str] = {}
+        """The error of each login file that cannot be shared."""
         self._admin_key: Final = admin_folder() / "key.pem"
         self._code: Final = admin_folder() / RECOVERY_FILE
         self._written: HostHealth | None = None
@@ -103,8 +108,18 @@ class HealthReporter:
             if self._backups is not None:
                 tasks.start_soon(self._backups.run, first_backup_s)
             if self._watched.is_one_of_several:
-                tasks.start_soon(self._gateways.run)
+                tasks.start_soon(self._losses.run)
+                tasks.start_soon(self._share_logins)
             await self._keep_reporting()
+
+    async def _share_logins(self) -> None:
+        """Nothing announces the edit of a file, so they are compared at intervals."""
+        while self._watched.logins:
+            unshared = await share_logins(self._client, self._watched.logins)
+            if unshared != self._unshared:
+                self._unshared = unshared
+                self._written = None
+            await anyio.sleep(until_next(LOOK_S))
 
     async def _keep_reporting(self) -> None:
         while True:
@@ -138,6 +153,7 @@ class HealthReporter:
         errors = {Path(name.split("/")): message for name, message in problems.items()}
         if backup is not None and backup.problem:
             errors[_BACKUP] = backup.problem
+        errors |= {Path((_LOGINS, option)): message for option, message in self._unshared.items()}
         self._keep_errors(errors)
         changed = {self._book.place(path): value for path, value in self._book.take_changed().items()}
         writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
@@ -153,7 +169,9 @@ class HealthReporter:
             installed="",
             programs=programs,
             backup=backup,
-            gateways=self._gateways.gateways,
+            gateways=self._losses.gateways,
+            losses=self._losses.losses,
+            lacking=tuple(self._watched.missing),
             has_admin_key=os.path.exists(self._admin_key),
             has_recovery_code=os.path.exists(self._code),
         )
@@ -165,4 +183,4 @@ class HealthReporter:
             self._book.works(path, now)
         for path, message in problems.items():
             if path not in still_open or self._book[path].message != message:
-                self._book.fail(path, "backup_failed" if path == _BACKUP else PROGRAM_FAILED, message, now)
+                self._book.fail(path, _CODES.get(path[0], PROGRAM_FAILED), message, now)

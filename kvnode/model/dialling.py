@@ -24,6 +24,8 @@ from .sources import STATUS, state_of
 
 NODES: Final = Path(("@", "nodes"))
 BROKERS: Final = STATUS / "broker"
+CALLERS: Final = Path(("@", "mqtt", "callers"))
+"""Below this, the broker of each host of a house lists its clients on other machines."""
 ADDRESS: Final = "address"
 DIALLED: Final = "dialled"
 LOCAL_CLIENTS: Final = "local_clients"
@@ -36,6 +38,24 @@ class LocalClient(msgspec.Struct, frozen=True, order=True):
     host: str
     name: str
     topic: str
+
+
+class Caller(msgspec.Struct, frozen=True, order=True, array_like=True):
+    """An MQTT client that has dialled the IP address `at`. Its devices are below `topic`."""
+
+    name: str
+    topic: str
+    user: str
+    at: str
+    port: int
+
+
+def callers_in(value: Any) -> list[Caller]:
+    """Parse an entry below :data:`CALLERS`. Anything else has none."""
+    try:
+        return msgspec.convert(value, list[Caller])
+    except msgspec.ValidationError:
+        return []
 
 
 def house_address(statuses: Iterable[Any]) -> str:

@@ -7,6 +7,7 @@ seconds since 1970.
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import Any, Final, Self
 
 import msgspec
@@ -19,6 +20,7 @@ PROGRAM_FAILED: Final = "program_failed"
 """The code of the errors about programs, which are below ``@.errors.host.HOST``."""
 STALE_FILES: Final = "stale_files"
 """The key at ``@.house.hosts.HOST`` that says that the host's own files differ from those of the last apply."""
+OWN_MACHINE: Final = "to keep a program going, give it a machine of its own"
 REPORT_EVERY_S: Final = 60.0
 OVERDUE_S: Final = 2.5 * REPORT_EVERY_S
 
@@ -55,6 +57,40 @@ class Gateway(msgspec.Struct, frozen=True):
         return f"{self.name} (with {counted(self.devices, 'device')} and {counted(self.rules, 'rule')})"
 
 
+class Cause(StrEnum):
+    """The reason for which something stops with a host."""
+
+    PINNED = "pinned"
+    RUNS_THERE = "runs_there"
+    DIALS = "dials"
+    UNSERVED = "unserved"
+
+
+_BECAUSE: Final[dict[str, tuple[str, str]]] = {
+    Cause.PINNED: ("no other host runs it", "no other host runs them"),
+    Cause.RUNS_THERE: ("it runs there", "they run there"),
+    Cause.DIALS: ("it dials that host's own address", "they dial its own address"),
+    Cause.UNSERVED: ("the next broker would not admit it", "the next broker would not admit them"),
+}
+
+
+class Loss(msgspec.Struct, frozen=True):
+    """The things that stop with a host for one :class:`Cause`, such as "Home Assistant" and "20 devices"."""
+
+    names: tuple[str, ...]
+    cause: str
+    remedy: str
+
+    def sentence(self, host: str) -> str:
+        """Say what stops without `host`, and why."""
+        *others, last = self.names
+        subject = f"{', '.join(others)} and {last}" if others else last
+        of_one, of_several = _BECAUSE.get(self.cause, ("it needs that host", "they need that host"))
+        if others or last.endswith(" devices"):
+            return f"without {host}, {subject} stop, because {of_several}"
+        return f"without {host}, {subject} stops, because {of_one}"
+
+
 class HostHealth(msgspec.Struct, frozen=True):
     """A host's programs by name, the release that is installed there, and its backups unless they are turned off."""
 
@@ -67,6 +103,16 @@ class HostHealth(msgspec.Struct, frozen=True):
     has_admin_key: bool = False
     has_recovery_code: bool = False
     """True while the file with the recovery code is still on the host."""
+    losses: tuple[Loss, ...] = ()
+    """All that stops with the host, including its gateways."""
+    lacking: tuple[str, ...] = ()
+    """The programs that run without one of their files. The election avoids them, like those that keep failing."""
+
+    def what_stops(self) -> tuple[Loss, ...]:
+        """Return the losses. Up to release 0.8, a report has only gateways."""
+        if self.losses or not self.gateways:
+            return self.losses
+        return (Loss(tuple(map(str, self.gateways)), Cause.RUNS_THERE, OWN_MACHINE),)
 
     def value(self) -> dict[str, Any]:
         """Return the value of the entry."""

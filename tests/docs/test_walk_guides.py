@@ -112,7 +112,8 @@ def test_add_a_host(open_page: Callable[[str], Walk]) -> None:
         host.env["KV_NODE"] = f"unix:{host.home}/kvnode/{name}.sock"
         (host.home / "house").mkdir()
         rule = "values: {home.a: {}, home.b: {}}\nrules: {copy: {in: home, when: a, do: {b: true}}}\n"
-        (host.home / "house/house.yaml").write_text(f"{walk.blocks('yaml')[0]}\n{rule}")
+        _, hosts = walk.blocks("yaml")[0].split("\n", 1)  # the address needs a network, as in the package's walk
+        (host.home / "house/house.yaml").write_text(f"{hosts}\n{rule}")
     first = attic.spawn("kv up house --host attic --free-ports")
     first.find("( up: )")
     assert "add shed to hosts" in attic.run("kv apply house --yes --invite shed 2>&1 || true")

@@ -28,6 +28,7 @@ UNRUN: Final = {
     "agents/inv": {"install -d -o dnsmasq /etc/dnsmasq.kv": "needs root, and the user dnsmasq"},
     "examples/kvnode-agent-dimmer/README": dict.fromkeys(("pip install --editable '.[test]'", "pytest"), PLUG_IN),
     "how-to/add-a-host": {
+        "kv doctor": SERVICES,
         "kv up house --install --invitation cellar.invitation": SERVICES,
     },
     "how-to/connect-an-esp32": {

@@ -108,14 +108,14 @@ def check_gateway(attic: Host, cellar: Host, gateway: Zigbee2Mqtt) -> None:
         attic.kv("mqtt", "adopt", "house", "#", "home", "--device", name)
     (attic.card / "house/porch.yaml").write_text(RULES)
     attic.kv("apply", "house", "--yes")
-    until_said(attic, "plan house", f"without cellar: {GATEWAY} stops")
-    until_said(attic, "doctor", f"{GATEWAY} runs on cellar")
+    until_said(attic, "plan house", f"without cellar, {GATEWAY} stops")
+    until_said(attic, "doctor", f"without cellar, {GATEWAY} stops")
 
     gateway.stop()
     with network_of(attic.pid):
         gateway.start()
-    until_said(attic, "plan house", f"without attic: {GATEWAY} stops")
-    until_said(cellar, "doctor", f"{GATEWAY} runs on attic")
+    until_said(attic, "plan house", f"without attic, {GATEWAY} stops")
+    until_said(cellar, "doctor", f"without attic, {GATEWAY} stops")
 
 
 def check_lost_admin(attic: Host, cellar: Host) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.failover.losses import SET_UPS
 from tests.support.releases import unpacked_for_a_house
 from tests.support.zigbee2mqtt import NEEDS
 
@@ -79,3 +80,11 @@ def test_the_owner_is_told_what_the_loss_of_a_host_costs(capfd: pytest.CaptureFi
 @pytest.mark.parametrize("part", ["programs", "links", "routers", "dhcp", "load"])
 def test_a_host_that_is_ill_gives_way(part: str, capfd: pytest.CaptureFixture[str]) -> None:
     run_apart(capfd, "tests.failover.ill_hosts", part, os.environ.get("RUNS", "5"))
+
+
+@pytest.mark.proof
+@pytest.mark.needs("unshare", "nsenter", "ip")
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("set_up", SET_UPS)
+def test_what_is_said_to_stop_with_a_host_stops_and_all_else_goes_on(set_up: str, capfd) -> None:
+    run_apart(capfd, "tests.failover.losses", set_up)

@@ -12,20 +12,23 @@ import cryptography
 import pytest
 
 from kvagents.mqtt.codec import Will
-from kvagents.mqtt.io.origins import REMEMBER_S, Origins, networks_in
+from kvagents.mqtt.io.origins import REMEMBER_S, Origins, callers, networks_in
 from kvagents.mqtt.io.own_certificate import is_valid_for, own_certificate
 from kvagents.web.certificate import context_of
 from kvagents.web.serve import Options, _for_phones
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
-from kvhouse.files.placing import what_stops
-from kvhouse.gateways import Whereabouts, find_gateways
+from kvhouse.gateways import Whereabouts
+from kvhouse.losses import Outlook
 from kvhouse.planning.checks import check
-from kvhouse.planning.roster import placement
-from kvnode.cli.commands.doctor_hosts import of_dialling, of_gateways
+from kvhouse.planning.roster import hosts_record
+from kvnode.building.health.findings import of_losses
+from kvnode.cli.commands.doctor_hosts import of_dialling
 from kvnode.client import Address
+from kvnode.core.path import Path
 from kvnode.model.dialling import BROKERS, LocalClient, local_clients
 from kvnode.model.health import HostHealth
+from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.sources import STATUS
 from kvnode.security.certificates import names_in
 
@@ -47,24 +50,51 @@ rules:
   hall: {in: home.hall, while: motion, do: {lamp: true}, else: {lamp: false}}
   door: {in: home.hall, when: door, do: {note: true}}
 """
-OWSERVER = "without cellar: onewire/house, owserver (with 1 device and 0 rules) stop"
 
 
-def stops(knx: str, *clients: LocalClient) -> list[str]:
-    checked = check(compile_house(merge({"house.yaml": HOUSE % knx})))
-    gateways = find_gateways(checked.survey, placement(checked.house), Whereabouts(clients, HOSTS))
-    return list(what_stops(checked.house, gateways))
+def stops(knx: str = "192.0.2.20", more: str = "", host: str = "attic", **known) -> list[str]:
+    checked = check(compile_house(merge({"house.yaml": HOUSE % knx + more})))
+    outlook = Outlook(checked.survey, hosts_record(checked.house), Whereabouts(hosts=HOSTS, **known))
+    return [loss.sentence(host).removeprefix(f"without {host}, ") for loss in outlook.losses(host)]
 
 
 def test_a_gateway_that_dials_from_a_host_stops_with_its_devices_and_rules() -> None:
     clients = LocalClient("attic", "Zigbee2MQTT", "zigbee2mqtt"), LocalClient("attic", "script", "script")
-    assert stops("192.0.2.20", *clients) == ["without attic: Zigbee2MQTT (with 2 devices and 2 rules) stops", OWSERVER]
-    assert stops("192.0.2.20") == ["without attic: all agents go on", OWSERVER]
+    assert stops(clients=clients) == ["Zigbee2MQTT (with 2 devices and 2 rules) stops, because it runs there"]
+    assert stops() == []
+    assert stops(host="cellar") == [
+        "onewire/house (with 1 device and 0 rules) stops, because no other host runs it",
+        "owserver (with 1 device and 0 rules) stops, because it runs there",
+    ]
 
 
 @pytest.mark.parametrize("name", [ATTIC, "attic", "Attic.local"])
 def test_a_server_at_the_address_of_a_host_stops_with_it(name: str) -> None:
-    assert stops(name)[0] == "without attic: knxd (with 1 device and 1 rule) stops"
+    assert stops(name) == ["knxd (with 1 device and 1 rule) stops, because it runs there"]
+
+
+def test_clients_stop_with_the_host_whose_address_they_dial() -> None:
+    def calling(at: str) -> dict:
+        wills = ["homeassistant/status", "tele/plug/LWT", *(f"shellies/{number}/online" for number in range(199))]
+        return {"attic": callers([client("old", "192.0.2.77", at, will) for will in wills], [])}
+
+    shared = f"address: {ADDRESS}"
+    expected = ["Home Assistant and 200 devices stop, because they dial its own address"]
+    assert stops(callers=calling(ATTIC)) == stops(more=shared, callers=calling(ATTIC)) == expected
+    assert stops(more=shared, callers=calling(ADDRESS)) == []
+    assert stops(more=shared, callers=calling(ADDRESS), policies={"attic": LoginPolicy(names=("old",))}) == [
+        "Home Assistant and 200 devices stop, because the next broker would not admit them"
+    ]
+
+
+def test_a_wallbox_stops_with_the_host_that_it_dials() -> None:
+    agents = {Path.parse("agent.ocpp.house"): ("cellar", [ATTIC, CELLAR])}
+    assert stops(agents=agents) == ["1 device stops, because it dials that host's own address"]
+
+
+def test_an_agent_stops_if_no_other_host_has_its_secrets() -> None:
+    (line,) = stops(lacking={"cellar": ["knx/house"]})
+    assert line.startswith("knx/house (with 1 device and 1 rule) stops")
 
 
 def client(user: str, source: str, dialled: str, will: str | None = None) -> SimpleNamespace:
@@ -152,5 +182,6 @@ def test_a_stored_report_with_gateways_keeps_its_meaning() -> None:
     file = FilePath(__file__).parents[1] / "fixtures/hosts-1/health-gateways.json"
     report = HostHealth.from_value(json.loads(file.read_text()))
     assert (report.has_admin_key, report.has_recovery_code) == (True, True)
-    ((severity, _, what, _),) = of_gateways({"attic": report})
-    assert (severity, what) == ("info", "Zigbee2MQTT (with 23 devices and 1 rule) runs on attic, and stops with it")
+    (finding,) = of_losses({"attic": report.what_stops()})
+    assert finding.severity == "info"
+    assert finding.what == "without attic, Zigbee2MQTT (with 23 devices and 1 rule) stops, because it runs there"

@@ -15,7 +15,6 @@ from bench.house.hotel import building
 from kvhouse.files.compiling import House, compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge
-from kvhouse.files.placing import what_stops
 from kvhouse.host import joining
 from kvhouse.host.hosts import Layout, Settings, lineup
 from kvhouse.host.lineup import Request
@@ -66,7 +65,6 @@ def test_unlisted_agents_roam_and_a_rule_runs_beside_its_pinned_output():
     rules = {str(path): entry for path, entry in house.entries.items() if path[1] == "rules"}
     assert {"agent.rules.house.hall", "agent.rules.cellar.heat"} <= rules.keys()
     assert rules["agent.rules.cellar"] == {"zone": "Europe/Berlin"}
-    assert "without cellar: gpio/house, rules/cellar stop" in what_stops(house)
 
 
 def test_a_preferred_host_has_an_entry():

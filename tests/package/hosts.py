@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from distribution.commands import BuildError
+from distribution.commands import BuildError, run
 from tests.package.podman import BASE, Podman, eventually
 
 NETWORK = "house"
@@ -105,6 +105,15 @@ class Host:
     def power_off(self) -> None:
         self._podman("stop", "--time=120", self._id)  # systemd's signal for an orderly shutdown
         assert self._podman("inspect", "--format={{.State.ExitCode}}", self._id) != "137", "it had to be killed"
+
+    def pull_plug(self) -> None:
+        """Kill it, and let no connection be closed first."""
+        self.ip("link set eth0 down")
+        self._podman("kill", self._id)
+        self._podman("wait", self._id)
+
+    def ip(self, words: str) -> None:
+        run("nsenter", f"--target={self.pid()}", "--net", "ip", *words.split())
 
     def destroy(self) -> None:
         self._podman("rm", "--force", "--time=0", self._id)

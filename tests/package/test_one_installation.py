@@ -1,7 +1,7 @@
 """One walk from mosquitto to a house of two hosts, through a dead disk on each, to the removal.
 
 An ordinary user types only what the manual or the previous command has printed. After each step, the old clients still
-connect, the lamp switches, and the doctor is content.
+connect, the lamp switches, and the doctor is content. The first two also hold while the first host is dead.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import shutil
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -16,15 +17,17 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError
-from tests.package.hosts import ADDRESSES, Host
+from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, Host
 from tests.package.podman import PROOF, Podman, eventually, image_with, mosquitto_image
+from tests.package.test_deb import later_package
+from tests.package.test_house_upgrade import released_package
 
 pytestmark = PROOF
 
 MANUAL = "\n".join(page.read_text() for page in (ROOT / "docs").rglob("*.md"))
 CONF = "listener 1883\npassword_file /etc/mosquitto/passwd\nacl_file /etc/mosquitto/acl\n"
 ACL = "user hass\ntopic #\nuser zigbee2mqtt\ntopic zigbee2mqtt/#\ntopic homeassistant/#\n"
-GATEWAY, HASS = (f"-h {ADDRESSES['attic']} -u {user} -P old-{user}" for user in ("zigbee2mqtt", "hass"))
+GATEWAY, HASS = (f"-h {HOUSE_ADDRESS} -u {user} -P old-{user}" for user in ("zigbee2mqtt", "hass"))
 STATE = "zigbee2mqtt/lamp"
 ANNOUNCEMENT = {
     "unique_id": "lamp",
@@ -60,6 +63,7 @@ class Walk:
             (shared / name).write_text(text)
         shared.chmod(0o777)
         attic = self.new_disk("attic", with_mosquitto)
+        self.give_first_address()
         attic("cd /etc/mosquitto; cp /mnt/local.conf conf.d; cp /mnt/acl .; touch passwd")
         attic("for user in hass zigbee2mqtt; do mosquitto_passwd -b /etc/mosquitto/passwd $user old-$user; done")
         attic("chown -R mosquitto /etc/mosquitto; systemctl enable mosquitto; systemctl restart mosquitto")
@@ -74,6 +78,15 @@ class Walk:
         host = self.hosts[name] = self._new_host(name, image or self._plain)
         host("useradd --create-home pi; echo 'pi ALL=NOPASSWD: ALL' > /etc/sudoers.d/pi")
         return host
+
+    def give_first_address(self) -> None:
+        """Give attic the address that all clients dial. After its next boot, it has another."""
+        for words in (
+            "-4 address flush dev eth0",
+            f"address add {HOUSE_ADDRESS}/24 dev eth0",
+            "route add default via 10.77.0.1",
+        ):
+            self.hosts["attic"].ip(words)
 
     def shell(self, name: str, script: str) -> str:
         return self.hosts[name](f"runuser --login pi --command {shlex.quote(script)} 2>&1")
@@ -128,6 +141,35 @@ def move(walk: Walk) -> None:
     walk.check()
 
 
+def add_a_host(walk: Walk) -> None:
+    """Follow the guide of that name, to its rehearsal."""
+    attic = walk.hosts["attic"]
+    walk.new_disk("cellar")
+    walk.shell("attic", "echo 'hosts: {cellar: {}}' > house/cellar.yaml")
+    eventually(walk.shell, "attic", "sudo kv plan house 2>&1 | grep 'without attic, 1 device stops.*address:'")
+    walk.shell("attic", f"echo 'address: {HOUSE_ADDRESS}' >> house/cellar.yaml")
+    assert f"attic has {HOUSE_ADDRESS} already" in walk.type("attic", "sudo kv apply house", fails=True)
+    attic.power_off()
+    attic.boot()
+    eventually(attic, "kv status")
+    assert "outside the files" not in walk.type("attic", "sudo kv apply house --invite cellar")
+    walk.carry("attic", "cellar", "house", "cellar.invitation")
+    walk.follow("cellar", "sudo kv up .*")
+    walk.check()
+    assert "without attic" not in walk.type("attic", "sudo kv doctor")
+    rehearse(walk)
+
+
+def rehearse(walk: Walk) -> None:
+    attic = walk.hosts["attic"]
+    walk.type("attic", "sudo kv cluster lead attic")
+    attic.pull_plug()
+    walk.check_clients()
+    eventually(walk.shell, "cellar", "sudo kv status | grep 'cellar.*hass/house'")
+    attic.boot()
+    walk.check()
+
+
 def test_from_mosquitto_to_the_removal(walk: Walk) -> None:
     move(walk)
     walk.type("attic", "kv up house", fails=True)
@@ -146,22 +188,15 @@ def test_from_mosquitto_to_the_removal(walk: Walk) -> None:
     walk.has_rule = True
     walk.check()
     login = re.search(r"user: (\S+)\s+password: (\S+)", walk.type("attic", "sudo kv mqtt login zigbee2mqtt"))
-    walk.devices(f"mosquitto_pub -h {ADDRESSES['attic']} -u {login[1]} -P {login[2]} -t zigbee2mqtt/new -m 1")
+    walk.devices(f"mosquitto_pub -h {HOUSE_ADDRESS} -u {login[1]} -P {login[2]} -t zigbee2mqtt/new -m 1")
 
-    walk.new_disk("cellar")
-    walk.shell("attic", "echo 'hosts: {cellar: {}}' > house/cellar.yaml")
-    assert "outside the files" not in walk.type("attic", "sudo kv apply house --invite cellar")
-    walk.carry("attic", "cellar", "house", "cellar.invitation")
-    walk.follow("cellar", "sudo kv up .*")
-    walk.check()
+    add_a_host(walk)
     assert "no changes" in walk.type("attic", "sudo kv apply house")
 
     walk.type("attic", "sudo kv backup attic.tar")
     walk.carry("attic", "cellar", "attic.tar")
-    walk.hosts["attic"].power_off()
-    walk.hosts["attic"].boot()
-    walk.check()
     walk.new_disk("attic")
+    walk.check_clients()
     walk.carry("cellar", "attic", "house", "attic.tar")
     walk.type("attic", "sudo kv restore attic.tar")
     walk.follow("attic", "(?<=next: ).*")
@@ -196,6 +231,7 @@ def test_an_interrupted_takeover_keeps_the_clients_and_can_be_finished(walk: Wal
     walk.check_clients()
     attic.power_off()
     attic.boot()
+    walk.give_first_address()
     walk.check_clients()
     walk.type("attic", "sudo kv up house --install")
     walk.check()
@@ -211,3 +247,32 @@ def test_the_house_comes_first(walk: Walk) -> None:
         walk.type("attic", "sudo kv hass setup --from /etc/mosquitto/mosquitto.conf")
         walk.check()
     assert "Lamp" in walk.type("attic", "sudo kv mqtt discovered")
+
+
+@pytest.mark.needs("git:history")
+def test_an_upgrade_from_0_8_makes_the_second_host_a_full_standby(podman, new_host, dist: Path, tmp_path: Path) -> None:
+    shutil.copy(released_package("0.8.0", tmp_path / "released"), tmp_path / "kvnode.deb")
+    shutil.copy(later_package(dist), tmp_path / "later.deb")
+    walk = Walk(podman, new_host, tmp_path)
+    move(walk)
+    walk.type("attic", "sudo kv up house --install")
+    attic, cellar = walk.hosts["attic"], walk.new_disk("cellar")
+    walk.shell("attic", "echo 'hosts: {cellar: {}}' > house/cellar.yaml")
+    walk.type("attic", "sudo kv apply house --invite cellar")
+    walk.carry("attic", "cellar", "house", "cellar.invitation")
+    walk.follow("cellar", "sudo kv up .*")
+
+    cellar("apt-get install -y /mnt/later.deb")
+    eventually(cellar, "kv errors | grep 'cellar lacks the users file'")
+    walk.check_clients()
+    attic("apt-get install -y /mnt/later.deb")
+    eventually(walk.devices, f"mosquitto_pub {HASS.replace(HOUSE_ADDRESS, ADDRESSES['cellar'])} -t a -m b")
+    walk.check()
+
+    attic.power_off()
+    attic.boot()
+    eventually(attic, "kv status | grep cellar.*linked")
+    walk.shell("attic", f"echo 'address: {HOUSE_ADDRESS}' >> house/cellar.yaml")
+    walk.type("attic", "sudo kv apply house")
+    walk.check()
+    rehearse(walk)

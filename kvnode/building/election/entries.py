@@ -13,7 +13,7 @@ from kvnode.core.policy import NEWEST, read
 from kvnode.core.replica import Replica
 from kvnode.core.ticks import name_of
 from kvnode.model.applied import RECORD
-from kvnode.model.health import HEALTH, HostHealth
+from kvnode.model.health import HEALTH, HostHealth, Loss
 from kvnode.model.hosts import HOSTS, Standing
 from kvnode.model.lead import CHOSEN, LEAD, PREFERRED
 from kvnode.model.sources import STATUS, agent_path, state_of
@@ -48,18 +48,20 @@ def devices_in(replica: Replica, witness_at: Callable[[str, int], str | None]) -
     return devices
 
 
-def gateways_on(replica: Replica, hosts: Iterable[str]) -> list[str]:
-    """Describe the gateways that run on these hosts, by their last health reports."""
-    reports = (HostHealth.from_value(value) for host in hosts for _, value in _entries(replica, HEALTH / (host,)))
-    return [str(gateway) for report in reports if report is not None for gateway in report.gateways]
+def losses_in(replica: Replica) -> dict[str, tuple[Loss, ...]]:
+    """Return what stops with each member, by its last health report."""
+    reports = {str(path[-1]): HostHealth.from_value(value) for path, value in _entries(replica, HEALTH)}
+    members = {replica.name, *replica.members()}
+    return {host: report.what_stops() for host, report in reports.items() if report is not None and host in members}
 
 
 def failing_programs_in(replica: Replica) -> frozenset[str]:
-    """Return the programs that keep failing, by this host's health report."""
+    """Return the programs that keep failing or lack a file, by this host's health report."""
     failing: set[str] = set()
     for _, value in _entries(replica, HEALTH / (replica.name,)):
         if report := HostHealth.from_value(value):
             failing.update(name for name, program in report.programs.items() if program.keeps_failing)
+            failing.update(report.lacking)
     return frozenset(failing)
 
 

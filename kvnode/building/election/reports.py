@@ -6,12 +6,13 @@ import math
 from collections.abc import Iterable, Mapping, Sequence, Set
 from typing import Final
 
+from kvnode.model.health import Cause
 from kvnode.model.hosts import CATCHING_UP, HOST_DOWN, Standing
 from kvnode.model.lead import BAD_LINK
 from kvnode.node.driver import Driver
 
 from .election import SETTLED_S, Election
-from .entries import gateways_on
+from .entries import losses_in
 from .fitness import network_faults
 from .prober import DOWN_S
 
@@ -49,9 +50,10 @@ class HostReports:
             text += f"this stops {', '.join(sorted(stopped))}"
         else:
             text += f"{self._name} runs the house"
-        if gateways := gateways_on(self._driver.replica, down):
+        losses = [loss for host, own in losses_in(self._driver.replica).items() if host in down for loss in own]
+        if names := [name for loss in losses if loss.cause != Cause.PINNED for name in loss.names]:
             conjunction = "and" if stopped else "but without"
-            text += f", {conjunction} {', '.join(gateways)}"
+            text += f", {conjunction} {', '.join(names)}"
         if never_heard := [host for host in down if not self._election.has_heard(host)]:
             text += f"; the last changes on {' and '.join(never_heard)} may be missing here"
         return text

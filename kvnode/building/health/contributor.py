@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from kvnode.building.election.entries import has_stopped_in, standings_in
+from kvnode.building.election.entries import has_stopped_in, losses_in, standings_in
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import Severity
@@ -16,7 +16,7 @@ from kvnode.node.diagnosis.findings import Finding
 from kvnode.node.diagnosis.metrics import Metric
 from kvnode.node.driver import Driver
 
-from .findings import of_installation, of_witnesses
+from .findings import of_installation, of_losses, of_witnesses
 from .metrics import metrics_of_house
 from .view import HouseView
 
@@ -43,8 +43,9 @@ class HouseHealth:
         return status
 
     def findings(self, status: Mapping[str, Any]) -> Iterator[Finding]:
-        """Check the hosts' witnesses, and the releases that this host's programs run."""
+        """Check the hosts' witnesses, what stops with each, and the releases that this host's programs run."""
         yield from of_witnesses(status)
+        yield from of_losses(losses_in(self._replica))
         yield from of_installation(status, version_on_disk())
 
     async def metrics(self, status: Mapping[str, Any], absent: Mapping[bytes, frozenset[str]]) -> list[Metric]:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from kvnode.model.health import HostHealth
+from kvnode.model.health import Cause, HostHealth, Loss
 from kvnode.node.diagnosis.findings import Finding
 
 
@@ -15,6 +15,15 @@ def of_witnesses(status: Mapping[str, Any]) -> Iterator[Finding]:
     for name, host in status.get("hosts", {}).items():
         if host["role"] in ("lead", "standby") and not host["witnesses"]:
             yield Finding("warning", "failover", f"{name} has no witness, so it takes 30 s to take over", way)
+
+
+def of_losses(losses: Mapping[str, Iterable[Loss]]) -> Iterator[Finding]:
+    """Say what stops with each host."""
+    for host, own in losses.items():
+        for loss in own:
+            yield Finding(
+                "info", "gateways" if loss.cause == Cause.RUNS_THERE else "failover", loss.sentence(host), loss.remedy
+            )
 
 
 def of_installation(status: Mapping[str, Any], installed: str) -> Iterator[Finding]:

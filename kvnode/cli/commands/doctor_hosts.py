@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 async def host_findings(client: Client) -> list[Finding]:
-    """Find gateways that stop with a host, devices that dial only one, and a recovery code that is still on one."""
+    """Find devices that dial only one host, and a recovery code that is still on one."""
     hosts, now = await hosts_of_house(client), datetime.now(UTC)
     async with client.tree(HEALTH) as rows:
         parsed = {str(row.path[-1]): HostHealth.from_value(row.value) async for row in rows}
@@ -27,15 +27,7 @@ async def host_findings(client: Client) -> list[Finding]:
     async with client.tree(STATUS) as rows:
         statuses = {row.path: row.value async for row in rows if not is_device_status(row.path, row.value)}
     running = {path: status for path, status in statuses.items() if state_of(status, now) == "running"}
-    return [*of_gateways(reports), *of_dialling(running), *_of_recovery_code(reports, client.node)]
-
-
-def of_gateways(reports: Mapping[str, HostHealth]) -> Iterator[Finding]:
-    """Yield a finding for each gateway that runs on a host."""
-    for host, report in reports.items():
-        for gateway in report.gateways:
-            way = f"no other host takes it over; to keep it when {host} fails, run it on a machine of its own"
-            yield ADVICE, "gateways", f"{gateway} runs on {host}, and stops with it", way
+    return [*of_dialling(running), *_of_recovery_code(reports, client.node)]
 
 
 def of_dialling(statuses: Mapping[Path, Mapping[str, Any]]) -> Iterator[Finding]:

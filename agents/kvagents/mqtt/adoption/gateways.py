@@ -16,6 +16,9 @@ DISCOVERY: Final = "homeassistant"
 BIRTH: Final[Question] = (f"{DISCOVERY}/status", "online")
 """Home Assistant's message after each start. Devices answer with their announcements or states."""
 ZWAVE: Final = "Z-Wave JS UI"
+ZIGBEE: Final = "Zigbee2MQTT"
+HOME_ASSISTANT: Final = "Home Assistant"
+KNOWN_CLIENTS: Final = (HOME_ASSISTANT, ZIGBEE, ZWAVE)
 ZIGBEE_STATE: Final = "/bridge/state"
 ZIGBEE_DEVICES: Final = "/bridge/devices"
 PATTERNS: Final = ("mqtt.+.bridge.devices", "mqtt.+.+.bridge.devices")
@@ -29,7 +32,7 @@ _ADDRESS: Final = re.compile(r"(?i)[0-9a-f]{12}$|^nodeid_\d+$")
 def gateway_of(topic: str) -> str | None:
     """Return the name of the gateway whose own state this availability topic has, if it is a known one."""
     if topic.endswith(ZIGBEE_STATE):
-        return "Zigbee2MQTT"
+        return ZIGBEE
     return ZWAVE if _ZWAVE_STATE.search(topic) else None
 
 

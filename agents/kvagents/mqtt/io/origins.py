@@ -12,11 +12,14 @@ from typing import Any, Final
 
 import msgspec
 
-from kvagents.mqtt.adoption.gateways import base_topic, gateway_of
+from kvagents.mqtt.adoption.gateways import BIRTH, HOME_ASSISTANT, base_topic, gateway_of
 from kvagents.mqtt.session import Connection
-from kvnode.model.dialling import DIALLED, LOCAL_CLIENTS, LocalClient, host_in
+from kvnode.model.dialling import DIALLED, LOCAL_CLIENTS, Caller, LocalClient, host_in
 
 MAX_LISTED: Final = 50
+MAX_CALLERS: Final = 1000
+MAX_TEXT: Final = 100
+_HASS_USERS: Final = ("hass", "homeassistant")
 REMEMBER_S: Final = 600.0
 """A client still belongs to its host for this long after it has left, as it does just before a shutdown."""
 _CONTAINER_BRIDGES: Final = ("docker", "br-", "podman", "cni-")
@@ -43,24 +46,37 @@ class Origins:
             source, target = host_in(connection.peer), host_in(connection.dialled)
             is_here = _is_here(source, target, containers)
             if host := self._host if is_here else hosts.get(source):
-                self._note_local(connection, host, now)
+                self._local[_name_and_topic(connection)] = host, now
             if self._address and not is_here and target != self._address:
                 dialled[f"{connection.user or connection.session.client_id} at {source}"] = target
         self._local = {key: seen for key, seen in self._local.items() if now < seen[1] + REMEMBER_S}
-        local = sorted(LocalClient(host, name, topic) for (name, topic), (host, _) in self._local.items())
+        local = sorted(LocalClient(host, name, topic) for (name, topic), (host, _) in self._local.items() if name)
         return {
             LOCAL_CLIENTS: msgspec.to_builtins(local[:MAX_LISTED]) or None,
             DIALLED: dict(islice(sorted(dialled.items()), MAX_LISTED)) or None,
         }
 
-    def _note_local(self, connection: Connection, host: str, now: float) -> None:
-        """A gateway's will shows its topics. Without one, its user may be named after them."""
-        assert connection.connect is not None
-        if (will := connection.connect.will) is not None:
-            topic = base_topic(will.topic)
-            self._local[gateway_of(will.topic) or connection.user or topic, topic] = host, now
-        elif connection.user:
-            self._local[connection.user, connection.user] = host, now
+
+def callers(connections: Iterable[Connection], containers: list[IPv4Network]) -> list[Caller]:
+    """Describe the clients on other machines."""
+    remote = []
+    for connection in connections:
+        target = host_in(connection.dialled)
+        if connection.session is not None and not _is_here(host_in(connection.peer), target, containers):
+            name, topic, user = (text[:MAX_TEXT] for text in (*_name_and_topic(connection), connection.user))
+            remote.append(Caller(name, topic, user, target, int(connection.dialled.rpartition(":")[2])))
+    return sorted(remote)[:MAX_CALLERS]
+
+
+def _name_and_topic(connection: Connection) -> tuple[str, str]:
+    """A gateway's will shows its topics. Without one, its user may be named after them."""
+    will = None if connection.connect is None else connection.connect.will
+    if will is None:
+        return HOME_ASSISTANT if connection.user in _HASS_USERS else connection.user, connection.user
+    topic = base_topic(will.topic)
+    if will.topic == BIRTH[0]:
+        return HOME_ASSISTANT, topic
+    return gateway_of(will.topic) or connection.user or topic, topic
 
 
 def container_networks() -> list[IPv4Network]:

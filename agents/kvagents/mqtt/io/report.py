@@ -11,20 +11,24 @@ from itertools import islice
 from typing import Any, Final
 
 import anyio
+import msgspec
 
 from kvagents.framework import STATUS_EVERY_S, Failed, Follower, Questions, Reporter, say_goodbye, values_below
 from kvagents.framework.running.server import first_node, load_reporter
-from kvagents.mqtt.codec import Reason
+from kvagents.mqtt.codec import Connect, Reason
 from kvagents.mqtt.session import Broker, Connection, Session
 from kvnode.client import Client, KvError
 from kvnode.client.identity import Identity
+from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import Severity
 from kvnode.data.system.wakeup import Wakeup
-from kvnode.model.dialling import ADDRESS, NODES, host_in, hosts_by_address
+from kvnode.model.applied import RECORD
+from kvnode.model.dialling import ADDRESS, CALLERS, NODES, host_in, hosts_by_address
 
-from .origins import Origins, container_networks
+from .origins import Origins, callers, container_networks
+from .refusals import Refusals
 
 log: Final = logging.getLogger(__name__)
 
@@ -40,6 +44,7 @@ ASSIGNED: Final = "auto-"
 NAMELESS: Final = "nameless"
 """Clients without an id of their own share a record."""
 UNEXPECTED_TLS: Final = "unexpected_tls"
+LOGIN_REFUSED: Final = "login_refused"
 MAX_REPORTED: Final = 10_000
 SETTLE_S: Final = 2.0
 """Clients that come and go within this time change the status once."""
@@ -58,6 +63,7 @@ class BrokerReporter:
         self._reporter: Reporter | None = None
         self._reported: dict[tuple[str, str], float] = {}
         self._tls_host: str | None = None
+        self._refusals: Final = Refusals()
 
     def problem(self, client: str, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
         """See :data:`kvagents.mqtt.tree.wills.Problem`."""
@@ -85,6 +91,16 @@ class BrokerReporter:
         if host_in(peer) == self._tls_host:
             self._tls_host = None
             self.mended(UNEXPECTED_TLS)
+
+    def on_login(self, packet: Connect, peer: str, is_valid: bool) -> None:
+        """Keep one error open for the logins that are refused repeatedly."""
+        now = SYSTEM.steady()
+        login = packet.username or "", packet.client_id, host_in(peer)
+        is_news = self._refusals.admitted(*login) if is_valid else self._refusals.refused(*login, now)
+        if is_news and (message := self._refusals.message(now)):
+            self.problem(LOGIN_REFUSED, LOGIN_REFUSED, message)
+        elif is_news:
+            self.mended(LOGIN_REFUSED)
 
     def mended(self, client: str) -> None:
         """Close a client's error, since what was refused has now been accepted."""
@@ -126,6 +142,10 @@ class BrokerReporter:
             with suppress(KvError):
                 hosts = hosts_by_address(await values_below(kv, NODES))
             reporter.tell_facts(origins.facts(self._broker.connections, hosts, container_networks(), SYSTEM.steady()))
+            with suppress(KvError):
+                if await visible(kv, RECORD / ("hosts", self._root[-1])) is not None:
+                    remote = msgspec.to_builtins(callers(self._broker.connections, container_networks()))
+                    await kv.set(CALLERS / self._root[-1:], remote, if_changed=True, ack="lazy")
 
     async def say_goodbye(self, nodes: Sequence[str], identity: Identity | None) -> None:
         """Write the final status at shutdown."""

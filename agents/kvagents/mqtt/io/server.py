@@ -55,6 +55,7 @@ class Server:
         self.login = login
         self.next_due: Callable[[float], float] = lambda now: math.inf
         """Returns the next time at which the broker has work that should not wait for a regular tick."""
+        self.on_login: Callable[[Connect, str, bool], None] = lambda packet, peer, is_valid: None
         self.clients_changed: Final = Wakeup()
         self._wires: dict[Connection, Wire] = {}
         self._closing: dict[Connection, anyio.Event] = {}
@@ -175,6 +176,7 @@ class Server:
         if not user and self.login is not None:
             try:
                 user = await self.login(packet, connection.peer, overheard=is_overheard(wire))
+                self.on_login(packet, connection.peer, user is not None)
             except LoginRefused as refused:
                 user, reason, why = None, refused.reason, str(refused)
         if user is None:

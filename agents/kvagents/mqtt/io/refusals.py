@@ -1,0 +1,60 @@
+"""Finds the logins that a broker refuses again and again. Pure: times are in seconds of a steady clock.
+
+Anyone can try any name, so all of them share one error, and only the latest are remembered.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+REPEATED: Final = 3
+FORGET_S: Final = 3600.0
+MAX_REMEMBERED: Final = 200
+MAX_NAMED: Final = 5
+MAX_NAME: Final = 40
+
+
+class _Attempts(NamedTuple):
+    refused: int
+    last_at: float
+    client: str
+
+
+class Refusals:
+    """The refusals since each login's last success, by user name and IP address."""
+
+    def __init__(self) -> None:
+        self._attempts: dict[tuple[str, str], _Attempts] = {}
+
+    def refused(self, user: str, client: str, host: str, now: float) -> bool:
+        """Count a refusal. Return True if that login is refused repeatedly."""
+        login = user[:MAX_NAME], host
+        before = self._attempts.pop(login, None)
+        count = before.refused + 1 if before is not None and now < before.last_at + FORGET_S else 1
+        self._attempts[login] = _Attempts(count, now, client[:MAX_NAME])
+        if len(self._attempts) > MAX_REMEMBERED:
+            del self._attempts[next(iter(self._attempts))]
+        return count >= REPEATED
+
+    def admitted(self, user: str, client: str, host: str) -> bool:
+        """Forget a client's refusals, even if it has another user name now. Return True if it had any."""
+        mended = [
+            (name, source)
+            for (name, source), attempts in self._attempts.items()
+            if source == host and (name == user[:MAX_NAME] or "" != attempts.client == client[:MAX_NAME])
+        ]
+        for login in mended:
+            del self._attempts[login]
+        return bool(mended)
+
+    def message(self, now: float) -> str | None:
+        """Describe the logins that are refused repeatedly, if there are any."""
+        logins = []
+        for (user, host), attempts in sorted(self._attempts.items()):
+            if attempts.refused >= REPEATED and now < attempts.last_at + FORGET_S:
+                logins.append(f"the login {user!r} from {host}" if user else f"a client without a login from {host}")
+        if not logins:
+            return None
+        more = f" and {len(logins) - MAX_NAMED} more" if len(logins) > MAX_NAMED else ""
+        how = "correct the user name and password there, or make new ones with kv mqtt login"
+        return f"the broker keeps refusing {', '.join(logins[:MAX_NAMED])}{more}; {how}"

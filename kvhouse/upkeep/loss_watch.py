@@ -1,0 +1,73 @@
+"""Keeps the list of what stops with a host current, for its health report.
+
+Counting devices and rules means planning the whole house, so a short-lived process does it.
+"""
+
+from __future__ import annotations
+
+import logging
+import subprocess
+import sys
+from typing import Final
+
+import anyio
+import msgspec
+
+from kvnode.client import Change, Client
+from kvnode.core.path import Path, Pattern
+from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.dialling import CALLERS, DIALLED, LOCAL_CLIENTS
+from kvnode.model.health import HEALTH, Gateway, Loss
+from kvnode.model.login_policy import LOGIN_POLICIES
+from kvnode.model.sources import STATUS
+
+PAUSE_S: Final = 15.0
+"""The least time between two counts. A gateway that is being adopted changes many entries."""
+_FOLLOWED: Final = ("agent.#", f"{STATUS}.+.+", *(Pattern.below(top).text for top in (CALLERS, HEALTH, LOGIN_POLICIES)))
+_FIELDS: Final = ("state", LOCAL_CLIENTS, DIALLED, "lacking", "listen", "tls_listen")
+"""Statuses and health reports change every minute, and only these fields of them matter."""
+
+log: Final = logging.getLogger("kvnode.house")
+
+
+class LossWatch:
+    """Follows the configuration, and the reports of who dials where."""
+
+    def __init__(self, client: Client, socket: str, host: str) -> None:
+        self._client: Final = client
+        self._command: Final = [sys.executable, "-P", "-m", "kvhouse.losses", socket, host]
+        self._changed: Final = Wakeup()
+        self.gateways: tuple[Gateway, ...] = ()
+        self.losses: tuple[Loss, ...] = ()
+
+    async def run(self) -> None:
+        """Follow and count until cancelled."""
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(self._follow)
+            while True:
+                await self._changed.wait()
+                self._changed.clear()
+                await self._count()
+                await anyio.sleep(PAUSE_S)
+
+    async def _follow(self) -> None:
+        reports: dict[Path, list[object]] = {}
+        async with self._client.follow(_FOLLOWED) as stream:
+            while True:
+                for change in (item for item in await stream.take() if isinstance(item, Change)):
+                    if change.path.is_below(STATUS) or change.path.is_below(HEALTH):
+                        report = change.value if not change.deleted and isinstance(change.value, dict) else {}
+                        fields = [report.get(key) for key in _FIELDS]
+                        if reports.get(change.path) == fields:
+                            continue
+                        reports[change.path] = fields
+                    self._changed.set()
+
+    async def _count(self) -> None:
+        try:
+            done = await anyio.run_process(self._command, stdin=subprocess.DEVNULL)
+            answer = msgspec.json.decode(done.stdout, type=tuple[tuple[Gateway, ...], tuple[Loss, ...]])
+            self.gateways, self.losses = answer
+        except (OSError, subprocess.CalledProcessError, msgspec.DecodeError) as error:
+            log.info("cannot work out what stops with this host: %s", error)
+            self._changed.set()
