@@ -52,9 +52,13 @@ class _Command:
 
     goal: float
     control: Control
+    before: float
+    """The setpoint on which the last write acts."""
     changes: list[float] = field(default_factory=list)
     """The setpoints that have been reported since the last write."""
     slowest_answer_s: float | None = None
+    may_owe_answer: bool = False
+    """True if the wait for the last answer was too short for a slow thermostat."""
     is_disturbed: bool = False
 
 
@@ -197,7 +201,7 @@ class ServedSetpoint(ServedPoint):
         if self._control is Control.STEPS:
             self._last_position = 0.0  # each search counts them anew
         began_at = anyio.current_time()
-        self._command = _Command(goal, self._control)
+        self._command = _Command(goal, self._control, self.setpoint)
         self._last_goal = None
         is_disturbed = False
         try:
@@ -283,31 +287,43 @@ class ServedSetpoint(ServedPoint):
 
     # -- one write and its answer ------------------------------------------------------------------------------
 
-    async def turn(self, position: float, *, expects_change: bool) -> None:
-        """Write a position, and wait for the answer. Raises :class:`Disturbed`."""
+    async def turn(self, position: float, *, expects_change: bool) -> float:
+        """Write a position, and return by how much that has moved the setpoint. Raises :class:`Disturbed`."""
         command = self._command
         assert command is not None
         if command.changes and self._has_value_to_deliver():  # a write without a visible effect has to be undone first
             raise _Superseded
         command.changes.clear()
-        setpoint_before = self.setpoint
+        command.before = self.setpoint
         position_before = self._reported_position(command.control)
-        await self._write(command.control, position)
-        sent_at = anyio.current_time()
         patience_s = self._patience_s_for(command, expects_change=expects_change)
-        await self._await_report(lambda: bool(command.changes) or command.is_disturbed, patience_s)
-        if command.changes:
-            command.slowest_answer_s = max(command.slowest_answer_s or 0.0, anyio.current_time() - sent_at)
-            await anyio.sleep(QUIET_S)
+        await self._write(command.control, position)
+        moved_k = await self._await_answer(command, patience_s)
         reported = self._reported_position(command.control)
         if reported is not None and position_before is not None:
             lowest, highest = sorted((position_before, position))
             command.is_disturbed |= not lowest - ROUNDING_K <= reported <= highest + ROUNDING_K
         if command.is_disturbed or _has_changed_twice(command):
             raise Disturbed
-        has_jumped = abs(self.setpoint - setpoint_before) > NEARBY_K
-        if has_jumped and self._is_protecting(command.goal):
+        if abs(moved_k) > NEARBY_K and self._is_protecting(command.goal):
             raise Disturbed
+        return moved_k
+
+    async def _await_answer(self, command: _Command, patience_s: float) -> float:
+        sent_at = anyio.current_time()
+        await self._await_report(lambda: bool(command.changes) or command.is_disturbed, patience_s)
+        if not command.changes:
+            command.may_owe_answer = patience_s == USUAL_S
+            return 0.0
+        answered_at = anyio.current_time()
+        may_be_owed_answer = command.may_owe_answer and answered_at > sent_at + READ_S / 2
+        command.may_owe_answer = False
+        if may_be_owed_answer and await self._wait(lambda: len(command.changes) > 1, USUAL_S + 2 * READ_S):
+            command.before = command.changes.pop(0)
+            answered_at = anyio.current_time()
+        command.slowest_answer_s = max(command.slowest_answer_s or 0.0, answered_at - sent_at)
+        await anyio.sleep(QUIET_S)
+        return self.setpoint - command.before
 
     def _patience_s_for(self, command: _Command, *, expects_change: bool) -> float:
         if command.slowest_answer_s is not None:

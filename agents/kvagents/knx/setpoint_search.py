@@ -67,8 +67,8 @@ class Thermostat(Protocol):
     def setpoint(self) -> float:
         """The reported setpoint."""
 
-    async def turn(self, position: float, *, expects_change: bool) -> None:
-        """Write a position, and wait for the answer. Raises :class:`Disturbed`."""
+    async def turn(self, position: float, *, expects_change: bool) -> float:
+        """Write a position, and return by how much that has moved the setpoint. Raises :class:`Disturbed`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,13 +125,12 @@ class SetpointSearch:
 
     async def _turn(self, position: float, *, expects_change: bool = True) -> float:
         """Write a position, and return by how much the setpoint has moved."""
-        before = self._thermostat.setpoint
         self._written = position
-        await self._thermostat.turn(position, expects_change=expects_change)
-        if is_same(before, self._thermostat.setpoint):
+        moved_k = await self._thermostat.turn(position, expects_change=expects_change)
+        if is_same(moved_k, 0):
             return 0.0
         self._has_moved = True
-        return self._thermostat.setpoint - before
+        return moved_k
 
     async def _locate(self, goal: float) -> None:
         """Write a position, in order to know it. Most thermostats that take a temperature are at the goal then."""

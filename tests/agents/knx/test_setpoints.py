@@ -210,6 +210,14 @@ async def test_a_lost_telegram_is_made_up_for(wire, dpt, has_status, lost):
 
 
 @every_control
+@pytest.mark.parametrize(("delay_s", "shift_k"), [(4, 2), (8, -1)])
+async def test_a_slow_thermostat_arrives(wire, dpt, has_status, delay_s, shift_k):
+    async with room_with(wire, dpt, has_status, shift_k=shift_k) as room:
+        room.delay_s = delay_s
+        assert await room.ask(22, wait_s=80) == (22, "done")
+
+
+@every_control
 async def test_a_dead_thermostat_is_an_error(wire, dpt, has_status):
     async with room_with(wire, dpt, has_status) as room:
         room.lost = set(range(100))
