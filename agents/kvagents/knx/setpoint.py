@@ -9,12 +9,13 @@ import math
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Any, Final, cast
 
 import anyio
 from xknx.dpt.payload import DPTArray
 
 from kvagents.framework import Failed, Link
+from kvagents.framework.driving.driver_interface import DriverInterface
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, address_text
@@ -332,7 +333,7 @@ class ServedSetpoint(ServedPoint):
         return SLOWEST_S if expects_change or is_shifted else USUAL_S
 
     def _has_value_to_deliver(self) -> bool:
-        driver = self._link.outputs.drivers.get(self._point.path)
+        driver = cast("DriverInterface | None", self._link.outputs.drivers.get(self._point.path))
         return driver is not None and driver.part.delivery not in (None, driver.part.writing)
 
     async def _write(self, control: Control, position: float) -> None:
