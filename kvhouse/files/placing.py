@@ -64,7 +64,7 @@ def _is_local_hass(house: House, host: Host, root: Path) -> bool:
     options = host.agents[root]
     if options is not None and options.value:
         return True
-    entry = house.entries.get(root)
+    entry = house.entries.get(root / "adopted")
     return isinstance(entry, dict) and _LOOPBACK_URL.match(str(entry.get("url"))) is not None
 
 

@@ -92,7 +92,7 @@ def without_secrets(record: Mapping[str, Any], entries: Mapping[Path, Any], layo
     """
     needing = set((record.get("fingerprints") or {}).get("secrets", {}))
     for path, entry in entries.items():
-        if path.parent == ("agent", "hass") and isinstance(entry, dict) and "url" in entry:
+        if path[:2] == ("agent", "hass") and isinstance(entry, dict) and "url" in entry:
             needing.add(name_of(path))
     return {agent for agent in needing if founding.secrets_of(layout, root_of(agent)) is None}
 

@@ -11,12 +11,14 @@ from pathlib import Path as FilePath
 import pytest
 
 from kvagents.mqtt.io.refusals import MAX_NAMED, REPEATED, Refusals
-from kvagents.mqtt.passwords import Hash, password_file
+from kvagents.mqtt.passwords import Hash, parse_password_file, password_file
 from kvhouse.host.broker_files import broker_here
 from kvhouse.host.hosts import Layout, Settings
-from kvhouse.host.inheritance import off_the_address
+from kvhouse.host.inheritance import inheritance_in, off_the_address
 from kvhouse.planning.grants import rights_from
 from kvhouse.planning.roster import placement
+from kvnode.model.dialling import Caller, callers_in
+from kvnode.model.health import HostHealth
 from kvnode.security.rights import PASSWORDS
 from tests.house.test_exporting import house_of
 from tests.support.houses import RealHouse, real_house
@@ -79,7 +81,7 @@ def test_a_listener_on_one_address_cannot_follow_the_houses() -> None:
     ],
 )
 def test_hass_roams_unless_it_needs_its_host(attic: dict, entry: dict, roams: bool) -> None:
-    house = house_of(json.dumps({"hosts": {"attic": attic, "cellar": {}}, "agents": {"hass": entry}}))
+    house = house_of(json.dumps({"hosts": {"attic": attic, "cellar": {}}, "agents": {"hass.house.adopted": entry}}))
     assert placement(house) == {"attic": ["hass/house"], "cellar": ["hass/house"] * roams}
 
 
@@ -101,6 +103,19 @@ def test_refused_logins_share_one_short_message() -> None:
     assert (message.count("the login"), message.isprintable()) == (MAX_NAMED, True)
     assert len(message) < 600
     assert refusals.message(7200) is None
+
+
+def test_the_stored_inheritance_callers_and_losses_keep_their_meaning() -> None:
+    folder = FilePath(__file__).parents[1] / "fixtures/hosts-2"
+    entries = json.loads((folder / "entries.json").read_text())
+    saved = Settings.read(folder / "cellar.host.json")
+    assert saved.inheritance == inheritance_in(entries["@.house"], "cellar")
+    assert (saved.inheritance.logins_from, saved.in_force().listener("broker").host) == ("attic", "::")
+    assert parse_password_file(entries["@.mqtt.passwords.attic.users"].encode())["old"].fits(b"secret")
+    assert Caller("old", "dryer", "old", "10.77.0.10", 8883) in callers_in(entries["@.mqtt.callers.attic"])
+    assert HostHealth.from_value(entries["@.house.health.cellar"]).lacking == ("broker",)
+    (loss,) = HostHealth.from_value(entries["@.house.health.attic"]).what_stops()
+    assert loss.sentence("attic") == "without attic, 1 device stops, because the next broker would not admit it"
 
 
 def publishes(house: RealHouse, user: str, topic: str = "own/a", password: str = "old") -> bool:
