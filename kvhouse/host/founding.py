@@ -84,7 +84,7 @@ def _join(name: str, layout: Layout, file: FilePath) -> None:
         raise CliError(f"{file} is not an invitation for the host {name}", Exit.REFUSED)
     keep_enclosures(layout, data)
     Identity.create(layout.data, key, trust)
-    complain(f"{name} has joined the cluster; delete {file}, which holds its key")
+    complain(f"{name} has stored its key; delete {file}, which holds a copy")
 
 
 def found(layout: Layout, *, admits_plain: bool = False) -> None:
