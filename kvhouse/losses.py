@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
@@ -198,4 +199,5 @@ async def _of_host(socket: str, host: str) -> tuple[list[Gateway], list[Loss]]:
 
 
 if __name__ == "__main__":
+    os.nice(5)  # a boot and a takeover both change the answer, and the agents need the processor then
     sys.stdout.buffer.write(msgspec.json.encode(asyncio.run(_of_host(*sys.argv[1:]))))

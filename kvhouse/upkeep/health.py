@@ -125,6 +125,8 @@ class HealthReporter:
         while True:
             try:
                 await self._adopt_errors()
+                if self._watched.is_one_of_several:
+                    await self._losses.recall()
                 while True:
                     await self._report()
                     await anyio.sleep(until_next(LOOK_S if self._services is None else LOOK_AT_SERVICES_S))

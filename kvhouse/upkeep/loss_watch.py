@@ -14,17 +14,18 @@ import anyio
 import msgspec
 
 from kvnode.client import Change, Client
+from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.dialling import CALLERS, DIALLED, LOCAL_CLIENTS
-from kvnode.model.health import HEALTH, Gateway, Loss
+from kvnode.model.health import HEALTH, Gateway, HostHealth, Loss
 from kvnode.model.login_policy import LOGIN_POLICIES
 from kvnode.model.sources import STATUS
 
 PAUSE_S: Final = 15.0
 """The least time between two counts. A gateway that is being adopted changes many entries."""
 _FOLLOWED: Final = ("agent.#", f"{STATUS}.+.+", *(Pattern.below(top).text for top in (CALLERS, HEALTH, LOGIN_POLICIES)))
-_FIELDS: Final = ("state", LOCAL_CLIENTS, DIALLED, "lacking", "listen", "tls_listen")
+_FIELDS: Final = (LOCAL_CLIENTS, DIALLED, "lacking", "listen", "tls_listen")
 """Statuses and health reports change every minute, and only these fields of them matter."""
 
 log: Final = logging.getLogger("kvnode.house")
@@ -36,9 +37,20 @@ class LossWatch:
     def __init__(self, client: Client, socket: str, host: str) -> None:
         self._client: Final = client
         self._command: Final = [sys.executable, "-P", "-m", "kvhouse.losses", socket, host]
+        self._host: Final = host
+        self._has_counted = False
         self._changed: Final = Wakeup()
+        self._changed.set()
         self.gateways: tuple[Gateway, ...] = ()
         self.losses: tuple[Loss, ...] = ()
+
+    async def recall(self) -> None:
+        """Keep the answer of the host's last report, until there is a new one. Raises KvError."""
+        entry = await visible(self._client, HEALTH / (self._host,))
+        report = None if entry is None else HostHealth.from_value(entry.value)
+        if report is not None and not self._has_counted:
+            self.gateways = report.gateways
+            self.losses = report.losses
 
     async def run(self) -> None:
         """Follow and count until cancelled."""
@@ -57,8 +69,10 @@ class LossWatch:
                 for change in (item for item in await stream.take() if isinstance(item, Change)):
                     if change.path.is_below(STATUS) or change.path.is_below(HEALTH):
                         report = change.value if not change.deleted and isinstance(change.value, dict) else {}
-                        fields = [report.get(key) for key in _FIELDS]
-                        if reports.get(change.path) == fields:
+                        fields = [report[key] for key in _FIELDS if report.get(key)]
+                        if fields:
+                            fields.append(report.get("state"))
+                        if reports.get(change.path, []) == fields:
                             continue
                         reports[change.path] = fields
                     self._changed.set()
@@ -68,6 +82,7 @@ class LossWatch:
             done = await anyio.run_process(self._command, stdin=subprocess.DEVNULL)
             answer = msgspec.json.decode(done.stdout, type=tuple[tuple[Gateway, ...], tuple[Loss, ...]])
             self.gateways, self.losses = answer
+            self._has_counted = True
         except (OSError, subprocess.CalledProcessError, msgspec.DecodeError) as error:
             log.info("cannot work out what stops with this host: %s", error)
             self._changed.set()
