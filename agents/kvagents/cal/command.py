@@ -10,8 +10,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, DurationParam, command, lazily
-from kvnode.cli.durations import Days
+from kvagents.framework.cli.console import AgentGroup, Days, DurationParam, command, lazily
 
 _CALENDAR: Final = click.Argument(["name"], metavar="CALENDAR")
 

@@ -14,6 +14,7 @@ from kvagents.framework.cli.console import (
     Console,
     ParsedParam,
     PathParam,
+    Seconds,
     Unreachable,
     usage_errors,
 )
@@ -24,7 +25,6 @@ from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
 from kvagents.onewire.model import Family, ReadingError, Rom, family_of
 from kvagents.onewire.scratchpad import chip_of
-from kvnode.cli.durations import Seconds
 from kvnode.client import ABSENT, Client, Expect
 from kvnode.core.path import Path
 

@@ -31,6 +31,8 @@ from kvnode.cli.command import parameters as parameters
 from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
+from kvnode.cli.durations import Days as Days
+from kvnode.cli.durations import Seconds as Seconds
 from kvnode.cli.errors import complain, unwrap
 from kvnode.cli.idle_options import is_given as is_given
 from kvnode.cli.idle_options import no_effect as no_effect

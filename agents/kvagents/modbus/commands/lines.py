@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import failures_as, no_effect
-from kvnode.cli.durations import Seconds
+from kvagents.framework.cli.console import Seconds, failures_as, no_effect
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:

@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import Console, command, parameters
+from kvagents.framework.cli.console import Console, Seconds, command, parameters
 from kvagents.modbus import sunspec
 from kvagents.modbus.commands.lines import ADDRESS, LINE, connected, line_of
-from kvnode.cli.durations import Seconds
 
 if TYPE_CHECKING:
     from kvagents.modbus.bus import Master

@@ -17,6 +17,7 @@ from anyio import to_thread
 
 from kvagents.framework.cli.console import (
     Console,
+    Seconds,
     Unreachable,
     address_option,
     command,
@@ -31,7 +32,6 @@ from kvagents.mqtt.formats import LETTERS, FormatError, check_format, formatted
 from kvagents.mqtt.io.client import ClientError, MqttClient, connected
 from kvagents.mqtt.ports import PORT, TLS_PORT
 from kvagents.mqtt.session.topics import FilterError, fits, parse_filter
-from kvnode.cli.durations import Seconds
 from kvnode.client import Address
 from kvnode.data.system.prompts import ask
 

@@ -10,6 +10,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import (
     LOG_LEVEL,
     Console,
+    Seconds,
     address_option,
     command,
     no_effect,
@@ -18,7 +19,6 @@ from kvagents.framework.cli.console import (
     parameters,
 )
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
-from kvnode.cli.durations import Seconds
 from kvnode.client import Address
 from kvnode.data.system.after_loop import AfterLoop
 
