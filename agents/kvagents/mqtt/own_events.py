@@ -19,6 +19,7 @@ class OwnEvents:
     def __init__(self) -> None:
         self._subscribers: Final[dict[Path, list[tuple[Link, Hear, bool]]]] = {}
         self._taps: Final[list[Hear]] = []
+        self._authors: Final[set[str]] = set()
 
     @contextmanager
     def tapped(self, hear: Hear) -> Iterator[None]:
@@ -33,7 +34,14 @@ class OwnEvents:
         self, link: Link, path: Path, hear: Hear, *, below: bool = False, is_reading: bool = False
     ) -> Callable[[], None]:
         """Subscribe, and return a function to unsubscribe."""
-        unsubscribe = link.subscribe(path, hear, below=below, is_reading=is_reading)
+
+        def from_node(item: WatchItem) -> None:
+            """Drop the agent's own events, which a replay of missed ones includes."""
+            is_own = isinstance(item, EventItem) and item.author in self._authors and item.node == link.kv.node
+            if not is_own:
+                hear(item)
+
+        unsubscribe = link.subscribe(path, from_node, below=below, is_reading=is_reading)
         subscribers = self._subscribers.setdefault(path, [])
         subscribers.append((link, hear, below))
 
@@ -47,6 +55,8 @@ class OwnEvents:
 
     async def send(self, link: Link, path: Path, value: Any, author: str | None = None) -> None:
         """Send an event to the node and to the agent's other bindings. Raises KvError."""
+        if author is not None and author.startswith("bridge/"):  # the follower recognises the others
+            self._authors.add(author)
         await link.kv.send(path, value, author=author)
         for tap in self._taps:
             tap(EventItem(path, value, author or link.reporter.book.subsystem, "", 0, principal=link.kv.user))

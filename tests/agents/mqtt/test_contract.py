@@ -161,6 +161,28 @@ class TestContract(AgentContract):
             broker.stop()
         assert not [record for record in caplog.records if record.exc_info], "a lost broker is an ordinary failure"
 
+    async def test_a_bridged_press_just_after_the_start_counts_once(self, node: HouseNode) -> None:
+        if not node.is_running:
+            node.start()
+        broker = OtherBroker()
+        broker.publish("once/ready", "x")
+        broker.start()
+        bridge = {"bridge": f"127.0.0.1:{broker.port}", "topics": ["once/# in 1"]}
+        try:
+            async with connect(node.address) as kv:
+                await kv.set("agent.mqtt.once.key", {"topic": "once/key", "kind": "button", "dest": "home.key"})
+                async with connect(await node.apply(Mqtt(), "once", bridge)) as own, anyio.create_task_group() as tasks:
+                    tasks.start_soon(Agent(Mqtt(), "once", own, policy=QUICK).run)
+                    await until(lambda: value_is(kv, "mqtt.once.ready", "x"))
+                    async with kv.watch("home.key") as changes:
+                        await anext(changes)
+                        for press in ("single", "double", "long"):
+                            broker.publish("once/key", press, retain=False)
+                            assert (await anext(changes)).value == press
+                    tasks.cancel_scope.cancel()
+        finally:
+            broker.stop()
+
     async def test_a_bridge_passes_on_deletions_made_while_it_was_down(self, node: HouseNode) -> None:
         if not node.is_running:
             node.start()

@@ -85,8 +85,8 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
         return record
     if decision.by == DEVICE and decision.via is None:
         decision = replace(decision, choice=None, by=None, goal=None)
-    needs_goal = decision.hold or decision.safety or decision.safety_due or traits.is_set_at_start
-    goal = decision.goal if needs_goal else None
+    is_held = decision.hold or decision.safety or decision.safety_due
+    goal = decision.goal if is_held or traits.is_set_at_start else None
     return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=record.dot or None))
 
 

@@ -131,7 +131,8 @@ class _Bridge:
         if not isinstance(item, (Change, EventItem)) or (topic := topic_of(item.path)) is None:
             return
         if isinstance(item, EventItem):
-            may_leave = item.author != self._author and not self._is_held_back(item)
+            is_overdue = AT_MOST_ONCE in item.author and item.age > 0  # it has waited for the agent's start
+            may_leave = item.author != self._author and not is_overdue and not self._is_held_back(item)
             if may_leave and (packet := self._packet(event_message(topic, item.value))):
                 self._outbox.add_live(packet, is_once=AT_MOST_ONCE in item.author)
         elif any(exchange.to_there(topic) for exchange in self._spec.exchanges):
