@@ -80,7 +80,7 @@ proofs: $(DEV) ## install all counterparts and run the long tests of all parts; 
 	@bash .ci/proofs
 
 # These share one container engine, or print figures.
-proof-package proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
+proof-package proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
 proof-%: $(DEV) ## run the long tests of one kind of agent or part, such as proof-onewire or proof-store
 	@found=$$(find tests -name '$*' -type d -o -name 'test_$*.py' -o -name 'test_$*_*.py'); \
 	[ -n "$$found" ] || { echo "make: no test folder or file is named $*" >&2; exit 1; }; \

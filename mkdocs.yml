@@ -43,6 +43,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - Set up:
           - Run nodes and agents: how-to/store.md
           - Set up three hosts: how-to/three-hosts.md
+          - Live with containers: how-to/containers.md
           - Secure a cluster: how-to/secure.md
           - Link nodes over a serial line: how-to/serial.md
           - Hold only part of the tree: how-to/partial-replica.md

@@ -185,7 +185,7 @@ def test_every_page_with_commands_is_walked() -> None:
     names = [page[len("docs/") : -len(".md")] for page in PAGES if page.startswith("docs/")]
     written = [name for name in names if not name.startswith(("reference/agents", "reference/cli", "reference/config"))]
     others = {f"how-to/{name}" for name in f"{GUIDES} {CLUSTERS}".split()} | {"agents/hass", "reference/import"}
-    others |= {"how-to/three-hosts", "how-to/replace-a-disk"}  # in tests/package
+    others |= {"how-to/containers", "how-to/three-hosts", "how-to/replace-a-disk"}  # in tests/package
     assert {name for name in written if to_run(name)} == SETTINGS.keys() | others
 
 

@@ -15,6 +15,7 @@ SERVICES: Final = "installs system services; tests/package does so in containers
 PACKAGES: Final = "installs software; tests/package does so in containers or new environments"
 COMPOSE: Final = "needs a container engine; tests/package/test_containers.py takes the same steps with Podman"
 IMAGE: Final = "needs a container engine; tests/package/test_containers.py runs it from the page, with Podman"
+DOCKER: Final = "needs a container engine; tests/package/test_machines.py runs it from the page, with Docker"
 OWSERVER: Final = "changes the system's owserver; tests/agents/onewire starts one of its own"
 ESPTOOL: Final = "flashes MicroPython, which needs a real board"
 PLUG_IN: Final = "needs the example to be installed; tests/agents/dimmer installs it in a folder of its own"
@@ -50,7 +51,10 @@ UNRUN: Final = {
     "how-to/three-hosts": {"apt install ./kvnode_*.deb": PACKAGES},
     "how-to/upgrade": {
         "kv cluster upgrade --run 'ssh root@$NODE apt-get install -y ./kvnode.deb'": "logs in to other hosts as root",
-        "kv cluster upgrade --run 'docker compose up --detach --no-deps $NODE'": "needs a container engine",
+        "git pull": DOCKER,
+        "docker compose build": DOCKER,
+        "for node in attic cellar garage; do\n  docker compose up --detach --no-deps --wait $node\ndone": DOCKER,
+        "docker compose up --detach": DOCKER,
     },
     "install": {
         "apt install git make python3-venv": PACKAGES,
@@ -71,6 +75,13 @@ UNRUN: Final = {
         "docker compose run --rm admin grant knx write 'garden.#'": COMPOSE,
         "docker compose run --rm --entrypoint cat admin /admin/kvnode/admin/recovery-code": COMPOSE,
         "docker compose run --rm --entrypoint rm admin /admin/kvnode/admin/recovery-code": COMPOSE,
+        "alias kv='docker compose run --rm --volume ~/ets:/ets admin'": DOCKER,
+        "kv delete agent.knx.house.lamp": DOCKER,
+        "kv delete agent.knx.house.outside": DOCKER,
+        "kv edit agent.knx.house host=knx.lan dest=home.knx": DOCKER,
+        "kv knx import /ets/house.knxproj house --src home.set": DOCKER,
+        'docker compose run --rm --volume "$HOME:/out" admin backup /out/attic.tar': DOCKER,
+        'docker compose run --rm --volume "$HOME:/out" admin restore /out/attic.tar': DOCKER,
         "python3 -m venv /opt/kvnode": PACKAGES,
         "/opt/kvnode/bin/pip install '.[all]'": PACKAGES,
         "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv": PACKAGES,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import asyncclick as click
 
 from kvnode.cli import session as sessions
-from kvnode.cli.address import is_served, node_address
+from kvnode.cli.address import is_served, node_address, node_variable
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, unwrap
@@ -69,7 +69,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     out = console.output()
     found, node_config = _configuration(config)
     if config is None:  # a file names its own node
-        console.node = console.node or os.environ.get("KV_NODE")
+        console.node = console.node or node_variable(os.environ) or None
     answer = await _ask(console, node_config, house, bundle=bundle is not None)
     for finding in answer["findings"]:
         if finding not in found:

@@ -1,0 +1,55 @@
+"""What a machine with Docker would download: the engine, and a base image. Both are kept in build/docker."""
+
+from __future__ import annotations
+
+import hashlib
+import shutil
+import sys
+from pathlib import Path
+
+from distribution.commands import ROOT, run
+
+CACHE = ROOT.joinpath("build/docker").resolve()
+LOCK = ROOT / "distribution/requirements.lock"
+
+
+def engine_programs() -> Path:
+    """Return a folder with Debian 13's Docker Engine in bin, and Compose and Buildx in cli-plugins."""
+    programs = CACHE / "programs"
+    if not programs.exists():
+        debian = CACHE / "trixie"
+        shutil.rmtree(debian, ignore_errors=True)
+        CACHE.mkdir(parents=True, exist_ok=True)
+        packages = "--include=docker.io,docker-cli,docker-buildx,docker-compose"
+        run("mmdebstrap", "--variant=extract", packages, "trixie", debian)
+        chosen = debian / "chosen"
+        shutil.copytree(debian / "usr/libexec/docker/cli-plugins", chosen / "cli-plugins")
+        (chosen / "bin").mkdir()
+        for pattern in ("docker", "dockerd", "docker-proxy", "containerd*", "tini-static"):
+            for file in debian.glob(f"usr/*bin/{pattern}"):
+                shutil.copy(file, chosen / "bin")
+        (chosen / "bin/docker-init").symlink_to("tini-static")
+        chosen.rename(programs)
+        shutil.rmtree(debian)
+    return programs
+
+
+def base_image() -> Path:
+    """Return a Debian 12 that already holds what the Dockerfile asks of apt and pip, so that builds need no network."""
+    archive = CACHE / f"base-{hashlib.sha256(LOCK.read_bytes()).hexdigest()[:12]}.tar"
+    if not archive.exists():
+        wheels = CACHE / "wheels"
+        python = (sys.executable, "-m", "pip")
+        run(*python, "wheel", "--no-deps", "--wheel-dir", wheels, "--requirement", LOCK)
+        run(*python, "wheel", "--wheel-dir", wheels, "hatchling")
+        hooks = (
+            f"copy-in {wheels} /",
+            r'printf "[global]\nno-index = true\nfind-links = /wheels\n" > "$1/etc/pip.conf"',
+            ': > "$1/etc/apt/sources.list"',
+        )
+        options = ("--variant=apt", "--include=ca-certificates,python3,python3-venv,tzdata")
+        partial = archive.with_stem("partial")
+        run("mmdebstrap", *options, *(f"--customize-hook={hook}" for hook in hooks), "bookworm", partial)
+        partial.rename(archive)
+        shutil.rmtree(wheels)
+    return archive

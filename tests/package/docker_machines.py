@@ -1,0 +1,201 @@
+"""Machines with a Docker Engine each, on a switch. All are namespaces, which end with the test that has made them."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import subprocess
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from distribution.commands import ROOT, run
+from tests.failover.lan import until
+from tests.package.docker_files import CACHE, base_image, engine_programs
+
+ROUTER = "10.78.0.254"
+DEVICES = "10.78.0.100"
+ADDRESSES = {"attic": "10.78.0.1", "shed": "10.78.0.2", "builder": "10.78.0.3"}
+DEVICE_NAMES = "knx.lan meter.lan wago.lan akumuli.lan"
+USER_ID = 1000
+NEXT_VERSION = "+next"
+"""The suffix that makes another version of this one."""
+ENVIRONMENT = {
+    "PATH": "/opt/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+    "HOME": "/home/eva",
+    "DOCKER_HOST": "unix:///run/engine.sock",
+    "XDG_RUNTIME_DIR": "/run/user",
+    "COMPOSE_ANSI": "never",
+    "BUILDKIT_PROGRESS": "plain",
+    "TERM": "dumb",
+}
+BOOT = """
+hostname {name}
+mount -t tmpfs tmpfs /run
+mkdir -m 1777 /run/user /run/disk
+mount --bind {disk} /run/disk
+mount --bind {programs} /opt
+mount --bind /run/disk/hosts /etc/hosts
+mount --bind /run/disk/resolv.conf /etc/resolv.conf
+mount --bind /run/disk/home /home
+ip link set lo up
+echo
+exec /opt/bin/tini-static -- cat
+"""
+PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+
+
+class Switch:
+    """The network, with its router. Devices run in its namespace."""
+
+    def __init__(self, stack: ExitStack) -> None:
+        self.stack = stack
+        holder = stack.enter_context(subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; cat"], **PIPES))
+        assert holder.stdout.readline(), "no network namespace"
+        self.enter = ("nsenter", f"--target={holder.pid}", "--net")
+        run(*self.enter, "sysctl", "net.ipv4.ip_forward=1")
+        self.ip("link set lo up")
+        self.ip("link add switch address 00:00:5e:00:53:01 up type bridge")
+        for address in (ROUTER, DEVICES):
+            self.ip(f"addr add {address}/24 dev switch")
+
+    def ip(self, words: str) -> str:
+        return run(*self.enter, "ip", *words.split())
+
+    def start(self, *command: str, enter: tuple[str, ...] = ()) -> None:
+        """Run a device until the test ends, on the network or in the namespace that `enter` leads to."""
+        device = subprocess.Popen([*(enter or self.enter), *command], stdout=subprocess.DEVNULL)
+        self.stack.enter_context(device)
+        self.stack.callback(device.kill)
+
+
+class Machine:
+    """A machine whose user has a clone in ~/kvnode. `disk` holds that home, and the engine's images."""
+
+    def __init__(self, name: str, switch: Switch, disk: Path) -> None:
+        self.name = name
+        self.address = ADDRESSES[name]
+        self.disk = disk
+        self.home = disk / "home/eva"
+        self.clone = self.home / "kvnode"
+        self._switch = switch
+        self._cgroup = f"kvtest-{os.getpid()}-{name}"
+        self._holder: subprocess.Popen[bytes] | None = None
+        self._engine: subprocess.Popen[bytes] | None = None
+        switch.stack.callback(self.power_off)
+
+    def new_disk(self, template: Path) -> None:
+        """Copy a disk. The layers of its images never change, so they are linked."""
+        run("rm", "--recursive", "--force", self.disk)
+        (self.disk / "docker").mkdir(parents=True)
+        layers = template / "docker/overlay2"
+        run("cp", "--archive", *(set(template.iterdir()) - {layers.parent}), self.disk)
+        run("cp", "--archive", *(set(layers.parent.iterdir()) - {layers}), self.disk / "docker")
+        run("cp", "--archive", "--link", layers, self.disk / "docker")
+
+    def boot(self) -> None:
+        script = BOOT.format(name=self.name, disk=self.disk, programs=engine_programs())
+        namespaces = ("--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc")
+        self._holder = subprocess.Popen(["unshare", *namespaces, "sh", "-ec", script], **PIPES)
+        assert self._holder.stdout.readline(), f"{self.name} has not booted"
+        self._init = int(run("pgrep", "--parent", str(self._holder.pid)))
+        self.network = ("nsenter", f"--target={self._init}", "--net")
+        self.as_root = (*self.network, "--mount", "--uts", "--pid")
+        self.as_user = (*self.as_root, f"--setuid={USER_ID}", f"--setgid={USER_ID}")
+        card = f"eth0 address 00:00:5e:00:53:1{self.address[-1]} netns {self._init}"
+        self._switch.ip(f"link add {self.name} master switch up type veth peer name {card}")
+        for words in (f"addr add {self.address}/24 dev eth0", "link set eth0 up", f"route add default via {ROUTER}"):
+            run(*self.network, "ip", *words.split())
+        self.start_engine()
+
+    def start_engine(self) -> None:
+        options = (
+            f"--config-file=/run/disk/daemon.json --data-root=/run/disk/docker --host={ENVIRONMENT['DOCKER_HOST']}"
+        )
+        command = [*self.as_root, "dockerd", *options.split(), f"--group={USER_ID}", f"--cgroup-parent=/{self._cgroup}"]
+        with (self.disk / "engine.log").open("w") as log:
+            self._engine = subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log)
+
+        def is_ready() -> bool:
+            text = (self.disk / "engine.log").read_text()
+            assert self._engine.poll() is None, text
+            return "API listen on" in text
+
+        until(is_ready, f"the engine of {self.name}", 300)
+
+    def stop_engine(self) -> None:
+        os.kill(int(run("pgrep", "--parent", str(self._engine.pid))), signal.SIGTERM)
+        self._engine.wait(300)
+
+    def plug(self, *, is_in: bool) -> None:
+        self._switch.ip(f"link set {self.name} {'master switch' if is_in else 'nomaster'}")
+
+    def power_off(self) -> None:
+        if self._holder is None:
+            return
+        self._switch.ip(f"link delete {self.name}")
+        os.kill(self._init, signal.SIGKILL)
+        if self._engine is not None:
+            self._engine.wait()
+        self._holder.communicate()
+        self._holder = None
+        cgroups = Path("/sys/fs/cgroup")
+        for top in (cgroups / self._cgroup, *cgroups.glob(f"*/{self._cgroup}")):
+            for folder, _, _ in os.walk(top, topdown=False):
+                with suppress(OSError):
+                    os.rmdir(folder)
+
+    def sh(self, script: str, **options) -> str:
+        """Run a script as the user, in the clone, and return its standard output."""
+        command = [*self.as_user, "sh", "-ec", f"cd ~/kvnode; {script}"]
+        done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, check=False, **options)
+        assert done.returncode == 0, f"{self.name}$ {script}\n{done.stdout}{done.stderr}"
+        return done.stdout.strip()
+
+    def memory_mb(self) -> float:
+        """Return the proportional set size of all processes in its containers."""
+        total_kb = 0
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError, IndexError):
+                if f"/{self._cgroup}/" in (process / "cgroup").read_text():
+                    total_kb += int((process / "smaps_rollup").read_text().split("Pss:")[1].split()[0])
+        return total_kb * 1024 / 1e6
+
+
+PUBLISH_NEXT = f"""
+sed -i 's/^\\(version = "[^"]*\\)"/\\1{NEXT_VERSION}"/' pyproject.toml
+git commit --quiet --all --message 'Next version'
+"""
+
+
+def template_disk(switch: Switch, *builds: str) -> Path:
+    """Return the disk of a new machine. Its engine has no image of kvnode, but these `builds` are in its cache.
+
+    The clone is of this working tree, and ``git pull`` brings it a further version.
+    """
+    builder = Machine("builder", switch, CACHE / base_image().stem)
+    shutil.rmtree(builder.home, ignore_errors=True)
+    files = run("git", "ls-files", "--cached", "--others", "--exclude-standard", ":!tests", ":!bench").splitlines()
+    for file in filter(lambda name: (ROOT / name).is_file(), files):
+        (builder.clone / file).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / file, builder.clone / file)
+    (builder.home / ".docker").mkdir()
+    (builder.home / ".docker/cli-plugins").symlink_to("/opt/cli-plugins")
+    (builder.home / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
+    run("chown", "--recursive", "--no-dereference", f"{USER_ID}:{USER_ID}", builder.home)
+    hosts = [f"{address} {name} {name}.lan" for name, address in ADDRESSES.items()]
+    (builder.disk / "hosts").write_text("\n".join(["127.0.0.1 localhost", f"{DEVICES} {DEVICE_NAMES}", *hosts, ""]))
+    (builder.disk / "resolv.conf").write_text(f"nameserver {ROUTER}\n")
+    (builder.disk / "daemon.json").write_text("{}")
+    builder.boot()
+    if not builder.sh("docker images --quiet debian:12-slim"):
+        with base_image().open("rb") as archive:
+            builder.sh("docker import --change 'ENV PATH=/usr/sbin:/usr/bin' - debian:12-slim", stdin=archive)
+    builder.sh("git init --quiet --initial-branch=origin; git add --all; git commit --quiet --message 'This version'")
+    builder.sh(f"git branch --track main origin; {PUBLISH_NEXT} git switch main")
+    for build in builds:
+        builder.sh(build)
+    builder.sh("git switch main; docker image prune --force; docker builder prune --force --keep-storage=2gb")
+    builder.stop_engine()
+    builder.power_off()
+    return builder.disk

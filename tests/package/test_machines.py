@@ -1,0 +1,397 @@
+"""docs/how-to/containers.md on two machines with a real Docker Engine each, from the first command to the last.
+
+owserver and the MQTT clients are real programs. The other devices are simulators, outside the containers.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from distribution.commands import run
+from tests.docs.unrun import commands_of
+from tests.failover.lan import until
+from tests.package.docker_machines import DEVICES, NEXT_VERSION, USER_ID, Machine, Switch, template_disk
+from tests.package.docker_user import User
+from tests.package.podman import eventually
+
+NEEDED = ("unshare", "runc", "iptables", "mmdebstrap", "curl", "owserver", "mosquitto_sub", "git:checkout")
+pytestmark = [pytest.mark.proof, pytest.mark.timeout(5400), pytest.mark.needs(*NEEDED)]
+
+KV = (sys.executable, "-m", "kvnode")
+BUILDS = ("docker build .", "docker build --target agent .", "git switch origin; docker build --target agent .")
+ETS_EXPORT = '"Group name";"Address";"DatapointType"\n"Lamp";"1/0/1";"DPST-1-1"\n"Outside";"4/0/1";"DPST-9-1"\n'
+RELAY = '{"register": 0, "register_type": "coil", "dest": "home.relay", "src": true}'
+GRID = (
+    '{"register": 2, "register_type": "input", "type": "s32", "unit": "W", "dest": "home.grid.power",'
+    ' "heartbeat": 5, "stale_after": 15}'
+)
+THERMOMETER = "28.000028D70000"
+NUMBER = r"^-?[\d.]+$"
+UNCONFIRMED_S = 45
+"""Longer than a standby waits for witnesses."""
+
+
+class Site:
+    """Two machines, and the devices on their network."""
+
+    def __init__(self, stack: ExitStack, folder: Path, template: Path) -> None:
+        self.switch = Switch(stack)
+        self.template = template
+        printed: list[str] = []
+        self.attic = User(Machine("attic", self.switch, folder / "attic"), printed)
+        self.shed = User(Machine("shed", self.switch, folder / "shed"), printed)
+        self.password = ""
+        for kind, port in {"knx": 3671, "modbus": 502, "wago": 59995, "gpio": 21617}.items():
+            self.switch.start(*KV, "agent", "simulate", kind, f"--host={DEVICES}", f"--port={port}")
+
+    def set_up(self, user: User) -> None:
+        user.machine.new_disk(self.template)
+        self.boot(user)
+        user.prepare()
+
+    def boot(self, user: User) -> None:
+        user.machine.boot()
+        if user is self.attic:
+            loopback = user.machine.network
+            self.switch.start("owserver", "--foreground", "-p", "127.0.0.1:4304", "--tester=28", enter=loopback)
+            self.switch.start(*KV, "agent", "simulate", "akumuli", enter=loopback)
+
+    def on_network(self, *command: str) -> str:
+        return eventually(run, *self.switch.enter, *command)
+
+    def relay_is_on(self) -> bool:
+        """Ask the device itself."""
+        return "true" in self.on_network(*KV, "modbus", "read", DEVICES, "0", "-t", "coil", "--format=json")
+
+    def toggle_relay(self, user: User) -> None:
+        wanted = not self.relay_is_on()
+        user.until(r"\(done\)", "kv set home.relay true", {"true": str(wanted).lower()})
+        assert self.relay_is_on() == wanted
+
+    def toggle_relay_as_home_assistant(self, machine: Machine) -> None:
+        login = ("-h", machine.address, "-u", "homeassistant", "-P", self.password)
+        discovery = "homeassistant/device/kv_home/config"
+        announced = self.on_network("mosquitto_sub", *login, "-t", discovery, "-C", "1", "-W", "9")
+        (topic,) = re.findall(r'"(?:command_topic|cmd_t)": ?"([^"]*relay[^"]*)"', announced)
+        wanted = not self.relay_is_on()
+        self.on_network("mosquitto_pub", *login, "-t", topic, "-m", str(wanted).lower(), "-q", "1")
+        until(lambda: self.relay_is_on() == wanted, "the relay")
+
+    def active_and_standby(self) -> tuple[User, User]:
+        status = self.attic.until("^modbus/house +running.*standby on", "kv agent status")
+        is_at_attic = re.search("^modbus/house.*standby on shed", status, re.MULTILINE)
+        return (self.attic, self.shed) if is_at_attic else (self.shed, self.attic)
+
+
+def put_file(user: User, name: str, data: bytes) -> None:
+    file = user.machine.home / "kvdata" / name
+    file.write_bytes(data)
+    os.chown(file, USER_ID, USER_ID)
+
+
+def await_value(user: User, path: str, pattern: str) -> None:
+    user.until(pattern, "kv get home.relay", {"home.relay": path})
+
+
+def configure(user: User, line: str, own: dict[str, str] | None = None) -> None:
+    for step in re.findall(r"kv agent admit \w+ \w+", user.type(line, own)):
+        user.type(step)
+
+
+def start_first_machine(site: Site) -> None:
+    attic = site.attic
+    site.set_up(attic)
+    assert "does not exist" in attic.type("docker compose up --detach --wait", may_fail=True)
+    assert "kv node install --secure" in attic.type("kv doctor", may_fail=True)
+    founding = attic.start("kv node install --secure")
+    founding.answer(founding.expect(r"-(\w+)\s+type its last group"))
+    attic.follow(founding.finish())
+    attic.type("kv status")
+    stranger = site.on_network("sh", "-c", f"! {' '.join(KV)} get home --node {attic.machine.address}:27590 2>&1")
+    assert "secured" in stranger
+
+
+def add_agents(site: Site) -> None:
+    own = {"/dev/gpiochip0": f"sim:{DEVICES}:21617", "akumuli.lan": "127.0.0.1"}
+    lines = (
+        "kv agent install knx house --host knx.lan",
+        "kv agent install onewire attic --server 127.0.0.1",
+        "kv agent install gpio attic --chip /dev/gpiochip0 --dest home.pins",
+        "kv agent install wago house --host wago.lan --dest home.wago",
+        "kv agent install modbus house --host meter.lan",
+        "kv agent install akumuli house --allow akumuli.lan:8282,akumuli.lan:8181",
+        "kv agent install ems house",
+        "kv web install --listen 0.0.0.0:27580",
+        "kv hass setup",
+    )
+    outputs = [site.attic.type(line, own) for line in lines]
+    assert re.search(r"Broker +attic\b", outputs[-1])
+    (site.password,) = re.findall(r"Password +(\S+)", outputs[-1])
+    site.attic.follow(*outputs)
+
+
+def pass_values(site: Site) -> None:
+    attic = site.attic
+    attic.type("kv onewire bind attic 28.67452301EF00 home.attic.temp", {"28.67452301EF00": THERMOMETER})
+    await_value(attic, "home.attic.temp", NUMBER)
+
+    put_file(attic, "house.csv", ETS_EXPORT.encode())
+    attic.type("kv edit agent.knx.house dest=home.knx")
+    attic.type("kv knx import house.knxproj house --src home.set", {"knxproj": "csv"})
+    await_value(attic, "home.knx.outside", NUMBER)
+
+    pin = """kv set agent.gpio.house.lamp '{"line": "relay", "mode": "write", "dest": "home.lamp", "src": true}'"""
+    configure(attic, pin, {"house": "attic", "home.lamp": "home.pins.lamp"})
+    attic.until(r"\(done\)", "kv set home.lamp true", {"home.lamp": "home.pins.lamp"})
+    assert "true" in site.on_network(*KV, "gpio", "read", f"sim:{DEVICES}:21617", "contact", "--format=json")
+
+    channel = '{"card": 2, "channel": 1, "mode": "write", "dest": "home.lamp", "src": true}'
+    configure(attic, f"kv set agent.wago.house.lamp '{channel}'")
+    attic.until(r"\(done\)", "kv set home.lamp true")
+    assert "true" in site.on_network(*KV, "wago", "read", DEVICES, "2:1", "--format=json")
+
+    configure(attic, f"kv set agent.modbus.house.relay '{RELAY}'")
+    site.toggle_relay(attic)
+
+
+def use_values(site: Site) -> None:
+    attic = site.attic
+    server = """kv set agent.akumuli.house '{"host": "127.0.0.1:27597", "url": "http://127.0.0.1:27598"}'"""
+    configure(attic, server, {"27597": "8282", "27598": "8181"})
+    configure(attic, """kv set agent.akumuli.house.home '{"pattern": "home.#"}'""")
+    configure(attic, f"kv set agent.modbus.house.relay '{RELAY}'", {RELAY: GRID, "house.relay": "house.grid"})
+    attic.until(r"home.grid.power +\d", "kv series query home.attic.temp", {"attic.temp": "grid.power"})
+
+    configure(attic, """kv set agent.ems.house '{"dest": "home.energy", "buy": 0.32, "sell": 0.08}'""")
+    configure(attic, """kv set agent.ems.house.grid '{"type": "grid", "at": "home.grid", "max_current": 35}'""")
+    await_value(attic, "home.energy.why", r"\b1[2-7]\d\d\b")  # the power that the meter measures
+
+
+def serve_clients(site: Site) -> None:
+    attic = site.attic
+    attic.type("kv hass on 'home.#'")
+    attic.type("kv hass expose home.attic.lamp --kind light", {"attic.lamp": "relay"})
+    site.toggle_relay_as_home_assistant(attic.machine)
+    page = site.on_network("curl", "--noproxy", "*", "--insecure", f"https://{attic.machine.address}:27580/")
+    assert "<html" in page
+    assert_healthy(attic)
+    sys.stdout.write(f"memory of attic: {attic.machine.memory_mb():.0f} MB\n")
+
+
+def assert_healthy(user: User) -> None:
+    """The clock is that of the machine that runs the test."""
+    user.until(r"\A(?![\s\S]*^(error|warning(?!  clock)|kv:))", "kv doctor")
+
+
+def add_second_machine(site: Site) -> None:
+    attic, shed = site.attic, site.shed
+    site.set_up(shed)
+    inviting = attic.start("kv cluster invite shed")
+    shed.follow(shed.type(inviting.expect(r"on shed:  (.*)\n")))
+    inviting.finish()
+    outputs = []
+    for line, own in (
+        ("kv agent install modbus house", {}),
+        ("kv agent install modbus house", {"modbus": "hass"}),
+        ("kv agent install knx house --host knx.lan", {"house": "garden"}),
+        ("kv mqtt install --listen 0.0.0.0:1883 --cluster-users", {}),
+    ):
+        installing = shed.start(line, own)
+        attic.type(installing.expect(r"run: (.*)\n"))
+        outputs.append(installing.finish())
+    shed.follow(*outputs)
+    attic.until("^knx/garden +running", "kv agent status")
+    assert site.active_and_standby() == (attic, shed)
+
+
+def pull_the_standbys_cable(site: Site) -> None:
+    active, standby = site.active_and_standby()
+    standby.machine.plug(is_in=False)
+    end = time.monotonic() + UNCONFIRMED_S
+    site.toggle_relay(active)
+    while True:
+        is_last_look = time.monotonic() > end
+        status = standby.type("kv get home.relay", {"home.relay": "@.status.agent.hass.house"})
+        assert re.findall(r'host"?: "?(\w+)', status) == [active.machine.name]
+        if is_last_look:
+            break
+    standby.machine.plug(is_in=True)
+    site.toggle_relay(standby)
+
+
+def kill_first_machine(site: Site) -> None:
+    site.attic.machine.power_off()
+    site.toggle_relay(site.shed)
+    site.toggle_relay_as_home_assistant(site.shed.machine)
+    two_days_ago = time.time() - 2 * 86400
+    os.utime(site.attic.machine.home / "kvdata/kvnode/attic/key.pem", (two_days_ago, two_days_ago))  # a night passes
+    site.boot(site.attic)
+    site.toggle_relay(site.attic)
+
+
+def restart_an_engine(site: Site) -> None:
+    active, standby = site.active_and_standby()
+    active.machine.stop_engine()
+    site.toggle_relay(standby)
+    active.machine.start_engine()
+    site.toggle_relay(active)
+
+
+def lose_a_disk(site: Site) -> None:
+    attic, shed = site.attic, site.shed
+    attic.type("kv backup attic.tar")
+    assert (attic.machine.home / "kvdata/attic.tar").stat().st_mode & 0o777 == 0o600
+    attic.until("the last good backup of attic", "kv doctor")
+    backup = max(attic.machine.home.glob("kvdata/kvbackups/attic-*.tar")).read_bytes()
+    attic.machine.power_off()
+    site.toggle_relay(shed)
+
+    shed.machine.plug(is_in=False)  # so that all comes from the backup
+    site.set_up(attic)
+    put_file(attic, "attic.tar", backup)
+    attic.follow(attic.type("kv restore attic.tar"))
+    attic.type("kv agent admit modbus house")
+    site.toggle_relay(attic)
+    shed.machine.plug(is_in=True)
+    site.toggle_relay(shed)
+
+
+def upgrade(site: Site) -> None:
+    for user, other in ((site.shed, site.attic), (site.attic, site.shed)):
+        assert user.machine.sh("git status --porcelain") == ""
+        user.type("git pull")
+        upgrading = user.start("docker compose up --build --detach --wait")
+        upgrading.expect("(modbus-1 +Recreated)")
+        site.toggle_relay(other)
+        upgrading.finish()
+        assert NEXT_VERSION in user.until(f"{other.machine.name} .*linked", "kv status")
+    site.toggle_relay_as_home_assistant(site.attic.machine)
+    site.attic.until(r"\(done\)", "kv set home.lamp true", {"true": "false"})
+
+
+def remove(site: Site) -> None:
+    (removal,) = re.findall(r"docker compose rm.*", site.attic.type("kv agent uninstall wago house"))
+    site.attic.until("^wago/house +stopped", "kv agent status")
+    site.attic.type(removal)
+    assert "wago" not in site.attic.type("docker compose ps")
+    for user in (site.attic, site.shed):
+        user.type("docker compose logs modbus")
+        user.type("docker compose --profile '*' down --rmi all")
+        user.type("rm -r ~/kvdata")
+        assert user.machine.sh("docker ps --all --quiet; docker volume ls --quiet; docker images -q 'kv*'") == ""
+
+
+STEPS = (
+    start_first_machine,
+    add_agents,
+    pass_values,
+    use_values,
+    serve_clients,
+    add_second_machine,
+    pull_the_standbys_cable,
+    kill_first_machine,
+    restart_an_engine,
+    lose_a_disk,
+    upgrade,
+    remove,
+)
+
+
+@pytest.fixture(scope="module")
+def template() -> Path:
+    with ExitStack() as stack:
+        return template_disk(Switch(stack), *BUILDS)
+
+
+@pytest.fixture
+def site(template: Path) -> Iterator[Site]:
+    with ExitStack() as stack:
+        disks = Path(tempfile.mkdtemp(prefix="disks-", dir=template.parent))  # links need the same file system
+        stack.callback(run, "rm", "--recursive", disks)
+        yield Site(stack, disks, template)
+
+
+def test_two_machines_live_through_their_faults(site: Site) -> None:
+    for step in STEPS:
+        step(site)
+
+
+def test_the_demo_gets_real_devices_is_restored_and_becomes_a_machine(site: Site) -> None:
+    attic = site.attic
+    attic.machine.new_disk(site.template)
+    site.boot(attic)
+    attic.shell_state.append("export COMPOSE_PROFILES=knx,mqtt,onewire-local")
+    manual = commands_of("install")
+
+    def type_lines(*starts: str) -> str:
+        lines = [line for line in manual if line.startswith(starts)]
+        assert len(lines) >= len(starts)
+        return "".join(attic.type(line, {"knx.lan": DEVICES, "knxproj": "csv"}) for line in lines)
+
+    type_lines("docker compose --profile '*' config", "docker compose up --build")
+    attic.machine.sh("mkdir ~/ets; cat > ~/ets/house.csv", input=ETS_EXPORT.replace("Outside", "Garden"))
+    type_lines("alias kv=")
+    await_value(attic, "home.knx.outside", NUMBER)
+    type_lines("kv delete", "kv edit", "kv knx import")
+    await_value(attic, "home.knx.garden", NUMBER)
+    attic.until(r"^home\.onewire\..* fresh", "kv agent status", {"status": "status --values"})
+    assert "MqttHost 127.0.0.1;" in attic.machine.sh("docker compose run --rm admin mqtt login tasmota")
+    diagnosis = attic.machine.sh("docker compose exec attic kv doctor || true")
+    assert diagnosis
+    assert not re.search("needs a login|without authentication", diagnosis)
+
+    attic.type("kv set home.relay true", {"relay": "kept"})
+    type_lines('docker compose run --rm --volume "$HOME:/out" admin backup')
+    attic.machine.sh("docker compose --profile '*' down --volumes")
+    attic.follow(type_lines('docker compose run --rm --volume "$HOME:/out" admin restore'))
+    assert attic.machine.sh("docker compose exec garage kv wait home.kept --timeout 200") == "true"
+    type_lines("docker compose run --rm admin grant")
+
+    upgrading = commands_of("how-to/upgrade")
+    for line in upgrading[upgrading.index("git pull") :]:
+        attic.type(line)
+    assert NEXT_VERSION in attic.type("kv status")
+    attic.until(r"\(done\)", "kv set home.relay true", {"relay": "knx.lamp"})
+
+    attic.prepare()
+    attic.shell_state.append("cd ~/kvnode")
+    moving = commands_of("how-to/containers")
+    for line in moving[moving.index("rm -r ~/kvdata") + 1 :]:
+        attic.type(line)
+    await_value(attic, "home.kept", "^true")
+    attic.follow(attic.type("kv agent install knx house --host knx.lan"))
+    attic.until(r"\(done\)", "kv set home.relay true", {"relay true": "knx.lamp false"})
+
+
+def test_an_unplugged_standby_with_published_ports_stays_a_standby(site: Site) -> None:
+    attic, shed = site.attic.machine, site.shed.machine
+
+    def active_host(machine: Machine) -> str:
+        return machine.sh("docker exec node kv wait @.status.agent.hass.house --timeout 200 | grep -o 'at-[a-z]*'")
+
+    for machine, other in ((attic, shed), (shed, attic)):
+        machine.new_disk(site.template)
+        machine.boot()
+        node = f"node run --name {machine.name} --peer {other.address}:27590"
+        agent = "agent run hass house --node 172.17.0.2:27590"
+        machine.sh("docker build --tag node .; docker build --target agent --tag agent .")
+        machine.sh(f"docker run --detach --name node --publish 27590:27590 node {node}")
+        machine.sh(f"docker run --detach --hostname at-{machine.name} agent {agent}")
+        assert active_host(machine) == "at-attic"
+    until(lambda: "172.17.0.1" in shed.sh("docker exec node kv dump @.hosts.shed"), "the witness", 400)
+    shed.plug(is_in=False)
+    end = time.monotonic() + UNCONFIRMED_S
+    while time.monotonic() < end:
+        assert active_host(shed) == "at-attic"
+    shed.plug(is_in=True)
+    attic.power_off()
+    until(lambda: active_host(shed) == "at-shed", "the takeover", 200)
