@@ -1,9 +1,11 @@
-"""The steps by which rules are edited while they run."""
+"""The steps by which rules, controllers and paths are edited while they run."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any, Final
 
+from kvnode.cli.errors import CliError
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 
@@ -13,6 +15,14 @@ from .journal import RESTORE, Journal, Version
 RULES: Final = Path(("agent", "rules", "house"))
 BAND: Final = 10
 """An edited rule ends this far below its limit."""
+SLIGHT: Final = {
+    "ems": ("dest", "sell", 0.0),
+    "schedule": ("buy", "time_limit", 2.0),
+    "battery": ("at", "current_error", 0.1),
+    "heat": ("type", "max_age", 900.0),
+    "pid": ("output", "max_age", 1e6),
+}
+"""For each controller: a key that marks the entries to edit, a number that can grow without effect, and its start."""
 
 
 async def rename_rule(house: House, old: str, new: str, entry: Any = None) -> None:
@@ -32,6 +42,28 @@ async def raise_ranks(house: House) -> None:
     """Add one to the rank of each rule. This edits them all, and changes nothing in the house."""
     ranked = {path: entry for path, entry in _rules(house).items() if "compute" not in entry}
     await house.load({path: entry | {"rank": entry.get("rank", 0) + 1} for path, entry in ranked.items()})
+
+
+async def rename_rooms(house: House) -> None:
+    """Run ``kv rename`` for the first two elements of each wired path, such as ``home.bath``."""
+    paths = [house.present_path(path) for path, channel in house.channels.items() if channel.role != "inbox"]
+    for room in dict.fromkeys(Path(Path.parse(path)[:2]) for path in paths):
+        with suppress(CliError):  # a refusal changes nothing
+            await house.rename(room, room.parent / (f"{room[-1]}_",))
+
+
+async def edit_controllers(house: House) -> None:
+    """Edit each controller in a way that restarts it, and changes nothing in the house."""
+    edited = {}
+    for path, entry in house.entries.items():
+        kind = str(path[1]) if path[0] == "agent" else ""
+        if kind not in SLIGHT:
+            continue
+        mark, key, default = SLIGHT[kind]
+        value = entry.get(key, default)
+        if mark in entry and isinstance(value, (int, float)):
+            edited[str(path)] = entry | {key: value + 0.001}
+    await house.load(edited)
 
 
 def _rules(house: House) -> dict[str, Any]:

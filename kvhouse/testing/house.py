@@ -23,7 +23,10 @@ from kvagents.framework.running import registry
 from kvagents.framework.running.consequences import affected_by
 from kvagents.framework.running.edits import Edit
 from kvagents.framework.running.rights import joined
+from kvhouse.editing.moving import batch_of, clear_old_paths, plan_move
+from kvhouse.editing.renaming import Rename
 from kvhouse.planning.applying import RELEASE_S, release_holds
+from kvhouse.planning.tree import read_tree, rows_below
 from kvnode.cli.session import CommandSession
 from kvnode.client import ABSENT, CasFailed, Client, Del, Put, connect
 from kvnode.client.errors import unavailable
@@ -117,6 +120,7 @@ class House:
         self.host_of: Final[dict[str, str]] = {}
         """The host on which each device's agent runs."""
         self._former: Final[dict[str, Channel]] = {}
+        self._renames: Final[list[Rename]] = []
         self._loop: Final = loop
         self._tasks: Final = tasks
         self._folder: Final = folder
@@ -293,6 +297,31 @@ class House:
                 affected = await affected_by(kv, change)
         await self.load(entries, host)
         return list(map(str, affected))
+
+    async def rename(self, old: Path, new: Path) -> None:
+        """Do what ``kv rename`` does in a house without files. Raises CliError."""
+        rename = Rename(old, new)
+        async with self.client() as kv:
+            link = CommandSession(kv, "", RELEASE_S)
+            tree = await read_tree(link)
+            values = await rows_below(link, old)
+            move = plan_move(rename, tree, {}, values, taken=bool(await rows_below(link, new)))
+            self.entries.update((path, move.loose[path]) for _, path in move.changes if path in move.loose)
+            for path in [path for path in self.entries if rename.path(path) != path]:
+                del self.entries[path]
+            held = self._rights
+            self._derive_rights()
+            self._authority.grant(joined(held, self._rights))
+            await kv.batch(await batch_of(link, move, tree.rows, values))
+            self._renames.append(rename)
+            await clear_old_paths(link, move)
+            self._authority.grant(self._rights)
+
+    def present_path(self, path: str) -> str:
+        """Return where renames have taken a value. Channels and the steps of a scenario keep its first path."""
+        for rename in self._renames:
+            path = rename.text(path)
+        return path
 
     async def _write(self, entries: Mapping[Path, Any], gone: set[Path], host: str | None) -> None:
         async with self.client(host) as kv:

@@ -397,7 +397,7 @@ class _Player:
         async with self._house.client(host) as kv:
             self._note_command(kv, "lease" if ttl else "set", path, value, ttl or 0)
             command = self.journal.commands[-1]
-            result = await kv.command(path, value, ttl=ttl)
+            result = await kv.command(self._house.present_path(path), value, ttl=ttl)
             self.journal.answers.append((command, str(result.outcome)))
             self.journal.answered_at[command.time] = self._house.age_s
 
@@ -407,7 +407,7 @@ class _Player:
         async with self._house.client(host) as kv:
             self._note_command(kv, "hold", path, value, seconds)
             hold = self.journal.commands[-1]
-            if (await kv.hold(path, value, seconds)).outcome is Outcome.DONE:
+            if (await kv.hold(self._house.present_path(path), value, seconds)).outcome is Outcome.DONE:
                 self.journal.acknowledged_holds.append(hold)
                 self.journal.answered_at[hold.time] = self._house.age_s
 
@@ -415,7 +415,7 @@ class _Player:
     async def _release(self, path: str, host: str | None) -> None:
         async with self._house.client(host) as kv:
             self._note_command(kv, "release", path)
-            await kv.release(path)
+            await kv.release(self._house.present_path(path))
 
     @_step("delete NAME")
     async def _delete(self, path: str) -> None:
@@ -439,6 +439,14 @@ class _Player:
     @_step("rename all rules")
     async def _rename_all(self) -> None:
         await editing.rename_rules(self._house)
+
+    @_step("rename all rooms")
+    async def _rename_rooms(self) -> None:
+        await editing.rename_rooms(self._house)
+
+    @_step("edit all controllers")
+    async def _edit_controllers(self) -> None:
+        await editing.edit_controllers(self._house)
 
     @_step("raise all ranks")
     async def _raise_ranks(self) -> None:
@@ -464,7 +472,7 @@ class _Player:
     async def _send(self, path: str, value: str, host: str | None) -> None:
         async with self._house.client(host) as kv:
             self.journal.events.append(Command(self._house.age_s, "send", path, _value(value), host=kv.node))
-            await kv.send(path, _value(value))
+            await kv.send(self._house.present_path(path), _value(value))
 
     @_step("phone NAME (joins|leaves)")
     async def _move_phone(self, address: str, verb: str) -> None:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.data.counters import decimal_sum, is_finite, is_number
 
 from .entries import NodeEntries, reading_or_none, wait_for_start
@@ -38,7 +38,7 @@ def check_settled(reading: Reading) -> None:
 def successor(old: Reading, path: Path, value: Any, expect: Reading | Absent | None) -> Put:
     """Build a write that replaces `old` and keeps its expiry and remaining lease. Raises as :func:`check_settled`."""
     check_settled(old)
-    ttl_ms = None if old.until is None else max(int((old.until - datetime.now(UTC)).total_seconds() * 1000), 1)
+    ttl_ms = None if old.until is None else max(int((old.until - SYSTEM.now()).total_seconds() * 1000), 1)
     return Put(path, value, expect, old.expiry, ttl_ms)
 
 

@@ -23,6 +23,7 @@ BUGS = [
     ("timetable", "device-lost", "kvagents.rules.arbitration.debts._is_owed", False),
     ("timetable", "device-lost-long", "kvagents.rules.arbitration.debts.Debts.trouble", None),
     ("airing", "renamed", "kvagents.rules.engine.left_on.successors", {}),
+    ("evening", "rooms-renamed", "kvagents.rules.engine.renames.Renamed.is_followed_by", False),
     ("zones", "upgrade", "kvagents.rules.engine.steps.Steps.note_undoing", None),
 ]
 
@@ -48,6 +49,7 @@ def house_with(recipe: str, bus: str) -> twin.Story:
         ("timetable", "modbus", "device-lost"),
         ("gates", "mqtt", "cut-sleeping-contacts"),
         ("airing", "mqtt", "renamed"),
+        ("evening", "modbus", "rooms-renamed"),
         ("gates", "mqtt", "upgrade"),
     ],
 )

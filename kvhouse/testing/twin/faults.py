@@ -67,6 +67,9 @@ FAULTS: Final = {
     "rules-stopped": _restart("stop", "rules/house"),
     "renamed": _edit("rename all rules"),
     "reranked": _edit("raise all ranks"),
+    "rooms-renamed": Fault(((15, "rename all rooms"), (30, "look"))),
+    "rooms-renamed-in-a-stop": Fault(((15, "stop rules/house"), (17, "rename all rooms"), (30, "start rules/house"))),
+    "controllers-edited": Fault(tuple((time, "edit all controllers") for time in (2, 15, 45))),
     "renamed-in-a-stop": Fault(((15, "stop rules/house"), (17, "rename all rules"), (20, "start rules/house"))),
     "renamed-as-the-lead-dies": Fault(
         ((15, "rename all rules"), (15, "power off {lead}"), (40, "power on {lead}")), has_standby=True

@@ -29,6 +29,7 @@ _PEOPLE: Final = ("set ", "hold ", "release ", "send ", "answer ")
 _INPUT: Final = re.compile(r"(set|hold|release|send|answer|phone|turn|press) .*|pulse .* times")
 _WAIT: Final = re.compile(r"(?:run|within) (\d[\d.]* ?[a-z]+)")
 _SENSOR: Final = re.compile(r"((?:contact|sensor) \S+ on )\S+")
+_CONTROLLER: Final = re.compile(r"agent (ems|schedule|battery|heat|pid) ")
 _DEVICE: Final = re.compile(r"device (\S+) (\S+) on \S+")
 
 
@@ -136,6 +137,8 @@ class Story(NamedTuple):
     def _can_have(self, fault: Fault) -> bool:
         _, kind = self._first_device()
         if fault.has_step("{sensors}") and not any(map(_SENSOR.match, self.building)):
+            return False
+        if fault.has_step("controllers") and not any(map(_CONTROLLER.match, self.building)):
             return False
         return fault.bus in (None, kind) and not (kind == "gpio" and fault.has_step("cut {"))
 

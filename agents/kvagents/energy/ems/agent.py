@@ -18,7 +18,7 @@ from kvagents.energy.ems.quarters import ENERGIES, PRICES, THROTTLED
 from kvagents.energy.ems.safe_states import SITE
 from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, DeviceLeases
-from kvagents.energy.site import SCHEMA, Car, Load, Site, read_site
+from kvagents.energy.site import SCHEMA, Car, Load, Site, SiteDevice, read_site
 from kvagents.energy.times import QUARTER_S
 from kvagents.framework import READS, WRITES, Config, Link, Plan, Problem, Turn, Use
 from kvagents.framework.control import Image
@@ -33,7 +33,20 @@ QUARTER_STALE_S: Final = QUARTER_S + 120
 
 class _Handover(NamedTuple):
     controller: SiteController
-    leases: frozenset[Path]
+    site: Site
+    leases: DeviceLeases
+
+    def leases_for(self, site: Site) -> frozenset[Path]:
+        """Leave out those of a part with new paths, which run out. After a rename, they still reach the same device."""
+        before = {part.name: _setpoints(part) for part in self.site.parts}
+        moved = [
+            part.name for part in site.parts if part.name in before and before[part.name].isdisjoint(_setpoints(part))
+        ]
+        return self.leases.held.difference(*(self.leases.devices[name].held for name in moved))
+
+
+def _setpoints(part: SiteDevice) -> set[Path]:
+    return {part.paths[signal] for signal in part.writes}
 
 
 class Ems(EnergyKind[Site, _Handover]):
@@ -81,7 +94,7 @@ class Ems(EnergyKind[Site, _Handover]):
             ledger = Ledger(spec, controller.accounts, link)
             tasks.start_soon(ledger.run)
             with link.explaining(outputs.reasons.get), ExitStack() as stack:
-                stack.callback(self._end, controller, outputs.leases, link)
+                stack.callback(self._end, _Handover(controller, spec, outputs.leases), link)
                 for part in (*spec.all(Car), *spec.all(Load)):
                     stored = inputs.image().last(part.key("need")) or ABSENT
                     state = BindingState(link, spec.dest / ("need", part.name), stored, NEED)
@@ -96,18 +109,19 @@ class Ems(EnergyKind[Site, _Handover]):
                     await anyio.sleep_until(next_cycle)
             tasks.cancel_scope.cancel()
 
-    def _begin(self, site: Site, image: Image, link: Link) -> _Handover:
+    def _begin(self, site: Site, image: Image, link: Link) -> tuple[SiteController, frozenset[Path]]:
         wall = link.wall().timestamp()
         on_trial = _on_trial(site, link)
         earlier = self.inherit(link)
+        leases = frozenset() if earlier is None else earlier.leases_for(site)
         if earlier is not None and earlier.controller.on_trial == on_trial:
             earlier.controller.configure(site, image, wall)
-            return earlier
-        return _Handover(SiteController(site, image, wall, on_trial), earlier.leases if earlier else frozenset())
+            return earlier.controller, leases
+        return SiteController(site, image, wall, on_trial), leases
 
-    def _end(self, controller: SiteController, leases: DeviceLeases, link: Link) -> None:
-        if not self.hand_on(link, _Handover(controller, leases.held)):
-            leases.release()
+    def _end(self, handover: _Handover, link: Link) -> None:
+        if not self.hand_on(link, handover):
+            handover.leases.release()
 
 
 def _on_trial(site: Site, link: Link) -> frozenset[str]:

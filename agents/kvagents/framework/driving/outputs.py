@@ -162,8 +162,9 @@ class Outputs:
 
         An agent version that kept none has left a read-back, whose time dates the last command that it executed.
         """
-        if self.is_new(output) and output.src not in self._records and output.src not in self._forgotten:
-            with suppress(KvError):  # on a new card, it arrives with the entry
+        has_new_path = self.is_new(output) or self._driven[output.path][0] != output.src
+        if has_new_path and output.src not in self._records and output.src not in self._forgotten:
+            with suppress(KvError):  # on a new card or after a rename, it arrives with the entry
                 self._take(output.src, (await self._kv.get(self._place / output.src)).value)
         record = self._records.get(output.src, Record())
         may_lack_record = self.is_new(output) and record.time is None and output.src not in self._recorded

@@ -31,6 +31,17 @@ class Safety:
         """By holder."""
         self._written: Final[dict[Path, tuple[Any, float]]] = {}
         self._ignored_since: Final[dict[Path, float]] = {}
+        self._renamed: Final[set[Path]] = set()
+        """The holds at paths that ``kv rename`` has left."""
+
+    def note_rename(self, old: Path) -> None:
+        """Keep the holds below a former path until their drivers have left it, or those would release the devices."""
+        self._renamed.update(path for path in chain(*self._present.values()) if path.is_below(HOLDS / old))
+
+    @property
+    def awaits_drivers(self) -> bool:
+        """True while such a hold is kept."""
+        return bool(self._renamed)
 
     def take(self, path: Path, value: Any) -> None:
         """Note an entry below ``@.holds``."""
@@ -39,6 +50,7 @@ class Safety:
             self._present.setdefault(hold.holder, {})[path] = hold
         else:
             self._present.get(str(path[-1]), {}).pop(path, None)
+            self._renamed.discard(path)
 
     def writes(self, rules: Iterable[Rule]) -> dict[Path, dict[Path, Any]]:
         """Return the writes that bring the holds up to date, by rule."""
@@ -64,6 +76,9 @@ class Safety:
             return {}  # ending its hold now would let a wish through, just before the trial takes the device
         present = self._present_of(rule)
         writes: dict[Path, Any] = dict.fromkeys(present.keys() - owners.keys(), ABSENT)
+        for path in writes.keys() & self._renamed:
+            if self._engine.is_enforced(present[path]):
+                del writes[path]
         for hold in self._engine.holds(rule.path):
             if owners[hold.path] is rule and not self._is_placed(hold, rule, owners):
                 writes[hold.path] = hold.entry()

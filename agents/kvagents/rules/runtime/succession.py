@@ -22,6 +22,7 @@ from kvagents.framework.running.edits import is_still, stays_text
 from kvagents.framework.tree.reads import reading_at
 from kvagents.rules.engine.left_on import StoredStates, by_rule, left_on, next_paths
 from kvagents.rules.engine.meetings import question_of
+from kvagents.rules.engine.renames import Renamed, notes_in, notes_of
 from kvagents.rules.engine.state import State, state_of
 from kvagents.rules.parsing.rule import Rule, author_of
 from kvnode.client import ABSENT, KvError
@@ -45,6 +46,7 @@ class RunningRules(NamedTuple):
     """Returns the stored form of the state of each rule that runs."""
     forget: Callable[[Iterable[State]], object] = list
     """Takes the last states of rules that are gone."""
+    on_plan: Callable[[], object] = list
 
 
 class Succession:
@@ -67,11 +69,14 @@ class Succession:
         """The states that are on their way to the tree. None stands for one that has moved to another name."""
         self._displaced: Final[list[tuple[Path, State]]] = []
         """The states of deleted rules whose names others have taken."""
+        self.renames: dict[Path, Renamed] = {}
+        """The notes of ``kv rename`` that go with the present plan."""
         self._clearing = anyio.CancelScope()
 
     async def prepare(self, config: Config, plan: Plan[Rule]) -> Plan[Rule]:
         """Get ready for a new plan, and return it with errors that name what its broken rules leave on."""
         self._clearing.cancel()
+        renames = notes_in(self.link.path, await self._read(notes_of(self.link.path)))
         self._moves = {}
         basis = {path: config.value(path) for path in config}, set(plan.bindings)
         if basis != self._basis:
@@ -79,6 +84,8 @@ class Succession:
             self._basis = basis
         self._config = config
         self._rules = plan.bindings
+        self.renames = renames
+        self.running.on_plan()
         self._clearing = anyio.CancelScope()
         self._tasks.start_soon(self._clear_later, self._clearing)
         return replace(plan, problems=tuple(map(self._with_notes, plan.problems)))
@@ -105,10 +112,12 @@ class Succession:
                 self.keep(path, entry)
 
     async def _read_states(self) -> StoredStates:
-        root = self.link.path
+        return by_rule(self.link.path, await self._read(state_of(self.link.path)))
+
+    async def _read(self, top: Path) -> Mapping[Path, Any]:
         while True:
             try:
-                return by_rule(root, await values_below(self.link.kv, state_of(root)))
+                return await values_below(self.link.kv, top)
             except AWAY:
                 await anyio.sleep(RETRY_S)
             except KvError as error:
@@ -174,7 +183,23 @@ class Succession:
 
     def stored_state(self, path: Path, in_tree: Any) -> Any:
         """Return the entry with which a rule starts."""
-        return self._in_transit.pop(path, in_tree)
+        return self._after_renames(path, self._in_transit.pop(path, in_tree))
+
+    def _after_renames(self, path: Path, entry: Any) -> Any:
+        for rename in self.renames.values():
+            if path not in self._rules or rename.is_followed_by(self._rules[path]):
+                entry = rename.state(entry)
+        return entry
+
+    def _finish_renames(self, stored: StoredStates) -> None:
+        """Rewrite the states of the rules that do not run, and delete the notes."""
+        if not self.renames:
+            return
+        for path in stored.keys() - self.running.states().keys():
+            if (entry := self._after_renames(path, stored[path])) != stored[path]:
+                self._store(path, entry)
+        for note in self.renames:
+            self.link.tell(note, ABSENT)
 
     # -- rules that are gone ---------------------------------------------------------------------------------------
 
@@ -184,6 +209,7 @@ class Succession:
             await anyio.sleep(FORGET_S)
             holds = await values_below(self.link.kv, HOLDS)
             stored = self._with_newer(await self._read_states())
+            self._finish_renames(stored)
             states = {path: State.from_value(entry) or State() for path, entry in stored.items()}
             deleted = [(path, states.pop(path)) for path in stored if path not in self._config]
             for path, _ in deleted:
