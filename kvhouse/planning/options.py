@@ -29,7 +29,8 @@ from kvnode.service import mosquitto
 from kvnode.service.install import Places
 
 MAX_SOCKET_BYTES: Final = 103
-_ANYWHERE: Final = Layout("host", Places(True, *[FilePath("/nonexistent")] * 3))
+_NOWHERE: Final = FilePath("/nonexistent")
+_ANYWHERE: Final = Layout("host", Places(True, _NOWHERE, _NOWHERE, _NOWHERE))
 
 
 def check_options(house: House) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import signal
 import socket
 import ssl
@@ -21,9 +22,10 @@ from kvagents.mqtt.passwords import Hash, password_file
 from kvnode.client import sync
 from tests.agents.hass.proof.network import network_of
 from tests.agents.mqtt.certificates import Authority
-from tests.failover.advice import said
+from tests.failover.advice import said, until_said
 from tests.failover.lan import ADDRESS, ROUTER, Host, Machine, make_switch, until
 from tests.failover.tour import say, standing_of
+from tests.support.browser import expect, launch
 
 ATTIC, CELLAR = "10.77.0.1", "10.77.0.2"
 PAGE = "the page"
@@ -135,6 +137,20 @@ def answers(attic: Host, cellar: Host, remote: int) -> dict[str, str]:
     return {host: " ".join(line for line in lines if f"without {host}," in line) for host in ("attic", "cellar")}
 
 
+def check_page_and_remedy(attic: Host, cellar: Host, answer: str) -> None:
+    """The page has the same answer, and it goes once the missing key has been copied."""
+    link = (attic.card / "kvnode/admin/login-link").read_text().strip()
+    with launch(ADDRESS) as browser:
+        page = browser.new_context(ignore_https_errors=True, locale="en-GB").new_page()
+        with page.expect_response(lambda reply: reply.request.method == "POST" and reply.ok, timeout=90_000):
+            page.goto(link)
+        page.goto(f"{link.partition('#')[0]}#/nodes")
+        expect(page.get_by_text(answer.partition(";")[0])).to_be_visible(timeout=90_000)
+    shutil.copy(attic.card / "house/broker.pem", cellar.card / "house")
+    until_said(attic, "doctor", "without attic", is_there=False)
+    until_said(attic, "doctor", "no problems found")
+
+
 def check(set_up: SetUp, attic: Host, cellar: Host) -> None:
     usual = ADDRESS if set_up.has_address else ATTIC
     page = usual if set_up.has_address or "web" in set_up.attic else None
@@ -167,6 +183,8 @@ def check(set_up: SetUp, attic: Host, cellar: Host) -> None:
     if "broker" in set_up.cellar:  # its own options keep the clients out for as long as it leads
         attic.kv("cluster", "lead", "attic")
     until(lambda: working(programs, page, attic) == everything, "all after the first host's return", 150)
+    if set_up.with_tls:
+        check_page_and_remedy(attic, cellar, foretold["attic"])
 
 
 def main(set_up: SetUp, folder: Path) -> None:

@@ -83,7 +83,7 @@ def test_a_host_that_is_ill_gives_way(part: str, capfd: pytest.CaptureFixture[st
 
 
 @pytest.mark.proof
-@pytest.mark.needs("unshare", "nsenter", "ip")
+@pytest.mark.needs("unshare", "nsenter", "ip", "chromium")
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("set_up", SET_UPS)
 def test_what_is_said_to_stop_with_a_host_stops_and_all_else_goes_on(set_up: str, capfd) -> None:
