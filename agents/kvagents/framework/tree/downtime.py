@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from kvnode.client import Client, Reading, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path
+from kvnode.data.clock import SYSTEM
 from kvnode.model.dialling import NODES
 from kvnode.model.hosts import agent_of, run_of
 from kvnode.model.sources import STATUS
@@ -31,11 +32,11 @@ class Downtime(NamedTuple):
     """No later message has become a reading. None if none has since the node started."""
 
 
-async def read_downtime(kv: Client, agent: Path, points: Collection[Path]) -> Downtime:
-    """Find the last traces of an agent, in its status and at these points. Raises KvError."""
+async def read_downtime(kv: Client, agent: Path, points: Collection[Path] | None) -> Downtime:
+    """Find the last traces of an agent. `points` is None unless it makes readings of events. Raises KvError."""
     status = await visible(kv, STATUS / agent)
     if status is None:
-        return Downtime()
+        return Downtime() if points is None else Downtime(None, await _configured_at(kv, agent))
     node_record = await visible(kv, NODES / (kv.node,))
 
     def predates_boot(write: Reading) -> bool:
@@ -45,6 +46,8 @@ async def read_downtime(kv: Client, agent: Path, points: Collection[Path]) -> Do
         return Downtime(began=node_record.time)
     if isinstance(status.value, dict) and status.value.get("state") == "stopped":
         return Downtime(status.time if status.node == kv.node else None, status.time)
+    if points is None:
+        return Downtime()
     read_until = status.time
     for top in sorted({Path(point[:1]) for point in points}, key=str):
         with suppress(Refused):
@@ -54,3 +57,11 @@ async def read_downtime(kv: Client, agent: Path, points: Collection[Path]) -> Do
                     if is_reading and not predates_boot(row):
                         read_until = max(read_until, row.time)
     return Downtime(None, read_until + _ROUNDING)
+
+
+async def _configured_at(kv: Client, agent: Path) -> datetime:
+    """Return the time of an agent's oldest entry. It cannot have missed anything before that."""
+    with suppress(Refused):
+        async with kv.tree(Path(("agent", *agent[:2])), keys=True) as rows:
+            return min([row.time async for row in rows], default=SYSTEM.now())
+    return SYSTEM.now()
