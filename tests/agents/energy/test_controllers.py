@@ -22,10 +22,14 @@ from tests.agents.energy.setups import (
     guide,
     installed,
 )
-from tests.support.combinations import combinations
 
 pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 each_setup = pytest.mark.parametrize("setup", SETUPS.values(), ids=SETUPS)
+LONG = ("plant", "sg-ready", "victron on three phases")
+recovering = pytest.mark.parametrize(
+    "setup",
+    [pytest.param(setup, id=name, marks=[pytest.mark.proof] if name in LONG else []) for name, setup in SETUPS.items()],
+)
 
 HARMLESS = {
     "ems.house": {"buy": 0.33},
@@ -67,7 +71,7 @@ async def test_a_harmless_edit_moves_nothing(setup):
         assert (home.devices.moves, home.kv.errors()) == ([], [])
 
 
-@each_setup
+@recovering
 async def test_a_safe_state_has_an_error_for_as_long_as_it_lasts(setup):
     async with installed(setup) as home:
         await home.read({setup.vital: ABSENT})
@@ -79,9 +83,9 @@ async def test_a_safe_state_has_an_error_for_as_long_as_it_lasts(setup):
         assert not any(setup.vital in error for error in home.kv.errors())
 
 
-@combinations(name=SETUPS, end=["stop", "kill"])
-async def test_a_restart_returns_to_the_last_decision(name, end):
-    setup = SETUPS[name]
+@recovering
+@pytest.mark.parametrize("end", [pytest.param("stop", marks=pytest.mark.proof), "kill"])
+async def test_a_restart_returns_to_the_last_decision(setup, end):
     async with installed(setup) as home:
         await home.end(end)
         await anyio.sleep(40)

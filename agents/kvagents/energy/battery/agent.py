@@ -50,8 +50,9 @@ class Battery(EnergyKind[Pack, Monitor]):
         return replace(plan, volatile=tuple(Pattern.exact(path).text for path in paths))
 
     def uses(self, path: Path, spec: Pack) -> Iterator[Use]:
-        """Its sensors, and its own values."""
+        """Its sensors, its relay, and its own values."""
         yield Use(path, WRITES, spec.at, below=True)
+        yield Use(path, WRITES, _outputs(spec)[RELAY], is_exclusive=True)
         yield from (Use(path, READS, sensor) for sensor in (spec.sensors, *spec.readings().values()))
 
     async def run(self, path: Path, spec: Pack, link: Link) -> None:

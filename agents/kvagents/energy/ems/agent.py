@@ -77,6 +77,15 @@ class Ems(EnergyKind[Site, _Handover]):
                 else:
                     yield Use(path, READS, target, unit={"power": "W", "soc": "%"}.get(signal))
 
+    def kept_by_name(self, path: Path, spec: Site) -> dict[Path, tuple[Path, str]]:
+        """The progress of cars and loads."""
+        kept = {}
+        for car in spec.all(Car):
+            kept[path / Path.parse(car.name)] = car.paths["set.current"], "the energy that it has charged so far"
+        for load in spec.all(Load):
+            kept[path / Path.parse(load.name)] = load.paths["set.on"], "its run, which an open request starts again"
+        return kept
+
     async def run(self, path: Path, spec: Site, link: Link) -> None:
         """Control the site until cancelled, then release its devices. A change of its trial starts it afresh."""
         while True:

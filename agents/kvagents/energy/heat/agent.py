@@ -70,6 +70,15 @@ class Heat(EnergyKind[Plant, "_Cycle"]):
         for part in spec.parts:
             yield from (Use(path, WRITES, target, is_exclusive=True) for target in part.writes.values())
 
+    def kept_by_name(self, path: Path, spec: Plant) -> dict[Path, tuple[Path, str]]:
+        """The timers of sources, and what circuits have learned."""
+        kept = {}
+        for part in spec.parts:
+            if part.writes:
+                state = "what it has learned" if part.type == "circuit" else "its present run or rest"
+                kept[path / Path.parse(part.name)] = next(iter(part.writes.values())), state
+        return kept
+
     async def run(self, path: Path, spec: Plant, link: Link) -> None:
         """Control the plant until cancelled, then release its devices."""
         self._last_good[path] = spec

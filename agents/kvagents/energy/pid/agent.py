@@ -64,6 +64,11 @@ class Pid(EnergyKind[Loop, PidLoop]):
         if spec.turn is not None:
             yield Use(path, READS, spec.turn)
 
+    def kept_by_name(self, path: Path, spec: Loop) -> dict[Path, tuple[Path, str]]:
+        """A loop's own values, unless ``at`` gives them another place."""
+        is_by_name = spec.inputs["manual"].parent == path[1:]
+        return {path: (spec.output, "any manual value")} if is_by_name else {}
+
     async def run(self, path: Path, spec: Loop, link: Link) -> None:
         """Run one loop. Its last output outlives it by one lease, which bridges a restart."""
         async with link.inputs({**spec.inputs, **({"turn": spec.turn} if spec.turn else {})}) as inputs:

@@ -6,7 +6,7 @@ Unlike a rule, these keep no account of what they have set. So this names the ca
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import NamedTuple
 
 from kvagents.framework.planning.attributes import Output
@@ -36,8 +36,9 @@ class _Bound(NamedTuple):
 
 def abandoned(before: Survey, after: Survey, trial: HouseTrial) -> Iterator[Abandoned]:
     """Yield the devices that nothing will set back. Those that the present `trial` holds back were never set."""
-    was_bound = _bound(before)
-    now_bound = _bound(after)
+    setpoints = {use.target for use in (*before.uses, *after.uses) if use.is_exclusive}
+    was_bound = _bound(before, setpoints)
+    now_bound = _bound(after, setpoints)
     was_controlled = _controlled(before)
     now_controlled = _controlled(after)
     points_by_device = {bound.device: point for point, bound in now_bound.items()}
@@ -57,13 +58,33 @@ def abandoned(before: Survey, after: Survey, trial: HouseTrial) -> Iterator[Aban
                     yield Abandoned(use.entry, point, Unread.LEVEL, is_unbound=False)
 
 
-def _bound(survey: Survey) -> dict[Path, _Bound]:
+def forgotten(before: Survey, after: Survey) -> Iterator[tuple[Path, str]]:
+    """Yield the controllers' entries whose outputs pass to other entries, with what they cannot hand on."""
+    kept = _kept_by_name(after)
+    outputs = {output for output, _ in kept.values()}
+    for entry, (output, state) in _kept_by_name(before).items():
+        if entry not in kept and output in outputs:
+            yield entry, state
+
+
+def _kept_by_name(survey: Survey) -> dict[Path, tuple[Path, str]]:
+    kept: dict[Path, tuple[Path, str]] = {}
+    for root, planned in survey.plans.items():
+        for path, spec in planned.plan.bindings.items():
+            kept.update(survey.kinds[root].kept_by_name(path, spec))
+    return kept
+
+
+def _bound(survey: Survey, setpoints: Container[object]) -> dict[Path, _Bound]:
     """Return the outputs that keep their values, by their points."""
     points = {(source.config, source.set): point for point, source in survey.points.items()}
     bound = {}
     for root, planned in survey.plans.items():
         for output, address in planned.addresses:
-            if (point := points.get((output.path, output.src))) is not None:
+            point = points.get((output.path, output.src))
+            if point is None and output.src in setpoints:  # without a reading, its lease shows its value
+                point = output.src
+            if point is not None:
                 bound[point] = _Bound(output, (survey.kinds[root].kind, address or str(output.path)))
     return bound
 

@@ -24,7 +24,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.planning.output_rules import NOTHING
 from kvagents.framework.planning.use import ADOPTS, WRITES, Role, Use
 from kvagents.framework.running import registry
-from kvagents.framework.running.abandoned import abandoned
+from kvagents.framework.running.abandoned import abandoned, forgotten
 from kvagents.framework.running.edits import Affected, Consequences, Edit, Unowned, read_surroundings, still_affected
 from kvagents.framework.running.survey import Survey, by_agent, survey
 from kvagents.framework.running.trial import split_for_trial
@@ -126,6 +126,8 @@ def consequences(
         user = affected.get(entry, Affected(entry, entry_name(entry), [], []))
         output = Unowned(point, before.wording.name_of(point), value)
         affected[entry] = user._replace(leaves=(*user.leaves, output), unbinds=is_unbound)
+    for entry, state in forgotten(before.survey, after.survey):
+        affected[entry] = affected.get(entry, Affected(entry, entry_name(entry), [], []))._replace(forgets=state)
     return Consequences(
         [affected[entry] for entry in sorted(affected, key=str) if affected[entry].is_changed], following
     )

@@ -18,6 +18,7 @@ from kvnode.model.wording import listed
 
 STATES: Final = Path(("@", "rules"))
 _RULES: Final = Path(("agent", "rules"))
+_LAST_GOOD: Final = Path(("@", "heat"))
 _USERS: Final = (Path(("agent",)), Path(("web", "board")))
 _ANNOUNCEMENTS: Final = (Path(("mqtt", "homeassistant")), Path(("mqtt", "tasmota", "discovery")))
 _SORTS: Final = {("agent", "rules"): "rule", ("web", "board"): "dashboard", ABOUT: "group"}
@@ -80,6 +81,8 @@ class Affected(NamedTuple):
     leaves: tuple[Unowned, ...] = ()
     unbinds: bool = False
     """True if it is a driver's entry, and what it `leaves` is the device that it has had so far."""
+    forgets: str = ""
+    """The state that a controller's entry loses with its name."""
 
     @property
     def sort(self) -> str:
@@ -90,6 +93,8 @@ class Affected(NamedTuple):
         """Return it as JSON."""
         row = self._asdict() | {"entry": str(self.entry), "sort": self.sort}
         del row["unbinds"]
+        if not self.forgets:
+            del row["forgets"]
         if row.pop("leaves"):
             row["leaves"] = [{"path": str(path), "name": name, "value": value} for path, name, value in self.leaves]
         return row
@@ -97,7 +102,7 @@ class Affected(NamedTuple):
     @property
     def is_changed(self) -> bool:
         """False if the edit does nothing to it."""
-        return bool(self.loses or self.gains or self.stops or self.leaves)
+        return bool(self.loses or self.gains or self.stops or self.leaves or self.forgets)
 
     def __str__(self) -> str:
         changes = ["stop"] if self.stops else []
@@ -107,6 +112,8 @@ class Affected(NamedTuple):
             changes.append(f"also use {listed(self.gains)}")
         if self.leaves:
             changes.append(self._leaving(listed(list(map(str, self.leaves)))))
+        if self.forgets:
+            changes.append(f"start afresh under its new name, and forget {self.forgets}")
         return f"{self.entry}: the {self.sort} “{self.name}” will {', and '.join(changes)}"
 
     def _leaving(self, staying: str) -> str:
@@ -145,7 +152,7 @@ async def read_surroundings(kv: Client, edit: Edit | None = None) -> dict[Path, 
         return {}
     entries |= await _visible_below(kv, (ABOUT, SOURCES))
     if edit is not None:
-        entries |= await _visible_below(kv, (STATES, TRIAL))
+        entries |= await _visible_below(kv, (STATES, _LAST_GOOD, TRIAL))
     if edit is not None and any(path[:2] == ("agent", "mqtt") for path in edit.written):
         entries |= await _visible_below(kv, _ANNOUNCEMENTS)
     return entries

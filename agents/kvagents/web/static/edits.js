@@ -11,7 +11,7 @@ import { t } from "./words.js";
 /** @typedef {Parameters<typeof import("./api.js").batch>[0]} Writes */
 /** @typedef {{path: string, expect: string[], to?: string, value?: any}} Step The way back for one entry. */
 /** @typedef {{path: string, name: string, value: any}} Unowned An output that nothing will set back. */
-/** @typedef {{entry: string, sort: string, name: string, loses: string[], gains: string[], stops: boolean, leaves?: Unowned[]}} Affected */
+/** @typedef {{entry: string, sort: string, name: string, loses: string[], gains: string[], stops: boolean, leaves?: Unowned[], forgets?: string}} Affected */
 /** @typedef {{text: string, time: string, steps: Step[]}} Change */
 /** @typedef {{title: string, body?: unknown, yes: string}} Question */
 
@@ -34,8 +34,9 @@ function store(changes) {
 /** @param {Affected[]} affected */
 function warning(affected) {
   if (!affected.length) return nothing;
-  const item = (/** @type {Affected} */ { sort, name, loses, gains, stops, leaves = [] }) => html`<li><b>${t(SORTS[sort])}: ${name}</b>
+  const item = (/** @type {Affected} */ { sort, name, loses, gains, stops, forgets, leaves = [] }) => html`<li><b>${t(SORTS[sort])}: ${name}</b>
     ${stops ? html`<p>${t("It will stop.")}</p>` : nothing}
+    ${forgets ? html`<p>${t("It will start afresh.")}</p>` : nothing}
     ${leaves.map(({ path, name, value }) => html`<p>${t("{name} will stay as it is: {value}.", { name, value: spoken(plain(value), about(path)) })}</p>`)}
     ${loses.length ? html`<p>${t("It will no longer work with {names}.", { names: loses.join(", ") })}</p>` : nothing}
     ${gains.length ? html`<p>${t("It will also use {names}.", { names: gains.join(", ") })}</p>` : nothing}</li>`;

@@ -82,7 +82,7 @@ export const GERMAN = {
   // Rooms and boards
   "Dashboards": "Ansichten", "Dashboard {name}": "Ansicht {name}", "Create": "Anlegen", "Dashboard saved.": "Ansicht gespeichert.", "Restored the previous dashboard.": "Die vorige Ansicht ist wiederhergestellt.",
   "This house is kept in files, and these entries now differ from them. To write them there, run kv export:": "Dieses Haus steht in Dateien, und diese Einträge weichen nun davon ab. kv export schreibt sie dorthin:",
-  "Dashboard": "Ansicht", "Group": "Gruppe", "Agent": "Agent", "{name} will stay as it is: {value}.": "{name} bleibt unverändert: {value}.", "It will stop.": "Läuft dann nicht mehr.", "It will no longer work with {names}.": "Funktioniert dann nicht mehr mit {names}.",
+  "Dashboard": "Ansicht", "Group": "Gruppe", "Agent": "Agent", "{name} will stay as it is: {value}.": "{name} bleibt unverändert: {value}.", "It will start afresh.": "Beginnt dann von vorn.", "It will stop.": "Läuft dann nicht mehr.", "It will no longer work with {names}.": "Funktioniert dann nicht mehr mit {names}.",
   "It will also use {names}.": "Verwendet dann auch {names}.", "This is in use": "Das wird verwendet", "Change it anyway": "Trotzdem ändern", "Undone.": "Rückgängig gemacht.",
   "Recent changes": "Letzte Änderungen", "Changed {name}.": "{name} geändert.", "Deleted {name}.": "{name} gelöscht.", "Removed {name}.": "{name} entfernt.",
   "Changed the order of rooms.": "Reihenfolge der Räume geändert.", "You can adopt it again under Set up.": "Unter Einrichten lässt es sich wieder übernehmen.",
