@@ -7,8 +7,11 @@ from typing import Any, Final
 
 from kvnode.cli.errors import CliError
 from kvnode.client import ABSENT
+from kvnode.client.points import PointState
 from kvnode.core.path import Path
+from kvnode.model.holds import ENDED, Decision, Intent, Mark
 
+from .devices import CHANNELS
 from .house import House
 from .journal import RESTORE, Journal, Version
 
@@ -64,6 +67,28 @@ async def edit_controllers(house: House) -> None:
         if mark in entry and isinstance(value, (int, float)):
             edited[str(path)] = entry | {key: value + 0.001}
     await house.load(edited)
+
+
+async def replace_plugs(house: House) -> None:
+    """Give a new device to each relay that a state rule or a hold keeps on, as far as there are spare channels."""
+    for path, channel in list(house.channels.items()):
+        is_plug = channel.role == "relay" and channel.attributes.get("kind") != "lock"
+        has_spare = len(house.devices[channel.device].channels) < CHANNELS
+        if is_plug and channel.value and has_spare:
+            async with house.client() as kv:
+                state = await kv.point(path)
+            if _is_kept(state):
+                await house.replace(path)
+
+
+def _is_kept(state: PointState) -> bool:
+    decision = state.decision or Decision()
+    if decision.hold or decision.safety:
+        return True
+    if state.command is None or not state.command.value or decision.choice:
+        return False
+    mark = Mark.of(state.command.author)
+    return mark.intent is Intent.WISH and ENDED not in mark.after
 
 
 def _rules(house: House) -> dict[str, Any]:

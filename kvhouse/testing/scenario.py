@@ -436,6 +436,10 @@ class _Player:
         self.journal.edits.append((time, await self._house.replace(path)))
         self.journal.replaced[time] = self._house.channel(f"former.{path}")
 
+    @_step("replace all plugs")
+    async def _replace_all(self) -> None:
+        await editing.replace_plugs(self._house)
+
     @_step("rename all rules")
     async def _rename_all(self) -> None:
         await editing.rename_rules(self._house)

@@ -80,7 +80,7 @@ async def may_lack_devices(client: NodeEntries) -> bool:
     if client.behind == 0:
         return False
     status = await client.status()
-    return status.get("behind", 0) != 0
+    return bool(status.get("behind", 0) != 0)
 
 
 async def wait_for_start(client: NodeEntries, timeout_s: float = START_WAIT_S) -> None:

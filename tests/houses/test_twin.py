@@ -24,6 +24,7 @@ BUGS = [
     ("timetable", "device-lost-long", "kvagents.rules.arbitration.debts.Debts.trouble", None),
     ("airing", "renamed", "kvagents.rules.engine.left_on.successors", {}),
     ("evening", "rooms-renamed", "kvagents.rules.engine.renames.Renamed.is_followed_by", False),
+    ("evening", "plugs-replaced", "kvagents.framework.driving.addresses.Addresses.start", False),
     ("zones", "upgrade", "kvagents.rules.engine.steps.Steps.note_undoing", None),
 ]
 
@@ -50,6 +51,7 @@ def house_with(recipe: str, bus: str) -> twin.Story:
         ("gates", "mqtt", "cut-sleeping-contacts"),
         ("airing", "mqtt", "renamed"),
         ("evening", "modbus", "rooms-renamed"),
+        ("evening", "modbus", "plugs-replaced"),
         ("gates", "mqtt", "upgrade"),
     ],
 )

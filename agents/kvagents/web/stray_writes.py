@@ -8,8 +8,7 @@ from typing import Final
 
 import anyio
 
-from kvagents.framework.errors import Failed
-from kvagents.framework.tree.questions import ask
+from kvagents.framework import Failed, ask
 from kvnode.client import Client, KvError
 from kvnode.client.points import load_meaning
 from kvnode.core.path import Path

@@ -69,6 +69,8 @@ FAULTS: Final = {
     "reranked": _edit("raise all ranks"),
     "rooms-renamed": Fault(((15, "rename all rooms"), (30, "look"))),
     "rooms-renamed-in-a-stop": Fault(((15, "stop rules/house"), (17, "rename all rooms"), (30, "start rules/house"))),
+    "plugs-replaced": Fault(((15, "replace all plugs"), (30, "look"))),
+    "plugs-replaced-in-a-stop": Fault(((15, "stop {driver}"), (17, "replace all plugs"), (20, "start {driver}"))),
     "controllers-edited": Fault(tuple((time, "edit all controllers") for time in (2, 15, 45))),
     "renamed-in-a-stop": Fault(((15, "stop rules/house"), (17, "rename all rules"), (20, "start rules/house"))),
     "renamed-as-the-lead-dies": Fault(

@@ -38,6 +38,8 @@ class Period(NamedTuple):
     """True if the rules were only edited, which excuses nothing."""
     has_two_leads: bool = False
     """True if the network has split, with a lead on each side."""
+    has_new_plugs: bool = False
+    """True if outputs have got other devices, which are off at first."""
 
 
 class Exceptions(NamedTuple):
@@ -131,8 +133,13 @@ def _other_levels(sound: Channel, hurt: Channel, period: Period, accepted: Colle
 
 
 def _without_blind_moves(hurt: Channel, periods: Sequence[Period], looks: Sequence[Look]) -> Channel:
-    """Leave out what was set on an old copy or without sensors, except for the value that is left at the end."""
+    """Leave out what was set on an old copy or without sensors, except for the value that is left at the end.
+
+    The first value of a new plug is left out too.
+    """
     moves = hurt.moves
+    if any(period.has_new_plugs for period in periods):
+        moves = [move for move in moves if move.cause != "power" or _fault_at(move.time, periods) is None]
     for period in periods:
         if period.is_blind or period.lacks_sensors:
             blind = [move for move in moves if period.begin <= move.time <= period.healed + SETTLE_S]

@@ -125,6 +125,7 @@ class Story(NamedTuple):
                     lacks_sensors=fault.has_step("cut {"),
                     lacks_time_server=fault.has_step("time server"),
                     is_edit=fault.is_edit,
+                    has_new_plugs=fault.has_step("replace all plugs"),
                     has_two_leads=fault.has_step("sharing router"),
                 )
             )
