@@ -88,7 +88,7 @@ class Site:
 
     def active_and_standby(self) -> tuple[User, User]:
         status = self.attic.until("^modbus/house +running.*standby on", "kv agent status")
-        is_at_attic = re.search("^modbus/house.*standby on shed", status, re.MULTILINE)
+        is_at_attic = re.search(r"^modbus/house.*standby on\s+shed", status, re.MULTILINE)
         return (self.attic, self.shed) if is_at_attic else (self.shed, self.attic)
 
 

@@ -92,6 +92,8 @@ async def provision(
             if not (folder / TRUST).exists():
                 _write_key(folder, _add_user(admin, name, role, rules[name]), admin.trust, owner)
                 added.append(name)
+            elif owner is not None:
+                _hand_over(folder, owner)
         for link in held:
             with link.limit():
                 if link in keys:
@@ -162,6 +164,14 @@ def _admit(admin: Identity, kind: str, name: str, value: dict[str, Any]) -> Priv
     key = issue_key(admin.trust, admin.key, kind, name, value)
     admin.save()
     return key
+
+
+def _hand_over(folder: Path, owner: int) -> None:
+    """Give a folder that root has restored from a backup to its owner."""
+    if folder.is_symlink() or (folder / TRUST).lstat().st_uid != 0:
+        return
+    for path in (*folder.rglob("*"), folder):
+        os.lchown(path, owner, -1)
 
 
 def _write_key(folder: Path, key: PrivateKey, trust: TrustSet, owner: int | None) -> None:

@@ -69,7 +69,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     out = console.output()
     found, node_config = _configuration(config)
     if config is None:  # a file names its own node
-        console.node = console.node or node_variable(os.environ) or None
+        console.node = console.node or node_variable()
     answer = await _ask(console, node_config, house, bundle=bundle is not None)
     for finding in answer["findings"]:
         if finding not in found:

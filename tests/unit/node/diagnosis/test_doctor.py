@@ -15,6 +15,7 @@ import anyio
 import pytest
 
 from kvnode.building.service import run_node
+from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.client import StoreUnavailable, connect
 from kvnode.core.effects import Now
 from kvnode.data.system.redact import Redactor
@@ -23,6 +24,7 @@ from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import facts, findings
 from kvnode.node.diagnosis.doctor import about, clean_line, cleaner_of, config_of, examine_stopped
 from kvnode.node.driver import system_clock
+from kvnode.security.identity import Identity
 from kvnode.store.lock import FileLock
 from kvnode.store.sqlite import FILE_NAME
 from kvnode.store.wal_store import WalStore
@@ -195,6 +197,13 @@ async def test_a_port_that_is_taken_and_a_store_that_is_in_use(tmp_path: Path) -
 async def test_listening_for_everybody(tmp_path: Path) -> None:
     (found,) = await examine_stopped(config(tmp_path, store="memory", listen="0.0.0.0:0", insecure=True))
     assert "unencrypted" in found.what
+
+
+async def test_a_secured_port_is_not_called_open(tmp_path: Path) -> None:
+    settings = config(tmp_path, listen="0.0.0.0:0", insecure=True)
+    admin, trust = new_cluster(bytes(16))
+    Identity.create(settings.data_dir, issue_key(trust, admin, "node", settings.name, {}), trust)
+    assert [finding for finding in await examine_stopped(settings) if finding.area == "ports"] == []
 
 
 # -- facts -----------------------------------------------------------------------------------------------------------
