@@ -58,7 +58,9 @@ class Thermostat:
 
     def takes(self, number: float) -> bool:
         """Return True if a phone may write this mode. Siri asks for auto or heat regardless of the offer."""
-        return number in self.modes or number == AUTO or (number == HEAT and AUTO in self.modes)
+        if number == HEAT and AUTO in self.modes:
+            return True
+        return number in (AUTO, *self.modes)
 
     def changes(self, written: Mapping[str, Any], shown: Mapping[str, Any]) -> dict[str, Any]:
         """Return the characteristics to change. `shown` lacks those without a reading.
@@ -103,7 +105,7 @@ class Thermostat:
 
     def _is_added_by_siri(self, written: Mapping[str, Any]) -> bool:
         """Return True for auto with a single temperature, unless the device has an auto that keeps to one."""
-        if written[MODE] != AUTO or TARGET not in written or LOW in written or HIGH in written:
+        if written[MODE] != AUTO or written.keys() & {TARGET, LOW, HIGH} != {TARGET}:
             return False
         has_other_modes = any(mode not in STANDARD_MODES for mode in self.modes.values())  # such as KNX's comfort
         return self.range_limits is not None or has_other_modes or not self.options
