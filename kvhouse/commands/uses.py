@@ -10,6 +10,7 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit
+from kvnode.cli.hints import warn_if_no_point
 from kvnode.cli.rows import PATH
 from kvnode.cli.text import printable
 from kvnode.core.path import Path
@@ -34,6 +35,8 @@ async def uses(console: Console, path: Path) -> Exit:
             entries = await read_surroundings(link.client)
         existing = await rows_below(link, path)
     found = sorted({use.row(path) for use in survey(entries).touching(path, existing)})
+    if not found and not existing:
+        await warn_if_no_point(console, path)
     out = console.output()
     if found or not out.human:
         rows = [dict(zip(("entry", "mode", "pattern"), row, strict=True)) for row in found]

@@ -77,6 +77,19 @@ async def review(link: CommandSession, path: Path, value: Any) -> list[str]:
     return lines
 
 
+async def review_agents(link: CommandSession, roots: Collection[Path]) -> list[str]:
+    """Return one line for each mistake in the configuration of these agents, after many entries were written."""
+    lines = []
+    with anyio.move_on_after(_LINT_S), suppress(KvError):
+        for root in roots:
+            lines += await _agent_mistakes(link.client, root)
+        if roots:
+            starts = tuple(f"{root}{separator}" for root in roots for separator in ".:")
+            warnings = await configuration_warnings(link.client, Path(("agent",)))
+            lines += [f"warning: {line}" for line in warnings if line.startswith(starts)]
+    return lines
+
+
 async def configuration_warnings(client: Client, top: Path) -> list[str]:
     """Return the warnings of ``kv plan`` for the entries around `top`, from the plug-in behind ``kv uses``."""
     lines = []
@@ -180,7 +193,7 @@ async def _agent_mistakes(client: Client, path: Path) -> list[str]:
     except ImportError:
         return lines  # the agent runs on a machine that has its libraries
     own, tree = await _configuration(client, root, agent.reads)
-    return [*lines, *agent.review(path, own, tree)] if path in own else lines
+    return [*lines, *agent.review(path, own, tree)] if path in own or (own and path == root) else lines
 
 
 async def _configuration(client: Client, root: Path, reads: Iterable[str]) -> tuple[dict[Path, Any], dict[Path, Any]]:

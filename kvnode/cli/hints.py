@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from kvnode.core.path import Path, Pattern
+from kvnode.core.path import ROOT, Path, Pattern
 
 from .errors import CliError, Exit, complain
 
 if TYPE_CHECKING:
     from kvnode.client import Reading
 
+    from .console import Console
     from .session import CommandSession
 
 DOTS: Final = "dots separate the elements of a path, as in home.attic"
@@ -61,6 +63,40 @@ async def existing(link: CommandSession, path: Path) -> Reading:
         if has_slash(path):
             raise CliError(f"{exc}: {DOTS}", Exit.NOT_FOUND) from exc
         raise
+
+
+async def warn_if_unknown(link: CommandSession, path: Path, *tops: Path, what: str = "no values at or below") -> None:
+    """Warn if nothing is stored at or below `path`. With `tops`, it is looked for below each of these instead."""
+    from kvnode.client import KvError
+
+    if not path:
+        return
+    with suppress(KvError, CliError):  # the command itself has succeeded
+        for top in tops or (ROOT,):
+            if await _is_stored(link, top / path):
+                return
+        hint = DOTS if has_slash(path) else ""
+        for top in tops or (ROOT,):
+            if not hint and (meant := await similar(link, top / path)) and meant.is_below(top):
+                hint = f"did you mean {Path(meant[len(top) :])}?"
+        complain(f"warning: {what} {path}" + (f"; {hint}" if hint else ""))
+
+
+async def warn_if_no_point(console: Console, path: Path) -> None:
+    """Warn if no value at or below `path` is stored, provided by an agent, or described."""
+    from kvnode.model.about import ABOUT
+    from kvnode.model.sources import SOURCES
+
+    if path:
+        async with console.session() as link:
+            await warn_if_unknown(link, path, ROOT, SOURCES, ABOUT)
+
+
+async def _is_stored(link: CommandSession, path: Path) -> bool:
+    from kvnode.client.points import visible
+
+    with link.limit():
+        return bool(await link.client.children(path, limit=1)) or await visible(link.client, path) is not None
 
 
 async def similar_output(link: CommandSession, path: Path) -> Path | None:

@@ -9,6 +9,7 @@ from tests.support.commands import kv_here
 __all__ = ["kv_here"]
 FILES = {
     "values.csv": "path;value\nhome.lamp;1\n",
+    "groups.csv": '"Group name";"Address"\n"Lamp";"1/0/1"\n',
     "tree.json": '{"a/b": 1}',
     "series.csv": "time,a,b\n2020-01-01T10:00:00Z,1,2\n",
 }
@@ -41,6 +42,10 @@ def kv(kv_here, tmp_path, monkeypatch):
         ("watch a", "--initial", "no effect without a COMMAND"),
         ("node install --name a --dry-run", "--view home.*", "is not a wildcard"),
         ("agent install rules house --dry-run --zone UTC", "--zone Berlin", "warning: --zone"),
+        ("agent install inv house --dry-run --leases values.csv", "--leases none", "does not exist"),
+        ("agent install gpio house --dry-run", "--chip none", "has no chip none"),
+        ("agent install gpio house --dry-run --dest a.b", "--dest a/b", "did you mean a.b?"),
+        ("knx import groups.csv house", "--password-file values.csv", "--password-file has no effect"),
         ("init house", "--place 52,13", "no effect without --from"),
         ("user add eva --agent knx/house", "--agent kxn/house", "no agent type called"),
         ("modbus read /nonexistent 0 --baud 9600", "--framing rtu", "has no effect"),

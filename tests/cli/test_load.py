@@ -66,13 +66,13 @@ def test_json_laid_out_by_others(kv: Kv, house: FakeClient, tmp_path: FilePath) 
 @pytest.mark.parametrize(
     "text",
     [
-        '# kept for long\n\nagent.series.house: {keep: 400d}\n"@.about.a": 12:30\n',
-        'agent.series.house:\r\n  keep: 400d\r\n---\r\n"@.about.a": "12:30"',
-        '{"agent.series.house": {"keep": "400d"}, "@.about.a": "12:30"}',
+        '# kept for long\n\nagent.series.house: {keep: 400d}\n"@.moat.a": 12:30\n',
+        'agent.series.house:\r\n  keep: 400d\r\n---\r\n"@.moat.a": "12:30"',
+        '{"agent.series.house": {"keep": "400d"}, "@.moat.a": "12:30"}',
     ],
 )
 def test_a_map_of_paths_as_the_manual_shows_it(kv: Kv, fake: FakeClient, tmp_path: FilePath, text: str) -> None:
-    assert load(kv, fake, tmp_path / "f", text) == {"agent.series.house": {"keep": "400d"}, "@.about.a": "12:30"}
+    assert load(kv, fake, tmp_path / "f", text) == {"agent.series.house": {"keep": "400d"}, "@.moat.a": "12:30"}
 
 
 def test_a_secrets_file_is_not_taken_for_a_map_of_paths(kv: Kv, fake: FakeClient, tmp_path: FilePath) -> None:

@@ -27,7 +27,7 @@ from kvagents.framework import (
     plan_bindings,
 )
 from kvagents.framework.toolbox.counter import Totals
-from kvagents.gpio.backends import SIMULATED, open_chip
+from kvagents.gpio.backends import SIMULATED, missing_chip, open_chip
 from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
 from kvagents.gpio.config import OUTPUTS, Pin, read_pin
 from kvagents.gpio.sensing import count, press, read
@@ -51,7 +51,7 @@ class Gpio(AgentKind[Pin]):
     role = Role.DRIVER
     tie = Tie.HOST
     options: ClassVar[tuple[Option, ...]] = (
-        Option("chip", "CHIP", "label or device of the chip, such as pinctrl-rp1"),
+        Option("chip", "CHIP", "label or device of the chip, such as pinctrl-rp1", check=missing_chip),
         Option("dest", "PATH", "write values below this path", path_text),
     )
     schema: ClassVar[str | None] = "agent-gpio"

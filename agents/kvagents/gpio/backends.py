@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from typing import Final
 
+from kvagents.framework import Failed
 from kvagents.gpio.chip import Chip
 
 SIMULATED: Final = "sim:"
 """The prefix of a simulated chip's name. HOST:PORT follows it."""
+
+
+def missing_chip(name: str) -> str:
+    """Say that this machine has no such chip. The text is empty if it has, or if that cannot be found out."""
+    if name.startswith(SIMULATED):
+        return ""
+    with suppress(Failed, OSError):
+        from kvagents.gpio.kernel import has_chip
+
+        if not has_chip(name):
+            return f"this host has no chip {name}; kv gpio list shows its chips"
+    return ""
 
 
 def open_chip(name: str) -> AbstractAsyncContextManager[Chip]:

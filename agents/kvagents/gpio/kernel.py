@@ -36,6 +36,16 @@ def devices() -> list[tuple[str, str, int]]:
     return _chips()[0]
 
 
+def has_chip(name: str) -> bool:
+    """Return True if a chip has this device or label. Raises OSError if the labels cannot be read."""
+    try:
+        return os.path.exists(_device(name))
+    except OSError as error:
+        if error.errno in (errno.ENODEV, errno.ENOENT):
+            return False
+        raise
+
+
 def _chips() -> tuple[list[tuple[str, str, int]], list[str]]:
     """Return the result of :func:`devices`, and the devices of the chips that may not be opened."""
     chips = []

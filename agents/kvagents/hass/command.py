@@ -18,6 +18,8 @@ from kvagents.framework.cli.console import (
     lazily,
     parameters,
     usage_errors,
+    warn,
+    warn_if_no_point,
     warn_of_stars,
 )
 from kvagents.framework.cli.listing import Rows, listing
@@ -206,7 +208,9 @@ async def _expose(console: Console, path: Path, options: str | None, **given: st
         if not name:
             raise click.UsageError(f"the kind of {path} is unknown; give --kind, one of {', '.join(kinds())}")
         with usage_errors("--kind"):
-            kind(name)
+            value_type = kind(name).type
+        if about.get("options") and value_type in ("number", "boolean"):
+            warn(f"--options does not fit {name}, which is a {value_type}; for a list of options, use --kind choice")
         value = await _change(console, client, ABOUT / path, about)
     console.answer({"path": str(path), "about": value}, f"Home Assistant shows {path} as {kind(name).title.lower()}")
 
@@ -215,6 +219,7 @@ async def _expose(console: Console, path: Path, options: str | None, **given: st
 @parameters(_ONE)
 async def _unexpose(console: Console, path: Path) -> None:
     """Hide one value regardless of the pattern."""
+    await warn_if_no_point(console, path)
     async with console.client() as client:
         value = await _change(console, client, ABOUT / path, {"hass": False})
     console.answer({"path": str(path), "about": value}, f"Home Assistant does not show {path}")

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any, ClassVar
 
 from kvagents.framework import (
@@ -13,6 +15,7 @@ from kvagents.framework import (
     Link,
     Option,
     Plan,
+    Problem,
     Role,
     Tie,
     Withheld,
@@ -22,6 +25,7 @@ from kvagents.framework.toolbox.http_client import ALLOW, HttpClient
 from kvagents.http.config import Resource, plan
 from kvagents.http.poll import Poller
 from kvnode.core.path import Path
+from kvnode.model.literals import UNKNOWN_NAME
 
 
 class Http(AgentKind[Resource]):
@@ -37,6 +41,14 @@ class Http(AgentKind[Resource]):
     def plan(self, config: Config) -> Plan[Resource]:
         """One binding for each request."""
         return plan(config, checker_for("agent-http"))
+
+    def warnings(self, config: Config, plan: Plan[Resource]) -> Iterator[Problem]:
+        """The placeholders in a URL that nothing fills in."""
+        for path, spec in plan.bindings.items():
+            url = spec.request.url_at(datetime.fromtimestamp(0, UTC))
+            if placeholder := re.search(r"(?<!query)[=/](\{\w+\}|\{\{.*?\}\})", url):
+                message = f"{placeholder[1]} is not a placeholder, such as {{today}} or {{start}}, and is sent as it is"
+                yield Problem(path, message, "url", UNKNOWN_NAME, is_warning=True)
 
     def flows(self, spec: Resource) -> Iterator[Input]:
         """The values. A forecast is a series of them, so only its value for the present has the kind."""

@@ -31,6 +31,7 @@ from kvagents.framework import (
     checker_for,
     read_bindings,
 )
+from kvagents.framework.running.start_options import missing_file
 from kvagents.inv import server
 from kvagents.inv.check import check
 from kvagents.inv.fields import INV, SEEN, read_address
@@ -190,8 +191,10 @@ class Inv(AgentKind[Spec | Person]):
     may_write = ("inv.seen.#", "@.presence.{name}.#")
     options: ClassVar[tuple[Option, ...]] = (
         Option("dnsmasq", "DIR", "write names to DIR/hosts and reservations to DIR/dhcp-hosts", _absolute, local=True),
-        Option("pidfile", "FILE", "the PID file of dnsmasq, for reloading it", _absolute, local=True),
-        Option("leases", "FILE", "the lease file of dnsmasq or Kea", _absolute, local=True),
+        Option(
+            "pidfile", "FILE", "the PID file of dnsmasq, for reloading it", _absolute, local=True, check=missing_file
+        ),
+        Option("leases", "FILE", "the lease file of dnsmasq or Kea", _absolute, local=True, check=missing_file),
     )
     schema: ClassVar[str | None] = SCHEMA
 

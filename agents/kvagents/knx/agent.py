@@ -76,7 +76,14 @@ class Knx(AgentKind[Binding]):
         return isinstance(spec, KnxPoint) and not (spec.output or spec.respond or spec.reset_after_s or spec.travel)
 
     def warnings(self, config: Config, plan: Plan[Binding]) -> Iterable[Problem]:
-        """Measurements whose data point type is a single bit."""
+        """Measurements whose type is a single bit, and addresses that a device uses with two types."""
+        first_users: dict[tuple[Path, Path, int], tuple[Path, bool]] = {}
+        for path, spec in plan.bindings.items():
+            if isinstance(spec, KnxPoint):
+                place = (self.connection(spec).path, path.parent, spec.address)
+                first, is_binary = first_users.setdefault(place, (path, spec.datapoint.is_binary))
+                if is_binary != spec.datapoint.is_binary:
+                    yield Problem(path, f"{first} uses this address with another type", code=MISFIT, is_warning=True)
         for path, spec in plan.bindings.items():
             if not isinstance(spec, KnxPoint) or spec.input is None or spec.input.converter != IDENTITY:
                 continue

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from datetime import datetime
 from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
+from zipfile import is_zipfile
 
 import anyio
 import asyncclick as click
@@ -21,6 +22,7 @@ from kvagents.framework.cli.console import (
     Unreachable,
     ValueParam,
     failures_as,
+    no_effect,
     parameters,
     usage_errors,
     warn,
@@ -206,6 +208,14 @@ async def _names(console: Console, agent: str) -> dict[int, tuple[str, Datapoint
     }
 
 
+def _project_password(file: str, password_file: str | None) -> str | None:
+    if password_file is None:
+        return None
+    if not is_zipfile(file):
+        no_effect("--password-file", when="unless the file is an ETS project")
+    return decode_export(FilePath(password_file).read_bytes()).rstrip("\r\n")
+
+
 async def _entries(console: Console, root: Path) -> dict[Path, Any]:
     async with console.client() as client:
         return await values_below(client, root)
@@ -270,12 +280,8 @@ async def _import(
     if dest is not None and into is None:
         raise click.UsageError(f"--dest applies only with --into; otherwise the dest at {root} is used")
 
-    def read() -> list[Group]:
-        password = None if password_file is None else decode_export(FilePath(password_file).read_bytes()).rstrip("\r\n")
-        return read_file(FilePath(file), password)
-
     with usage_errors(sorts=(EtsError, OSError)):
-        groups = await anyio.to_thread.run_sync(read)
+        groups = await anyio.to_thread.run_sync(read_file, FilePath(file), _project_password(file, password_file))
     if into is None:
         async with console.client() as client:
             await check_agent_name(client, "knx", agent)

@@ -27,6 +27,7 @@ from kvagents.framework import (
     Link,
     Option,
     Plan,
+    Problem,
     Role,
     Tie,
     Use,
@@ -40,7 +41,7 @@ from kvagents.framework.toolbox.inbox import ANSWER, INBOX, Question, answer_pat
 from kvagents.framework.toolbox.inbox_writes import open_question
 from kvagents.notify.access import Access
 from kvagents.notify.answers import Answers
-from kvagents.notify.config import Channel, Ntfy, PushService, read_channel
+from kvagents.notify.config import SUBMISSION_PORT, TLS_PORT, Channel, Mail, Ntfy, PushService, read_channel
 from kvagents.notify.delivery import check_reachable, deliver
 from kvagents.notify.inbox_only import fill_inbox
 from kvagents.notify.language import read_language
@@ -55,6 +56,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S
 from kvnode.data.errors import Severity
+from kvnode.model.literals import MISFIT
 from kvnode.model.points import Points
 from kvnode.model.wording import Wording
 
@@ -90,6 +92,16 @@ class Notify(AgentKind[Channel]):
     def plan(self, config: Config) -> Plan[Channel]:
         """One channel for each entry that names a target."""
         return plan_bindings(config, checker_for(SCHEMA), read_channel, '{"ntfy": "https://ntfy.sh/{secret:topic}"}')
+
+    def warnings(self, config: Config, plan: Plan[Channel]) -> Iterator[Problem]:
+        """Encryption that does not fit the mail server's port."""
+        for path, channel in plan.bindings.items():
+            if not isinstance(channel.target, Mail):
+                continue
+            port = channel.target.server.port
+            usual = {TLS_PORT: "tls", SUBMISSION_PORT: "starttls"}.get(port)
+            if usual is not None and channel.target.security not in (usual, "none"):
+                yield Problem(path, f"port {port} takes {usual}", "security", MISFIT, is_warning=True)
 
     def uses(self, path: Path, spec: Channel) -> Iterator[Use]:
         """The events that a channel sends on, and those with its answers."""

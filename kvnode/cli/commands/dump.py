@@ -26,6 +26,7 @@ import asyncclick as click
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import complain, usage
+from kvnode.cli.hints import warn_if_unknown
 from kvnode.cli.progress import Progress
 from kvnode.cli.render import Output, canonical_json
 from kvnode.cli.rows import below_argument
@@ -124,6 +125,8 @@ async def dump(console: Console, path: Path, with_known: bool, records: bool, no
         else:
             with _items(out) as write, _counted(out, write) as sink:
                 await _each(link, path, records, secrets, sink)
+        if not records:
+            await warn_if_unknown(link, path)
     secrets.report()
 
 

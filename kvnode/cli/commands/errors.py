@@ -14,6 +14,7 @@ import asyncclick as click
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.hints import warn_if_unknown
 from kvnode.cli.rows import PATH
 from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession
 from kvnode.cli.sight import require
@@ -24,6 +25,9 @@ from kvnode.data.text.times import age, rfc3339
 
 if TYPE_CHECKING:
     from kvnode.client import Client
+
+_BUILT_IN: Final = ("address", "host", "house", "node")
+"""The subsystems that are not agents."""
 
 Explain = Callable[[ErrorRecord], str]
 
@@ -174,12 +178,25 @@ async def list_(console: Console, subsystem: Path, everything: bool, severity: s
         found = [t for t in await _troubles(client, place_of(subsystem)) if t.record.severity >= least]
         shown = [t for t in found if everything or t.state == "open"]
         explain = await explainer(client) if shown and out.human else attrgetter("message")
+    if not found:
+        await _warn_of_subsystem(console, Path(place_of(subsystem)[len(ERRORS) :]))
     shown.sort(key=lambda t: (t.record.is_open, t.record.severity, t.record.last), reverse=True)
     headings = ("SEVERITY", "STATE", "LAST", "COUNT", "ERROR", "MESSAGE")
     hidden = 0 if everything else sum(t.state == "known" for t in found)
     print_rows(out, headings, [(t.cells(explain), t.row()) for t in shown], empty="" if hidden else "no errors")
     if hidden and out.human:
         out.line(f"({hidden} acknowledged, see --all)")
+
+
+async def _warn_of_subsystem(console: Console, name: Path) -> None:
+    """Warn of a name whose first two elements belong to no error, agent or server."""
+    from kvnode.model.sources import STATUS
+
+    if name and name[0] not in _BUILT_IN:
+        async with console.session() as link:
+            await warn_if_unknown(
+                link, Path(name[:2]), ERRORS, STATUS, Path(("agent",)), what="no agent or error is called"
+            )
 
 
 async def _find(link: CommandSession, name: Path) -> Trouble:

@@ -9,6 +9,7 @@ import asyncclick as click
 
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
+from kvnode.cli.hints import warn_if_no_point
 from kvnode.cli.parsed import ParsedParam
 from kvnode.cli.render import Output, short_value
 from kvnode.cli.rows import path_argument
@@ -70,6 +71,8 @@ async def history(console: Console, path: Path, limit: int, since: datetime | No
     out = console.output()
     async with console.client() as client:
         found = await client.history(path, limit=limit, since=since)
+    if not found.current and not found.past:
+        await warn_if_no_point(console, path)
     if not out.human:
         out.many(recorded_row(recorded) for recorded in (*found.current, *found.past))
         return

@@ -12,6 +12,7 @@ from kvnode.cli.commanding import not_carried_out
 from kvnode.cli.console import Console
 from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import Exit
+from kvnode.cli.hints import warn_if_no_point
 from kvnode.cli.render import short_value
 from kvnode.cli.rows import PATH, path_argument, string_option, value_of
 from kvnode.cli.table import print_rows
@@ -66,6 +67,8 @@ async def holds(console: Console, path: Path) -> None:
     """List the safety holds, the hand holds and the manual modes of controllers, at and below PATH."""
     async with console.client() as client:
         found = await client.holds(path)
+    if not found:
+        await warn_if_no_point(console, path)
     now, rows = datetime.now(UTC), []
     for one in found:
         cells = (str(one.path), one.level, short_value(one.value), one.who or "-", _left(one.until, now))

@@ -23,6 +23,7 @@ from kvnode.cli.file_rows import rows_of
 from kvnode.cli.hints import DOTS, has_slash
 from kvnode.cli.lines import Item, item_of, opened, record_of
 from kvnode.cli.loaded_counters import LoadedCounters
+from kvnode.cli.loaded_entries import LoadedEntries
 from kvnode.cli.progress import Progress
 from kvnode.cli.rows import ack_option
 from kvnode.cli.session import WRITE_GRACE_S, CommandSession
@@ -73,6 +74,7 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
     out = console.output()
     counts = Counts()
     slashes: dict[Path, None] = {}
+    loaded = LoadedEntries()
     with opened(file) as (fd, name):
         size = os.fstat(fd).st_size if stat.S_ISREG(os.fstat(fd).st_mode) else None
         async with console.session() as link:
@@ -87,9 +89,10 @@ async def load(console: Console, file: str, versions: bool, ack: str) -> None:
                     await _load_versions(link, lines, counts, told)
                 elif size is None:
                     batch = _Batch(link, counts, ack, told)
-                    await _stream(_items(rows_of(fd, name, batch.flush), counts, slashes), batch)
+                    await _stream(loaded.noting(_items(rows_of(fd, name, batch.flush), counts, slashes)), batch)
                 else:
-                    await write_items(link, _items(lines, counts, slashes), counts, ack, told)
+                    await write_items(link, loaded.noting(_items(lines, counts, slashes)), counts, ack, told)
+            await loaded.report(link)
     out.one(asdict(counts), lambda: _summary(counts, versions))
     if slashes and out.human:
         first = next(iter(slashes))

@@ -10,11 +10,25 @@ from kvagents.framework.running.start_options import warn_of_options
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
 from kvhouse.planning.checks import check
+from kvnode.testing.processes import NodeProcess
 
 VALUES = "values: {home.hall.temp: {kind: temperature}, home.hall.lamp: {kind: light}}"
 GPIO = "gpio: {chip: c}, gpio.house.a: "
 METER = "modbus: {host: meter.example, device: eastron-sdm630, dest: home.meter"
 ADOPTING = "mqtt.house.all: {adopt: 'z/#', dest: home}"
+MQTT = "mqtt.house.a: {topic: t, dest: a.b, "
+COIL = "modbus: {host: m.example, register_type: coil}, modbus.house.a: {register: 1, src: a.b}, modbus.house.b: "
+RULE = "rules.house.a: {while: home.hall.temp < 20, "
+SERIAL = "modbus.house.a: {port: /dev/ttyS9, register: 1, dest: a.b, "
+MAIL = "notify.house.a: {mail: a@m.example, smtp: 'm.example:465', "
+
+
+@pytest.fixture
+def node(tmp_path):
+    process = NodeProcess("n", tmp_path)
+    process.start()
+    yield process
+    process.kill()
 
 
 def warnings_of(agents):
@@ -42,6 +56,29 @@ def warnings_of(agents):
         (GPIO + "{line: 1, dest: home/door}", "did you mean home.door?"),
         ("mqtt.house.a: {adopt: 'z/*', dest: home}", "is not a wildcard"),
         ("notify.house.a: {ntfy: 'https://n.example/t', events: home.notfy}", "messages go to home.notify"),
+        (MQTT + "template: '{{ value_json.t'}", "the template is not valid"),
+        (MQTT + "template: '{{ value | flaot }}'}", "did you mean float?"),
+        (MQTT + "template: '{{ payload.t }}'}", "there is no name payload"),
+        (MQTT + "template: value_json.t}", "plain text"),
+        (MQTT + "src: true, command_topic: c, command_template: '{{ value_json }}'}", "no name value_json"),
+        ("mqtt.house.a: {dest: a.b, entity: {platform: sensor, state_topic: t, value_template: '{{'}}", "not valid"),
+        (MQTT + "field: value_json.t}", "is not a field"),
+        (MQTT + "available: 'a/*'}", "is not a wildcard"),
+        ("http: {url: 'http://a.example/{date}', dest: a.b}", "{date} is not a placeholder"),
+        (COIL + "{register: 1, src: a.c}", "sets the same output"),
+        (COIL + "{register: 2, src: a/c}", "did you mean a.c?"),
+        (COIL + "{register: 2, dest: a.c, kind: power}", "cannot carry a value in W"),
+        (GPIO + "{line: 1, dest: a.b, kind: energy}", "mode: read is on or off"),
+        (GPIO + "{line: 1, dest: a.b, mode: count, interval: 60, stale_after: 30}", "is less than interval"),
+        (GPIO + "{line: 1, dest: 'a.#'}", "not a pattern"),
+        (RULE + "until: home.hall.temp > 18, do: {home.hall.lamp: true}}", "swap the limits"),
+        (RULE + "do: {event: {home.bell: 'It is {home.hall.temp}'}}}", "is sent as it is"),
+        (RULE + "do: {event: {home.bell: {template: 'It is {{ home.hall.temp'}}}}", "{{ without }}"),
+        (SERIAL + "baud: 960}", "did you mean 9600?"),
+        (SERIAL + "baud: 9600}, modbus.house.b: {port: /dev/ttyS9, register: 2, dest: a.c}", "with baud: 9600"),
+        (SERIAL + "src: true, expr: value / 10, inverse: value / 10}", "must undo expr"),
+        (MAIL + "security: starttls}", "port 465 takes tls"),
+        ("knx.house.a: {host: k.example, light: {switch: 1/0/1, brightness: 1/0/1}, dest: a.b}", "another type"),
         ("series.house.a: {keep: 30d}", "keep: has no effect"),
         ("job.house.a: {program: a, interval: 60, where: nowhere}", "where: there is no host nowhere"),
         ("series: {pattern: home.hal.#}", "no value matches home.hal.#; did you mean home.hall?"),
@@ -73,6 +110,16 @@ def test_a_mistake_gets_a_warning(agents, expected):
         GPIO + "{line: 1, dest: a.b, restore: false}",
         METER + ", points: power.#, home: house}, modbus.house.power: {delta: 5}",
         ADOPTING + ", homekit: {doors: home.gate, exclude: [home.cellar.#, home.hall.lamp2]}",
+        MQTT + "template: '{% for x in value_json %}{{ float(x) + loop.index + y | default(0) }}{% endfor %}'}",
+        MQTT + "template: pressed}",
+        "http: {url: 'http://a.example/{today}?query={power}', dest: a.b}",
+        COIL + "{register: 1, unit_id: 2, src: a.c}",
+        GPIO + "{line: 1, dest: a.b, kind: power, expr: 2000 if value else 0}",
+        GPIO + "{interval: 60, dest: a}, gpio.house.a.b: {line: 1, mode: count}, "
+        "gpio.house.a.c: {line: 2, stale_after: 30}",
+        RULE + "until: home.hall.temp >= 20, do: {event: {home.bell: {template: '{{home.hall.temp}}'}}}}",
+        SERIAL + "baud: 14400, src: true, expr: 100 - value, inverse: 100 - value}",
+        MAIL + "security: tls}",
         "series: {pattern: [home.+.temp, mqtt.#]}",
     ],
 )
@@ -88,11 +135,38 @@ def test_an_option_that_names_nothing_is_logged(caplog):
 
 
 @pytest.mark.integration
+def test_commands_warn_of_what_they_load_or_cannot_find(node, kv_here, tmp_path):
+    def warned(line):
+        done = kv_here("--node", node.address, *line.split())
+        assert done.code == 0
+        return done.err
+
+    file = tmp_path / "entries.yaml"
+    file.write_text("home.hall.temp: 20\nagent.gpio.attic.door: {chip: c, line: 1, dest: home.door}")
+    assert warned(f"load {file}") == ""
+    file.write_text("agent.gpio.attic.a: {chip: c, line: 2, dest: home.a, t_on: 5}\nagent.gpio.attic.b: {lnie: 3}")
+    refused, idle = warned(f"load {file}").splitlines()
+    assert "lnie: unknown key" in refused
+    assert "t_on: has no effect" in idle
+    for command, right, wrong, message in (
+        ("dump", "home.hall.temp", "home.hal", "did you mean home.hall?"),
+        ("history", "home.hall.temp", "home.hall.tmp", "did you mean home.hall.temp?"),
+        ("hass unexpose", "home.hall.temp", "home.hall.tmp", "did you mean home.hall.temp?"),
+        ("holds", "home.hall", "home/hall", "dots separate"),
+        ("errors list", "gpio.attic.door", "gpio.atic", "did you mean gpio.attic?"),
+        ("errors list", "node", "home.hall", "no agent or error is called home.hall"),
+        ("hass expose home.x --options a,b --kind", "choice", "power", "--options does not fit power"),
+    ):
+        assert warned(f"{command} {right}") == ""
+        assert message in warned(f"{command} {wrong}")
+    assert "did you mean home.hall?" in kv_here("--node", node.address, "uses", "home.hal").err
+
+
+@pytest.mark.integration
 def test_the_commands_on_a_tree_agree(node, kv_here):
     def kv(*words):
         return kv_here("--node", node.address, *words)
 
-    node.start()
     kv("set", "home.hall.temp", "20")
     assert "did you mean home?" in kv("set", "agent.series.a", '{"pattern": "hom.#"}').err
     entries = {

@@ -34,6 +34,7 @@ from kvnode.cli.console import console_of as console_of
 from kvnode.cli.durations import Days as Days
 from kvnode.cli.durations import Seconds as Seconds
 from kvnode.cli.errors import complain, unwrap
+from kvnode.cli.hints import warn_if_no_point as warn_if_no_point
 from kvnode.cli.idle_options import is_given as is_given
 from kvnode.cli.idle_options import no_effect as no_effect
 from kvnode.cli.idle_options import only_with as only_with

@@ -43,6 +43,7 @@ from kvagents.framework.cli.systemd import (
     warn_of_host,
 )
 from kvagents.framework.planning.config import Config
+from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.use import Tie
 from kvagents.framework.running.agent import ROOT, AgentKind
 from kvagents.framework.running.bindings import planned
@@ -141,10 +142,19 @@ def _warn_of_options(kind: AgentKind[Any], name: str, attributes: dict[str, Any]
     if (zone := attributes.get("zone")) and zone not in available_timezones():
         warn(f"--zone {zone} is not a time zone, such as Europe/Berlin")
     warn_of_stars([given.get("pattern") or ""])
+    if mistake := KnownNames().mismatch("dest", attributes.get("dest", "")):
+        warn(f"--dest: {mistake}")
     root = ROOT / (kind.kind, name)
-    for problem in planned(kind, Config(root, {root: attributes})).plan.problems:
+    problems = planned(kind, Config(root, {root: attributes})).plan.problems
+    for problem in problems:
         if problem.key in attributes.keys() - {"zone"}:
             warn(f"--{problem.key}: {problem.message}")
+    refused = {problem.key for problem in problems}
+    for option in kind.options:
+        if option.check is None or not given.get(option.key) or option.key in refused:
+            continue
+        if mistake := option.check(given[option.key]):
+            warn(f"--{option.key}: {mistake}")
 
 
 async def _entries(console: Console, kind: AgentKind[Any], name: str, attributes: Mapping[str, Any]) -> dict[Path, Any]:

@@ -85,10 +85,25 @@ def idle_attributes(config: Config, path: Path, schema: str) -> Iterator[Problem
     for key, value in config.own(path).items():
         if key not in rules or _asks_nothing(value, rules[key]):
             continue
-        for dependency in dependencies_of(schema, key):
-            if not any(_is_met(dependency, config, heir, schema) for heir in (path, *config.below(path))):
-                yield Problem(path, f"has no effect {dependency.when_idle}", key, UNUSED, is_warning=True)
-                break
+        if dependency := _unmet(config, path, schema, key):
+            yield Problem(path, f"has no effect {dependency.when_idle}", key, UNUSED, is_warning=True)
+
+
+def has_effect(config: Config, path: Path, schema: str, key: str) -> bool:
+    """Return True if an attribute would have an effect on the entry at `path`, or on one below it."""
+    return _unmet(config, path, schema, key) is None
+
+
+def is_in_force(terms: Sequence[str], config: Config, path: Path, schema: str) -> bool:
+    """Return True if one of the terms holds at `path`, whether it is given, inherited or the default."""
+    return _has_any(terms, _defaults(schema) | config.inherited(path), schema)
+
+
+def _unmet(config: Config, path: Path, schema: str, key: str) -> Dependency | None:
+    for dependency in dependencies_of(schema, key):
+        if not any(_is_met(dependency, config, heir, schema) for heir in (path, *config.below(path))):
+            return dependency
+    return None
 
 
 def _asks_nothing(value: Any, rule: Mapping[str, Any]) -> bool:
@@ -108,7 +123,7 @@ def _is_met(dependency: Dependency, config: Config, path: Path, schema: str) -> 
         return not _has_any(dependency.excluded, config.own(path), schema)
     if _has_any(dependency.beside, config.own(path), schema):
         return True
-    return _has_any(dependency.in_force, _defaults(schema) | config.inherited(path), schema)
+    return is_in_force(dependency.in_force, config, path, schema)
 
 
 @cache

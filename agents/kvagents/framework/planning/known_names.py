@@ -47,6 +47,8 @@ def _zone_mismatch(name: str) -> str:
 
 
 def _dest_mismatch(text: str) -> str:
+    if text.endswith((".#", ".*")):
+        return f"this takes one path, not a pattern; did you mean {text[:-2]}?"
     if "/" in text and "." not in text:
         return f"the elements of a path are separated by dots; did you mean {text.strip('/').replace('/', '.')}?"
     return ""
@@ -54,6 +56,16 @@ def _dest_mismatch(text: str) -> str:
 
 def _topics_mismatch(text: str) -> str:
     return f"* in {text} is not a wildcard: + matches one level, and # the rest" if "*" in text else ""
+
+
+def _topic_mismatch(text: str) -> str:
+    return f"* in {text} is not a wildcard; name one topic" if "*" in text.split("/") else ""
+
+
+def _field_mismatch(text: str) -> str:
+    if text.startswith(("{{", "$.", "value_json.")):
+        return f"{text} is not a field; write only its keys, as in meters.0.power"
+    return ""
 
 
 def _events_mismatch(text: str) -> str:
@@ -68,6 +80,8 @@ _BY_SPELLING: Final[Mapping[str, Callable[[str], str]]] = {
     "zone": _zone_mismatch,
     "dest": _dest_mismatch,
     "topics": _topics_mismatch,
+    "topic": _topic_mismatch,
+    "field": _field_mismatch,
     "events": _events_mismatch,
 }
 """The sorts of names that are checked without a look at the house."""
@@ -115,6 +129,8 @@ class KnownNames:
     def _path_mismatch(self, path: Path, *, may_be_new: bool) -> str:
         if path in self._children:
             return ""
+        if advice := _dest_mismatch(str(path)):
+            return advice
         hint = self._hint(path)
         if not hint and (may_be_new or self._may_appear(path)):
             return ""

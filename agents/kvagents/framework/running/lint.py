@@ -13,9 +13,9 @@ from functools import cache, partial
 from typing import Any, Final
 
 from kvagents.framework.kind import AgentKind
-from kvagents.framework.planning.attributes import Input
+from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.config import Config, Plan, Problem
-from kvagents.framework.planning.contradictions import contradictions, duplicates
+from kvagents.framework.planning.contradictions import contradictions, copied_outputs, duplicates
 from kvagents.framework.planning.dependencies import SHARED_SCHEMA, attributes_of, idle_attributes
 from kvagents.framework.planning.known_names import PATH_SORTS, KnownNames, names_in
 from kvagents.framework.planning.use import WRITES, Role
@@ -41,6 +41,8 @@ def lint(survey: Survey, known: KnownNames) -> list[Problem]:
         if not _refused(plan):
             warnings += kind.warnings(config, plan)
         warnings += duplicates(config, plan.bindings, _schema_of(kind) or SHARED_SCHEMA)
+        outputs = (flow for spec in plan.bindings.values() for flow in kind.flows(spec) if isinstance(flow, Output))
+        warnings += copied_outputs(config, outputs, _schema_of(kind) or SHARED_SCHEMA)
         for path, schema in _checked_entries(survey, config):
             if plan.bindings or config.has_below(root):  # otherwise the entries that inherit them are still to come
                 warnings += idle_attributes(config, path, schema)

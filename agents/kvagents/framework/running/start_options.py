@@ -36,6 +36,14 @@ def warn_of_options(schema: str | None, options: Mapping[str, Any]) -> None:
                     log.warning("--%s: %s", key, message)
 
 
+def missing_file(name: str) -> str:
+    """Say that a file does not exist, or return an empty text. One in a closed folder may well exist."""
+    with suppress(OSError):
+        if not FilePath(name).exists():
+            return f"{name} does not exist"
+    return ""
+
+
 def warn_of_secrets(file: FilePath | None) -> None:
     """Log a secrets file that was named and is missing. It is read on demand, so it may still be created."""
     if file is not None and not os.path.exists(file):
