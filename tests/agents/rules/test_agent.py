@@ -267,7 +267,7 @@ async def test_an_edit_of_many_rules_looks_for_deleted_ones_only_once(monkeypatc
         await anyio.sleep(10)
         monkeypatch.setattr(succession, "values_below", reads := AsyncMock(wraps=succession.values_below))
         await change(tree, group, {"hands": 5}, 10)
-        assert reads.await_count == 3  # the states before the edit; the holds and the states afterwards
+        assert reads.await_count == 4  # the renames and the states before the edit; the holds and the states afterwards
 
 
 @pytest.mark.slow

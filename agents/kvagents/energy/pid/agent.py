@@ -151,7 +151,8 @@ async def _control(loop: Loop, controller: PidLoop, inputs: Inputs, link: Link, 
             is_driving = True
         is_due = now >= saved_at + SAVE_EVERY_S
         has_moved = abs(controller.pid.output - saved_output) >= SAVE_MOVE * (loop.high - loop.low)
-        if is_driving and (is_due or (has_moved and now >= move_saved_at + lease_s)):
+        is_move_due = has_moved and now >= move_saved_at + lease_s
+        if is_driving and (is_due or is_move_due):
             if is_due:
                 saved_at = now
             else:
