@@ -105,7 +105,7 @@ async def _install(
     check_name(name)
     with usage_errors():
         attributes = options_of(kind, given)
-    _warn_of_options(kind, name, attributes, given)
+    _warn_of_options(places, kind, name, attributes, given)
     _refuse_on_house(places, kind, name, attributes, is_for_other_node=bool(given["node"] or console.node))
     addresses = given["node"] or ([console.node] if console.node else [])
     for address in addresses:
@@ -135,7 +135,9 @@ async def _install(
     console.answer(data, "\n".join([*shown, plan.for_people(dry_run)]))
 
 
-def _warn_of_options(kind: AgentKind[Any], name: str, attributes: dict[str, Any], given: Mapping[str, Any]) -> None:
+def _warn_of_options(
+    places: Places, kind: AgentKind[Any], name: str, attributes: dict[str, Any], given: Mapping[str, Any]
+) -> None:
     """Warn of options that the service would reject or ignore, where nobody is looking."""
     only_with("--certfile", "--keyfile")
     only_with("--dnsmasq", "--pidfile")
@@ -149,6 +151,8 @@ def _warn_of_options(kind: AgentKind[Any], name: str, attributes: dict[str, Any]
     for problem in problems:
         if problem.key in attributes.keys() - {"zone"}:
             warn(f"--{problem.key}: {problem.message}")
+    if places.compose_node:  # the agent's container has other files and devices than this one
+        return
     refused = {problem.key for problem in problems}
     for option in kind.options:
         if option.check is None or not given.get(option.key) or option.key in refused:

@@ -22,7 +22,7 @@ from kvnode.model.sources import STATUS
 MOST_NEIGHBOURS: Final = 1000
 """If a name is missing, this many paths of each top-level subtree are read as candidates for a suggestion."""
 MOST_TOPS: Final = 20
-_NOT_VALUES: Final = ("@", "agent", "inv", "mqtt", "web")
+_NOT_VALUES: Final = frozenset({"@", "agent", "inv", "mqtt", "web"})
 _RULES: Final = Path(("agent", "rules"))
 
 
