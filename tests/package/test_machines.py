@@ -34,6 +34,7 @@ GRID = (
     '{"register": 2, "register_type": "input", "type": "s32", "unit": "W", "dest": "home.grid.power",'
     ' "heartbeat": 5, "stale_after": 15}'
 )
+CHIP = "sim:127.0.0.1:21617"
 THERMOMETER = "28.000028D70000"
 NUMBER = r"^-?[\d.]+$"
 UNCONFIRMED_S = 45
@@ -50,7 +51,7 @@ class Site:
         self.attic = User(Machine("attic", self.switch, folder / "attic"), printed)
         self.shed = User(Machine("shed", self.switch, folder / "shed"), printed)
         self.password = ""
-        for kind, port in {"knx": 3671, "modbus": 502, "wago": 59995, "gpio": 21617}.items():
+        for kind, port in {"knx": 3671, "modbus": 502, "wago": 59995}.items():
             self.switch.start(*KV, "agent", "simulate", kind, f"--host={DEVICES}", f"--port={port}")
 
     def set_up(self, user: User) -> None:
@@ -63,7 +64,8 @@ class Site:
         if user is self.attic:
             loopback = user.machine.network
             self.switch.start("owserver", "--foreground", "-p", "127.0.0.1:4304", "--tester=28", enter=loopback)
-            self.switch.start(*KV, "agent", "simulate", "akumuli", enter=loopback)
+            for kind in ("akumuli", "gpio"):
+                self.switch.start(*KV, "agent", "simulate", kind, enter=loopback)
 
     def on_network(self, *command: str) -> str:
         return eventually(run, *self.switch.enter, *command)
@@ -85,6 +87,12 @@ class Site:
         wanted = not self.relay_is_on()
         self.on_network("mosquitto_pub", *login, "-t", topic, "-m", str(wanted).lower(), "-q", "1")
         until(lambda: self.relay_is_on() == wanted, "the relay")
+
+    def switch_knx_lamp(self, user: User, value: str) -> None:
+        user.until(r"\(sent\)", "kv set home.relay true", {"relay true": f"knx.lamp {value}"})
+        assert value in self.on_network(
+            *KV, "knx", "read", "1/1/1", "--dpt=1.001", f"--host={DEVICES}", "--format=json"
+        )
 
     def active_and_standby(self) -> tuple[User, User]:
         status = self.attic.until("^modbus/house +running.*standby on", "kv agent status")
@@ -121,7 +129,7 @@ def start_first_machine(site: Site) -> None:
 
 
 def add_agents(site: Site) -> None:
-    own = {"/dev/gpiochip0": f"sim:{DEVICES}:21617", "akumuli.lan": "127.0.0.1"}
+    own = {"/dev/gpiochip0": CHIP, "akumuli.lan": "127.0.0.1"}
     lines = (
         "kv agent install knx house --host knx.lan",
         "kv agent install onewire attic --server 127.0.0.1",
@@ -152,7 +160,7 @@ def pass_values(site: Site) -> None:
     pin = """kv set agent.gpio.house.lamp '{"line": "relay", "mode": "write", "dest": "home.lamp", "src": true}'"""
     configure(attic, pin, {"house": "attic", "home.lamp": "home.pins.lamp"})
     attic.until(r"\(done\)", "kv set home.lamp true", {"home.lamp": "home.pins.lamp"})
-    assert "true" in site.on_network(*KV, "gpio", "read", f"sim:{DEVICES}:21617", "contact", "--format=json")
+    assert "true" in run(*attic.machine.network, *KV, "gpio", "read", CHIP, "contact", "--format=json")
 
     channel = '{"card": 2, "channel": 1, "mode": "write", "dest": "home.lamp", "src": true}'
     configure(attic, f"kv set agent.wago.house.lamp '{channel}'")
@@ -350,9 +358,9 @@ def test_the_demo_gets_real_devices_is_restored_and_becomes_a_machine(site: Site
     assert not re.search("needs a login|without authentication", diagnosis)
 
     attic.type("kv set home.relay true", {"relay": "kept"})
-    type_lines('docker compose run --rm --volume "$HOME:/out" admin backup')
+    type_lines("(umask 077;")
     attic.machine.sh("docker compose --profile '*' down --volumes")
-    attic.follow(type_lines('docker compose run --rm --volume "$HOME:/out" admin restore'))
+    attic.follow(type_lines("docker compose run --rm -T admin restore"))
     assert attic.machine.sh("docker compose exec garage kv wait home.kept --timeout 200") == "true"
     type_lines("docker compose run --rm admin grant")
 
@@ -360,8 +368,12 @@ def test_the_demo_gets_real_devices_is_restored_and_becomes_a_machine(site: Site
     for line in upgrading[upgrading.index("git pull") :]:
         attic.type(line)
     assert NEXT_VERSION in attic.type("kv status")
-    attic.until(r"\(done\)", "kv set home.relay true", {"relay": "knx.lamp"})
+    site.switch_knx_lamp(attic, "true")
+    move_on_from_the_demo(site)
 
+
+def move_on_from_the_demo(site: Site) -> None:
+    attic = site.attic
     attic.prepare()
     attic.shell_state.append("cd ~/kvnode")
     moving = commands_of("how-to/containers")
@@ -369,7 +381,7 @@ def test_the_demo_gets_real_devices_is_restored_and_becomes_a_machine(site: Site
         attic.type(line)
     await_value(attic, "home.kept", "^true")
     attic.follow(attic.type("kv agent install knx house --host knx.lan"))
-    attic.until(r"\(done\)", "kv set home.relay true", {"relay true": "knx.lamp false"})
+    site.switch_knx_lamp(attic, "false")
 
 
 def test_an_unplugged_standby_with_published_ports_stays_a_standby(site: Site) -> None:
