@@ -98,6 +98,25 @@ def test_a_room_is_renamed_with_its_loans_holds_and_runs(bus: str, how: str) -> 
     assert changes(story.replace("RENAME", RENAMES[how])) == changes(story.replace("RENAME", ""))
 
 
+def test_the_last_press_of_a_button_without_a_driver_is_not_repeated() -> None:
+    play("""
+        hosts pi
+        device bus mqtt on pi
+        action home.den.feeder on bus
+        entry @.about.home.den.button {kind: button}
+        entry agent.rules.house.feed {in: home.den, when: button, do: {feeder: true}}
+        agent rules house on pi
+        run 10 s
+        set home.den.button single
+        run 10 s
+        stop rules/house
+        rename all rooms
+        start rules/house
+        run 10 s
+        expect 1 write to home.den.feeder
+    """)
+
+
 def test_an_edit_of_each_controller_changes_nothing() -> None:
     assert list(twin.findings(twin.Story.parse(CONTROLLED), ["controllers-edited"])) == []
 
