@@ -170,7 +170,9 @@ def test_a_watch_tells_of_other_wildcards_and_separators_on_standard_error(kv: K
         assert told(path) == f"{where}: wildcards need --pattern, as in --pattern home.+.temp\n"
     where = "kv: no values at or below home/attic"
     assert told("home/attic") == f"{where}: dots separate the elements of a path, as in home.attic\n"
-    assert told("home.#", "--format", "jsonl") == told("home") == told("#", "--pattern", "home.#") == ""
+    assert told("home.#", "--format", "jsonl") == told("home") == ""
+    outside = "kv: warning: --pattern home.# matches nothing below #; a pattern covers the whole path\n"
+    assert told("#", "--pattern", "home.#") == outside
     fake.items = [change("home.#", 1), Uptodate()]
     assert told("home.#") == ""
 

@@ -161,14 +161,14 @@ def test_a_change_whose_command_failed_comes_again(kv: Kv, tree: SyncClient, tmp
 
 
 def test_bind_refuses_a_misspelt_agent_and_prints_json(kv: Kv) -> None:
-    def bind(agent: str):
-        return kv("onewire", "bind", agent, "28.67452301EF00", "home.temp")
+    def bind(agent: str, dest: str = "home.temp"):
+        return kv("onewire", "bind", agent, "28.67452301EF00", dest)
 
     assert '{"dest": "home.temp"}' in bind("house").out
     misspelt = bind("huose")
     assert misspelt.code == 2
     assert "did you mean house?" in misspelt.err
-    second = bind("house2")
+    second = bind("house2", "shed.temp")
     assert (second.code, second.err) == (0, "kv: warning: onewire/house2 is a new agent, beside house\n")
 
 
