@@ -377,7 +377,7 @@ def move_on_from_the_demo(site: Site) -> None:
     attic.prepare()
     attic.shell_state.append("cd ~/kvnode")
     moving = commands_of("how-to/containers")
-    for line in moving[moving.index("rm -r ~/kvdata") + 1 :]:
+    for line in moving[moving.index("rm -r ~/kvdata") + 1 : moving.index("kv node retire garage") + 1]:
         attic.type(line)
     await_value(attic, "home.kept", "^true")
     attic.follow(attic.type("kv agent install knx house --host knx.lan"))
