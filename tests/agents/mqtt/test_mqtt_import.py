@@ -34,7 +34,8 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
 def imported(secured: Secured, conf: str, what: str) -> list[str]:
     file = secured.folder / "mosquitto.conf"
     file.write_text(conf)
-    rows = json.loads(secured.kv("mqtt", "import", str(file), "--format", "json"))
+    printed = secured.kv("mqtt", "import", str(file), "--format", "json")
+    rows = json.loads(printed.partition("\nkv: ")[0])  # advice follows on standard error
     return [row["text"] for row in rows if row["what"] == what]
 
 
@@ -100,9 +101,10 @@ def test_a_bridge_reaches_mosquitto_with_private_certificates(secured: Secured, 
 def test_the_imported_broker_applies_the_acl_and_admits_anonymous_clients(secured: Secured, tmp_path: Path) -> None:
     (tmp_path / "acl").write_text(ACL)
     (tmp_path / "users").write_text("")
-    conf = f"allow_anonymous true\npassword_file {tmp_path}/users\nacl_file {tmp_path}/acl"
+    port = free_port()
+    conf = f"listener {port} 127.0.0.1\nallow_anonymous true\npassword_file {tmp_path}/users\nacl_file {tmp_path}/acl"
     (command,) = imported(secured, conf, "broker")
-    with BrokerProcess(secured.node, tmp_path, *shlex.split(command)[3:]) as broker:
+    with BrokerProcess(secured.node, tmp_path, *shlex.split(command)[3:], port=port) as broker:
         to = ["-h", "127.0.0.1", "-p", str(broker.port), "-V", "5", "-i", "phone"]
         publish = ["mosquitto_pub", *to, "-q", "1", "-m", "x", "-t"]
         for words, answer in (
