@@ -421,12 +421,15 @@ def test_the_locale_a_childs_limits_and_the_effects_of_a_scene() -> None:
 
 
 @pytest.mark.anyio
-async def test_a_key_that_waits_for_an_admin() -> None:
-    ((path, key),) = values_in("newcomer.jsonl").items()
+@pytest.mark.parametrize(
+    ("file", "kind", "name"), [("newcomer.jsonl", "gpio", "house"), ("newcomer-server.jsonl", "mqtt", "")]
+)
+async def test_a_key_that_waits_for_an_admin(file: str, kind: str, name: str) -> None:
+    ((path, key),) = values_in(file).items()
     trust = SimpleNamespace(value=lambda *_: {})
     async with served_client() as (_, kv):
         await kv.set(path.parent / (kv.node,), key)
-        assert await waiting_keys(kv, trust, "gpio", "house") == {kv.node: bytes(range(32))}
+        assert await waiting_keys(kv, trust, kind, name) == {kv.node: bytes(range(32))}
 
 
 def test_the_logins_of_a_broker() -> None:
