@@ -338,7 +338,7 @@ class Tidying:
 
     def delete_helper_in_files(self) -> None:
         path = self.helper()
-        if self.in_files(rf"(?m)^  {re.escape(path)}: .*\n", ""):
+        if self.in_files(rf"(?m)^  {re.escape(path)}:.*\n(?:    .*\n)*", ""):
             self.helpers.remove(path)
 
     def delete_rule(self) -> None:
