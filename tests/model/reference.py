@@ -64,6 +64,9 @@ class Output:
         self.is_danger_due = False
         self.is_owed_rest = False
         self.was_set = False
+        self.step: Bid | None = None
+        """The first step of a run, until another value replaces it."""
+        self.has_lost_step = False
         self.sent: list[Any] = []
 
     @property
@@ -121,6 +124,7 @@ class Output:
         self.rest = self.actual
 
     def choose(self) -> None:
+        self.step = None
         self.overruled += self.wishes
         self.wishes = []
         self.hold = None
@@ -132,6 +136,7 @@ class Output:
         self.overruled = [wish for wish in self.overruled if not is_gone(wish)]
 
     def wish(self, bid: Bid) -> None:
+        self.step = None
         self.drop(lambda wish: self.conflict(wish.value, bid.value))
         self.wishes.append(bid)
         if self.moves_door(bid.value) and self.is_edge and self.is_reachable and not self.is_held:
@@ -141,6 +146,7 @@ class Output:
         """Carry out a rule's command now or never. Return True if it was."""
         if self.is_held or not self.is_reachable:
             return False
+        self.step = None
         self.drop(lambda wish: self.conflict(wish.value, value))
         self.send(value)
         self.was_set = True
@@ -216,7 +222,9 @@ class Rules:
         if rule.form == "borrow":
             self.output.wish(Bid(rule, rule.first))
         elif rule.form == "flash":
-            if not self.output.command(rule.first):
+            if self.output.command(rule.first):
+                self.output.step = Bid(rule, rule.first)
+            else:
                 self.active.remove(rule)
         else:
             self.act(Bid(rule, rule.first), stands=True)
@@ -298,6 +306,8 @@ class Rules:
             if bid.rule.form == "at" and not output.moves_door(bid.value):
                 self.owed = bid
             return False
+        elif bid.rule.form == "run":
+            output.step = bid
         self._replace_older(bid)
         if self.lent is not None:
             self.lent = after(output.device, self.lent, bid.value)
@@ -317,6 +327,16 @@ class Rules:
         """Send what is owed, once the device is back."""
         if self.owed and self.output.is_reachable and self.owed.rule not in self.paused:
             self.trigger(self.owed)
+
+    def resume(self) -> None:
+        """Repeat the step of a run that has not ended, once the device that has lost it is back."""
+        output, step = self.output, self.output.step
+        if not output.has_lost_step or not output.is_reachable:
+            return
+        output.has_lost_step = False
+        is_mid_run = step is not None and (step in self.running or step.rule in self.active)
+        if is_mid_run and not (output.is_held or output.moves_door(step.value) or output.has(step.value)):
+            output.send(step.value)
 
     def recall(self) -> None:
         """A person has decided. When they let go, the active rules count, whatever a command had done to them."""
@@ -385,6 +405,7 @@ class Model:
         self.now += STEP_S
 
     def _come_to_rest(self) -> None:
+        self.rules.resume()
         self.rules.pay()
         if self.rules.owed is None:
             self.timers.pop("late", None)
@@ -495,6 +516,7 @@ class Model:
         output, device = self.output, self.setup.device
         if device.after_power_cut is not None:
             output.move(device.after_power_cut)
+            output.has_lost_step = output.step is not None and not device.restore
         output.is_owed_rest |= device.restore and output.was_set
 
     def _on_agent(self) -> None:
