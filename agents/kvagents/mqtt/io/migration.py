@@ -202,7 +202,8 @@ async def opened_database(database: FilePath, *, save: bool = False) -> AsyncIte
             process = await anyio.open_process(["mosquitto", "-c", conf], stdout=output, stderr=subprocess.STDOUT)
         try:
             with anyio.move_on_after(TIMEOUT_S):
-                while process.returncode is None and not (folder / "socket").exists():  # noqa: ASYNC110  # no event
+                # Its socket exists a moment before it accepts connections.
+                while process.returncode is None and b" running" not in log.read_bytes():  # noqa: ASYNC110  # no event
                     await anyio.sleep(POLL_S)
             if process.returncode is not None:
                 said = log.read_text(errors="replace").strip().rpartition("\n")[2]
