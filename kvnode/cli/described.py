@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kvnode.core.path import Path, PathError
@@ -17,6 +18,18 @@ async def may_be_point(link: CommandSession, path: Path) -> bool:
         return False
     top = path.parent if len(path) > 1 else path
     return await has_sources(link, top) or await _has_entries(link, ABOUT, top)
+
+
+async def may_be_group(link: CommandSession, path: Path) -> bool:
+    """Return False unless the description of `path` or of its parent lists members."""
+    from kvnode.client import NotFound, Refused
+
+    for top in (path, path.parent):
+        with suppress(NotFound, Refused, PathError), link.limit():
+            about = (await link.client.get(ABOUT / top)).value
+            if isinstance(about, dict) and about.get("members"):
+                return True
+    return False
 
 
 async def has_sources(link: CommandSession, top: Path) -> bool:

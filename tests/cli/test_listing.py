@@ -180,7 +180,7 @@ def test_a_watch_tells_of_other_wildcards_and_separators_on_standard_error(kv: K
 def test_options_of_a_watch_go_to_the_node(kv: Kv, fake: FakeClient) -> None:
     fake.items = [Uptodate()]
     kv("watch", "home", "--pattern", "home.#", "--depth", "3", "--latest", "--snapshot")
-    name, path, options = fake.calls[-1]
+    name, path, options = next(call for call in reversed(fake.calls) if call[0] != "get")
     assert (name, str(path)) == ("watch", "home")
     assert (options["pattern"].text, options["depth"], options["latest"]) == ("home.#", 3, True)
 

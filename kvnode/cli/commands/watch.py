@@ -12,7 +12,7 @@ import asyncclick as click
 
 from kvnode.cli.command import AFTER_DASHES, command
 from kvnode.cli.console import Console
-from kvnode.cli.described import may_be_point
+from kvnode.cli.described import may_be_group
 from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError, Exit, complain, unwrap, usage
 from kvnode.cli.handler import Handler
@@ -145,7 +145,7 @@ async def watch(
 
 async def _name_members(link: CommandSession, path: Path) -> bool:
     """Say what to watch in place of a group. Return False if `path` is not one."""
-    if not path or not await may_be_point(link, path):
+    if not path or not await may_be_group(link, path):
         return False
     from kvnode.client.points import members_of
 
