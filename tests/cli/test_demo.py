@@ -122,7 +122,7 @@ def _until_it_keeps_running(demo: subprocess.Popen[str]) -> str:
 
 
 def test_the_story_of_the_house_which_goes_on_until_ctrl_c(tmp_path: Path) -> None:
-    with _demo(tmp_path, "--simulated", "--keep") as demo:
+    with _demo(tmp_path, "--keep") as demo:
         try:
             out = _until_it_keeps_running(demo)
             with urllib.request.urlopen(f"{out.split()[-1]}api/v1/entries/home.roof.skylight") as reply:

@@ -332,7 +332,7 @@ def test_a_mirror_follows_a_total_through_folds_and_an_empty_node() -> None:
             await anyio.sleep(60)
             await add_one(house, "attic")
             await anyio.sleep(5)
-            assert mirror["visits"] == 4
+            assert mirror["visits"] == 5
             house.network.heal()
             await anyio.sleep(60)
             assert list(mirror.items()) == [(("visits",), 5)]
