@@ -223,10 +223,9 @@ def _checked(places: Places, config: FilePath | None, options: Mapping[str, Any]
         raise CliError("the configuration is invalid", Exit.USAGE, lines=exc.lines) from None
     for warning in settings.warnings:
         complain(f"warning: {warning}")
-    found = settings.config
-    if found.data_dir is not None:
-        check_data(places, found.data)
-    return found
+    if settings.config.data_dir is not None:
+        check_data(places, settings.config.data)
+    return settings.config
 
 
 @command("uninstall", local=True, examples=("kv node uninstall cellar", "kv node uninstall --user desk"))

@@ -183,7 +183,10 @@ async def _check(
         await _warn_of_unknown_paths(console, root, entries)
     console.show(
         {"PATH": "path", "KEY": lambda row: row["key"] or "-", "PROBLEM": "message"},
-        [{"path": str(one.path), "key": one.key, "code": one.code, "message": one.message} for one in problems],
+        [
+            {"path": str(problem.path), "key": problem.key, "code": problem.code, "message": problem.message}
+            for problem in problems
+        ],
         empty=f"{root}: no problems, {counted(len(plan.bindings), 'binding')}",
     )
     return 0 if all(problem.is_warning for problem in plan.problems) else 1

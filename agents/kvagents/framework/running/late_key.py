@@ -16,6 +16,7 @@ from kvnode.client.identity import Identity, identity_in
 log: Final = logging.getLogger(__name__)
 
 LOOK_S: Final = 1.0
+"""How often to look for the key. Another process writes its file, and sends no notice."""
 
 
 async def run_with_key(
