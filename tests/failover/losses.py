@@ -93,7 +93,7 @@ def working(programs: dict[str, Program], page: str | None, host: Host) -> set[s
     with sync.connect(host.node) as client:
         for path in ("home.round", *(f"home.{name}.level.set" for name in TOPICS)):
             client.set(path, number)
-    time.sleep(2)
+    time.sleep(2)  # the time to answer: a client that has stopped sends no event
     names = {name for name, program in programs.items() if program.last == number}
     if page is not None:
         with suppress(OSError), socket.create_connection((page, 27580), 1):
@@ -133,7 +133,7 @@ def answers(attic: Host, cellar: Host, remote: int) -> dict[str, str]:
         findings = json.loads(said(cellar, "doctor", "--format", "json"))
         return {f"{row['what']}; {row['way_out']}" for row in findings if row["what"].startswith("without ")}
 
-    until(lambda: time.sleep(3) or by_the_doctor() == foretold, "the same answer from the doctor")
+    until(lambda: by_the_doctor() == foretold, "the same answer from the doctor")
     return {host: " ".join(line for line in lines if f"without {host}," in line) for host in ("attic", "cellar")}
 
 
