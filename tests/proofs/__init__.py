@@ -1,0 +1,1 @@
+"""Runs the proofs in shards, and keeps each shard's latest result: ``make proofs``."""

@@ -1,0 +1,54 @@
+"""A plug-in for pytest: ``--progress FILE`` notes each test that passes, and leaves out those that have passed."""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+
+def passed_tests(file: Path) -> dict[str, float]:
+    """Return the seconds that each test took, by its id."""
+    lines = file.read_text().splitlines() if file.exists() else []
+    return dict(map(json.loads, lines))
+
+
+class Recorder:
+    """Runs in the main process, which gets the reports of all workers."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._passed_before = list(passed_tests(file))
+        self._reports: dict[str, list[pytest.TestReport]] = defaultdict(list)
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_configure_node(self, node: Any) -> None:
+        """A worker that replaces a crashed one must collect the same tests, although the file has grown."""
+        node.workerinput["passed"] = self._passed_before
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        phases = self._reports[report.nodeid]
+        phases.append(report)
+        if report.when == "teardown" and all(phase.passed for phase in phases):
+            seconds = round(sum(phase.duration for phase in phases), 1)
+            with self._file.open("a") as lines:
+                lines.write(json.dumps([report.nodeid, seconds]) + "\n")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--progress", type=Path, required=True, help="the file of the tests that have passed")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if not hasattr(config, "workerinput"):
+        config.pluginmanager.register(Recorder(config.option.progress))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    is_worker = hasattr(config, "workerinput")
+    passed = set(config.workerinput["passed"] if is_worker else passed_tests(config.option.progress))
+    config.hook.pytest_deselected(items=[item for item in items if item.nodeid in passed])
+    items[:] = [item for item in items if item.nodeid not in passed]
