@@ -122,7 +122,7 @@ class Tour:
         """Kill the host of the active rules."""
         self._stage.step("Attic loses power: its node, its rules and its thermometer's agent are killed.")
         await self._attic.kill()
-        self._stage.done("cellar has the whole tree, and the skylight is still held:")
+        self._stage.done("cellar has the whole tree, and the storm rule still keeps the skylight closed:")
         await self._try_to_open(self._cellar)
         await self._send(MOTION, True)
         await self._until(self._cellar, LAMP, True)

@@ -67,7 +67,7 @@ class Outlook:
         """Describe the losses of all hosts, with their remedies."""
         for host in self._placement:
             lines = [f"{loss.sentence(host)}; {loss.remedy}" for loss in self.losses(host)]
-            yield from lines or [f"without {host}, everything goes on"]
+            yield from lines or [f"without {host}, everything keeps running"]
 
     def _pinned(self, host: str) -> Iterator[Loss]:
         by_remedy: dict[str, list[str]] = {}
@@ -79,7 +79,7 @@ class Outlook:
             if others:
                 remedy = f"put its secrets into the house's secrets.yaml, and copy that to {others[0]}"
             elif needs_a_host(self._found, root):
-                remedy = "what is attached to a host cannot move"
+                remedy = "an agent for attached hardware or local programs cannot move to another host"
             else:
                 remedy = "to let an agent move, list it under another host too"
             own = counted_as(self._found, agent, self._found.plans[root].points)
@@ -107,7 +107,7 @@ class Outlook:
             return Loss(names, Cause.DIALS, f"enter the house's address, {self._address}, in each")
         if host in self._options and not parse_address(self._page_of(host), PORTS["web"]).is_loopback:
             names = (_PAGE, *names)
-        return Loss(names, Cause.DIALS, "give the house an IP address that moves, with address: in its file")
+        return Loss(names, Cause.DIALS, "add address: to the house's file, for an IP address that moves between hosts")
 
     def _page_of(self, host: str) -> str:
         return str(self._options[host].servers["web"]["listen"])

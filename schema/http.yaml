@@ -842,7 +842,7 @@ components:
       type: object
       properties:
         role: {enum: [adult, child, guest]}
-        entrances: {type: boolean, description: "Whether a child may open the ways into the house. Without it, that stays as it is, and a new child may."}
+        entrances: {type: boolean, description: "Whether a child may open outer doors and gates. Without it, that stays as it is, and a new child may."}
         rooms: {type: array, items: {type: string}, maxItems: 50, description: The rooms of a guest.}
         until: {$ref: "#/components/schemas/Time"}
     Users:
@@ -863,7 +863,7 @@ components:
               logins: {type: array, items: {type: string}}
               service: {type: boolean, description: "The user of an agent, a server or an MQTT device, not a person."}
               role: {enum: [adult, child, guest]}
-              entrances: {type: boolean, description: Whether a child may open the ways into the house.}
+              entrances: {type: boolean, description: Whether a child may open outer doors and gates.}
               rooms: {type: array, items: {type: string}}
               until: {$ref: "#/components/schemas/Time"}
     QrCode:

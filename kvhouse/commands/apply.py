@@ -67,6 +67,7 @@ async def apply(
     """
     from kvhouse.host import agreeing
     from kvhouse.planning import applying
+    from kvhouse.planning.changes import summary
     from kvhouse.runtime import readiness
     from kvhouse.trial.ending import turn_off_automations
     from kvnode.cli.admin import administering
@@ -78,7 +79,8 @@ async def apply(
     async with planning(console, folder, force=force) as (link, found):
         if invite is not None and invite not in found.checked.house.hosts:
             raise usage(f"--invite: add {invite} to hosts in the house's file first")
-        show_plan(console.output(), found)
+        out = console.output()
+        show_plan(out, found, has_total=not yes)
         if not force:
             applying.refuse_drift(found)
             if link.client.node in (found.tree.placement or {}):
@@ -90,6 +92,8 @@ async def apply(
         found.fingerprints = agreeing.fingerprints(folder, found.checked.house, found.recorded)
         await turn_off_automations(link, found, folder, yes=yes)
         await applying.apply(link, found, again=before is not None)
+        if found.size and out.human:
+            out.line(f"applied: {summary(found.signs, is_done=True)}", flush=True)
         if before is not None:
             await readiness.wait_for_host(link.client, before)
         with link.limit(readiness.OTHERS_S):

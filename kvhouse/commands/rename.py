@@ -47,11 +47,14 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
         values, is_taken = await rows_below(link, old), bool(await rows_below(link, new))
         move = plan_move(Rename(old, new), tree, texts, values, is_taken)
         warn(move.warnings)
-        lines = [*(f"{sign} {path}" for sign, path in move.changes), f"{len(move.changes)} to change"]
+        lines = [f"{sign} {path}" for sign, path in move.changes]
         changes = [{"sign": sign, "entry": str(path)} for sign, path in move.changes]
-        console.output().one(
+        out = console.output()
+        out.one(
             {"changes": changes, "files": list(move.texts), "values": len(values)},
             lambda: "\n".join(map(printable, lines)),
         )
         ask_first(f"rename {old} to {new}?", yes=yes)
         await carry_out(link, move)
+    if out.human:
+        out.line(printable(f"renamed {old} to {new}"))

@@ -103,7 +103,8 @@ def found(layout: Layout, *, admits_plain: bool = False) -> None:
         trust.sign(own, LOGIN, f"{OWNER}.link", _new_link(), now_us())
         write_private(folder / RECOVERY_FILE, f"{written(recovery)}\n".encode())
         admin = Identity.create(folder, own, trust)
-        complain(f"founded a secured cluster; write down {folder / RECOVERY_FILE}, and then delete that file")
+        code_file = folder / RECOVERY_FILE
+        complain(f"created a secured cluster; write down the recovery code in {code_file}, and then delete that file")
     key = issue_key(admin.trust, admin.key, NODE, name, {})
     if admits_plain:
         admin.trust.sign(admin.key, SETTING, "plain", {"allowed": True}, now_us())

@@ -62,7 +62,7 @@ def refuse_second_cluster(request: Request, layout: Layout, programs: Lineup) ->
             raise CliError(f"the node {unit.node} is installed on this host; {how}; {beside}", Exit.REFUSED)
     for file in layout.places.configs.glob("*.yaml"):
         if file.stem != layout.name and os.path.isdir(layout.places.state / file.stem):
-            how = f"to go on with it, first run {typed(layout.places, 'node', 'install', '--config', str(file))}"
+            how = f"to keep using it, first run {typed(layout.places, 'node', 'install', '--config', str(file))}"
             raise CliError(f"this host has the data of the node {file.stem}; {how}; {beside}", Exit.REFUSED)
 
 
@@ -73,7 +73,9 @@ def refuse_second_house(settings: Settings) -> None:
     if settings.has_peer:
         raise CliError(f"{name} has a peer, so it needs an invitation: run {how}", Exit.REFUSED)
     if settings.founder not in ("", name):
-        raise CliError(f"{settings.founder} founds the house, so {name} needs an invitation: run {how}", Exit.REFUSED)
+        raise CliError(
+            f"{settings.founder} is the first host of the house, so {name} needs an invitation: run {how}", Exit.REFUSED
+        )
     if settings.founder and (sign := _sign_of_life(settings)):
         how = f"run kv cluster remove {name} and {how}"
         raise CliError(f"the house is running already ({sign}), so {name} must join it: {how}", Exit.REFUSED)
@@ -97,5 +99,5 @@ def _sign_of_life(settings: Settings) -> str | None:
             caller.settimeout(DIAL_S)
             with caller, suppress(OSError):
                 if caller.recv(1):  # a mere check of the port sends nothing
-                    return f"{str(host).removeprefix('::ffff:')} is dialling this host"
+                    return f"{str(host).removeprefix('::ffff:')} is trying to connect to this host"
     return None

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path
@@ -15,13 +16,11 @@ DRIFT: Final = "!"
 """The entry was changed or deleted by other means."""
 FOREIGN: Final = "?"
 """The entry is only in the tree. It is neither counted nor deleted."""
-MEANINGS: Final = {
-    ADD: "add",
-    CHANGE: "change",
-    DELETE: "delete",
-    DRIFT: "changed outside the files",
-    FOREIGN: "only in the tree",
+LEGEND: Final = {
+    DRIFT: "entries marked ! were changed outside the files",
+    FOREIGN: "entries marked ? are not in the files, and are left as they are",
 }
+_VERBS: Final = {ADD: ("to add", "added"), CHANGE: ("to change", "changed"), DELETE: ("to delete", "deleted")}
 
 
 class Change(NamedTuple):
@@ -29,6 +28,16 @@ class Change(NamedTuple):
 
     sign: str
     path: Path
+
+
+def summary(signs: Iterable[str], *, is_done: bool = False) -> str:
+    """Count changes by their signs, as in "2 to add, 1 to delete" or "2 added, 1 deleted"."""
+    counts = Counter(CHANGE if sign == DRIFT else sign for sign in signs)
+    parts = []
+    for sign, (planned, done) in _VERBS.items():
+        if counts[sign]:
+            parts.append(f"{counts[sign]} {done if is_done else planned}")
+    return ", ".join(parts) or "no changes"
 
 
 def compare(

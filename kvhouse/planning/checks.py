@@ -76,10 +76,10 @@ class Checked:
 
 def _guess(device: Device) -> str:
     if device.type.is_entrance:
-        return "a door, and so a way into the house; to settle it, give it a type under values, such as door or switch"
+        return "a door, and so an entrance; to confirm or correct this, give it a type under values, such as switch"
     if device.is_entrance:
-        return "a way into the house; to settle it, give it entrance: true or entrance: false under values"
-    return f"{device.guesses[0]}; to settle it, give it a type under values"
+        return "an entrance; to confirm or correct this, give it entrance: true or entrance: false under values"
+    return f"{device.guesses[0]}; to confirm or correct this, give it a type under values"
 
 
 def check(

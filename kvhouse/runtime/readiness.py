@@ -128,7 +128,7 @@ async def wait_for_host(client: Client, before: Mapping[str, Any]) -> None:
                         complain(f"{verb} {', '.join(sorted(names))} on {host}")
                 return
             await anyio.sleep(POLL_S)
-    complain(f"the files are applied, but {host} has not followed yet; see the messages of kv up")
+    complain(f"the files are applied, but {host} has not picked them up yet; see the output of kv up")
 
 
 async def report_hosts(client: Client, hosts: Collection[str]) -> None:
@@ -142,14 +142,14 @@ async def report_hosts(client: Client, hosts: Collection[str]) -> None:
     for host in running:
         if not await is_followed(client, host):
             if host != client.node:
-                complain(f"{host} has not followed yet; kv doctor says if its secrets or files differ once it has")
+                complain(f"{host} has not picked up the changes yet; check it later with kv doctor")
             continue
         async with client.tree(ERRORS / ("house", host)) as rows:
             async for row in rows:
                 if (error := ErrorRecord.from_value(row.value)) is not None and error.is_open:
                     complain(f"warning: {error.message if host in error.message else f'{host}: {error.message}'}")
         if (await acknowledgement(client, host) or {}).get(STALE_FILES):
-            complain(f"{host} runs what was applied, but its own copy of the files differs; copy the folder there")
+            complain(f"{host} has the changes, but its own copy of the files differs; copy the folder there")
 
 
 async def acknowledge(

@@ -91,7 +91,7 @@ class RunningTrial:
         for result in results:
             for line in result.summary():
                 complain(line)
-        with _asking_home_assistant("nothing was handed over; --leave-automations does without Home Assistant"):
+        with _asking_home_assistant("nothing was handed over; add --leave-automations to skip Home Assistant"):
             login = automations.login_of(self.entries, self.folder) if rules and self.folder else None
             running = {} if login is None else await automations.running_automations(login, rules)
             if running and not force:
@@ -121,11 +121,11 @@ class RunningTrial:
         for hand_over in wanted:
             if not hand_over.of.is_below(RULES):
                 along = ", ".join(map(str, hand_over.paths[1:]))
-                yield f"{hand_over.of} will work as without a trial{along and f', and takes along {along}'}"
+                yield f"{hand_over.of} will leave the trial{along and f', together with {along}'}"
                 waiting = filter(after.holds_back, self.subjects.setting(hand_over.of))
                 yield from (f"the rule {name_of(rule)} sets it, and stays on trial" for rule in waiting)
                 continue
-            yield f"{name_of(hand_over.of)} will act, and takes along {', '.join(map(str, hand_over.paths[1:]))}"
+            yield f"{name_of(hand_over.of)} will act, and takes control of {', '.join(map(str, hand_over.paths[1:]))}"
             if hand_over.automation is not None:
                 yield f"{hand_over.automation} will be turned off in Home Assistant"
                 if _BY_POSITION.fullmatch(hand_over.automation):
@@ -146,7 +146,7 @@ class RunningTrial:
         if not ending:
             raise CliError(f"{name_of(subject)} has not been handed over", Exit.NOT_FOUND)
         turned_off = [hand_over.automation for hand_over in ending.values() if hand_over.automation is not None]
-        with _asking_home_assistant("nothing was taken back; --leave-automations does without Home Assistant"):
+        with _asking_home_assistant("nothing was taken back; add --leave-automations to skip Home Assistant"):
             login = automations.login_of(self.entries, self.folder) if turned_off and self.folder else None
         complain(f"back on trial: {', '.join(name_of(hand_over.of) for hand_over in ending.values())}")
         complain("runs in progress are undone, and outputs get their fail_safe value; all others stay as they are")
@@ -189,7 +189,7 @@ def _refuse_errors(results: Sequence[RuleResult], running: Iterable[str]) -> Non
         if result.view.problem:
             raise CliError(
                 f"nothing was handed over: {result.view.name} has an error, and would replace {', '.join(running)}; "
-                "mend it, or use --force",
+                "correct it, or use --force",
                 Exit.REFUSED,
             )
 

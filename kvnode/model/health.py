@@ -20,7 +20,7 @@ PROGRAM_FAILED: Final = "program_failed"
 """The code of the errors about programs, which are below ``@.errors.host.HOST``."""
 STALE_FILES: Final = "stale_files"
 """The key at ``@.house.hosts.HOST`` that says that the host's own files differ from those of the last apply."""
-OWN_MACHINE: Final = "to keep a program going, give it a machine of its own"
+OWN_MACHINE: Final = "to keep such a program running, move it to a separate machine"
 REPORT_EVERY_S: Final = 60.0
 OVERDUE_S: Final = 2.5 * REPORT_EVERY_S
 
@@ -69,7 +69,7 @@ class Cause(StrEnum):
 _BECAUSE: Final[dict[str, tuple[str, str]]] = {
     Cause.PINNED: ("no other host runs it", "no other host runs them"),
     Cause.RUNS_THERE: ("it runs there", "they run there"),
-    Cause.DIALS: ("it dials that host's own address", "they dial its own address"),
+    Cause.DIALS: ("it connects to that host's own address", "they connect to that host's own address"),
     Cause.UNSERVED: ("the next broker would not admit it", "the next broker would not admit them"),
 }
 

@@ -237,7 +237,7 @@ def _check_salvageable(db: sqlite3.Connection, look: _Collector, why: str) -> No
             look.entries += 1
             with contextlib.suppress(ValueError):
                 look.versions += len(decode_record(record))
-    look.warn("file", f"{counted(look.entries, 'entry', 'entries')} of it can be read")
+    look.warn("file", f"{counted(look.entries, 'entry', 'entries')} can still be read")
 
 
 def _report_scan(found: Found, look: _Collector) -> None:

@@ -34,7 +34,7 @@ def test_list(kv: Kv, conflict: FakeClient) -> None:
     assert kv("conflicts", "list", "--format", "json").json == [row]
     lines = kv("conflicts", "list").out.splitlines()
     assert lines[0].split() == ["PATH", "VALUE", "DOT", "AGE", "AUTHOR"]
-    assert lines[1].split()[:4] == [PATH, "reads", "21", f"{INC}:1"]
+    assert lines[1].split()[:4] == [PATH, "winner", "21", f"{INC}:1"]
     assert lines[3].split()[:2] == ["(deleted)", f"{OTHER}:2"]
 
 
@@ -45,7 +45,7 @@ def test_no_conflicts(kv: Kv, fake: FakeClient) -> None:
 
 def test_show(kv: Kv, conflict: FakeClient) -> None:
     assert kv("conflicts", "show", PATH, "--format", "json").json["path"] == PATH
-    assert "reads" in kv("conflicts", "show", PATH).out
+    assert "winner" in kv("conflicts", "show", PATH).out
     assert kv("conflicts", "show", "plain") == Result(1, "", "kv: no conflict at plain\n")
     assert kv("conflicts", "show", "none") == Result(1, "", "kv: no value at none\n")
 

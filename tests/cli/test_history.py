@@ -65,7 +65,7 @@ def test_why_there_is_no_past(kv: Kv, fake: FakeClient) -> None:
     fake.recalled = history(NOW)
     assert kv("history", "home.set").out.splitlines()[-1] == "no earlier versions are recorded for home.set"
     fake.recalled = history(NOW, keeps=None)
-    assert "no history is kept for home.set; to enable it below @.history" in kv("history", "home.set").out
+    assert "no history is kept for home.set; to turn it on" in kv("history", "home.set").out
     fake.recalled = replace(fake.recalled, path=Path.parse("@.sources.home"))
     assert "entries below @ have none" in kv("history", "@.sources.home").out
 

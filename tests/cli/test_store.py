@@ -153,7 +153,7 @@ def test_from_a_directory_to_a_backup_and_back(kv: Kv, data: Path, tmp_path: Pat
     done = kv("store", "restore", str(target), "--data", str(tmp_path / "new"))
     assert done.code == 0
     assert done.out.splitlines()[0] == f"{tmp_path / 'new' / FILE_NAME}: restored from {target}"
-    assert "new incarnation" in done.out
+    assert "its peers will send" in done.out
     assert held(tmp_path / "new") == held(data)
 
 

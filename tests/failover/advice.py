@@ -83,7 +83,7 @@ def check_stray_device(attic: Host, cellar: Host) -> None:
     with socket.create_connection(("10.77.0.2", 1883), 30) as plug:
         plug.sendall(bytes([0x10, len(body)]) + body)
         assert plug.recv(4) == b"\x20\2\0\0"
-        until_said(attic, "doctor", f"warning  address: tasmota at {DEVICES} dials 10.77.0.2 instead")
+        until_said(attic, "doctor", f"warning  address: tasmota at {DEVICES} connects to 10.77.0.2 instead")
     until_said(attic, "doctor", "dials", is_there=False)
 
 

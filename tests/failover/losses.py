@@ -127,7 +127,7 @@ def answers(attic: Host, cellar: Host, remote: int) -> dict[str, str]:
         until(lambda: sum(len(row.value) for row in client.tree("@.mqtt.callers")) == remote, "the lists of clients")
     lines = re.findall("without .*", said(attic, "plan", "house"))
     say("\n".join(lines))
-    foretold = {line for line in lines if not line.endswith("everything goes on")}
+    foretold = {line for line in lines if not line.endswith("everything keeps running")}
 
     def by_the_doctor() -> set[str]:
         findings = json.loads(said(cellar, "doctor", "--format", "json"))

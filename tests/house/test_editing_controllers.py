@@ -70,7 +70,9 @@ def test_edits_move_nothing_or_say_what_they_do(real_house: RealHouse) -> None:
 
             house.write(text.replace("0.32", "0.35"))
             house.kv("apply", "--yes")
-            assert "takes its devices over anew" in house.kv("rename", "home.bath", "home.spa", "--yes", code=None)
+            assert "restarts its control of its devices" in house.kv(
+                "rename", "home.bath", "home.spa", "--yes", code=None
+            )
             assert changes(main) == [1, 0]
             house.kv("set", "home.spa.window", "false")
             wait_for(lambda: changes(goal) == [(21,), (12,), (21,)], "the former goal")

@@ -158,7 +158,7 @@ def test_a_terminal_gets_a_few_lines_for_people(real_house: RealHouse) -> None:
             process.terminate()
             process.wait()
     assert [line.split()[:2] for line in lines] == [
-        ["kv:", "founded"],
+        ["kv:", "created"],
         ["kvnode", "house"],
         ["agents:", "rules,"],
         ["log", "in"],

@@ -79,7 +79,7 @@ def test_clients_stop_with_the_host_whose_address_they_dial() -> None:
         return {"attic": callers([client("old", "192.0.2.77", at, will) for will in wills], [])}
 
     shared = f"address: {ADDRESS}"
-    expected = ["Home Assistant and 200 devices stop, because they dial its own address"]
+    expected = ["Home Assistant and 200 devices stop, because they connect to that host's own address"]
     assert stops(callers=calling(ATTIC)) == stops(more=shared, callers=calling(ATTIC)) == expected
     assert stops(more=shared, callers=calling(ADDRESS)) == []
     assert stops(more=shared, callers=calling(ADDRESS), policies={"attic": LoginPolicy(names=("old",))}) == [
@@ -89,7 +89,7 @@ def test_clients_stop_with_the_host_whose_address_they_dial() -> None:
 
 def test_a_wallbox_stops_with_the_host_that_it_dials() -> None:
     agents = {Path.parse("agent.ocpp.house"): ("cellar", [ATTIC, CELLAR])}
-    assert stops(agents=agents) == ["1 device stops, because it dials that host's own address"]
+    assert stops(agents=agents) == ["1 device stops, because it connects to that host's own address"]
 
 
 def test_an_agent_stops_if_no_other_host_has_its_secrets() -> None:
@@ -142,7 +142,7 @@ def test_the_doctor_warns_of_a_wallbox_that_dials_one_host() -> None:
     statuses[BROKERS / "attic"] = running | {"address": ADDRESS}
     ((severity, _, what, way),) = of_dialling(statuses)
     assert (severity, way) == ("warning", f"enter {ADDRESS} in its settings")
-    assert what.startswith(f"garage dials {ATTIC}")
+    assert what.startswith(f"garage connects to {ATTIC}")
 
 
 def test_hosts_that_share_the_certificate_of_the_page_still_do_once_it_has_the_address(tmp_path: FilePath) -> None:

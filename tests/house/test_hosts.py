@@ -129,7 +129,7 @@ def test_with_an_address_the_servers_are_open_and_only_its_keeper_has_privileges
 
 
 def test_only_one_host_founds():
-    with pytest.raises(CliError, match="attic founds the house, so cellar needs an invitation"):
+    with pytest.raises(CliError, match="attic is the first host of the house, so cellar needs an invitation"):
         joining.refuse_second_house(settings_of("cellar"))
 
 

@@ -1,4 +1,4 @@
-"""Selections and groups go by what a thing is, and open no way into the house unasked."""
+"""Selections and groups go by what a thing is, and open no entrance unasked."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_what_an_action_sets(action: str, paths: list[str]) -> None:
 
 def test_the_plan_says_what_a_selection_leaves_out() -> None:
     lines = lines_of("{when: home.go, do: {cover in home: 100}}")
-    assert "cover in home leaves out home.west.position: West is a way into the house" in lines
+    assert "cover in home leaves out home.west.position: West is an entrance" in lines
 
 
 def test_a_rule_reads_a_group_as_any_of_its_members() -> None:

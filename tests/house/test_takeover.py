@@ -74,7 +74,7 @@ def test_a_house_takes_over_names_keys_and_options(kv_here, install, root: Path)
     assert (root / "house/house.yaml").read_text() == before
     assert "the node attic is installed" in install("up house --install --host house", code=4)
 
-    assert "founded" not in install("up house --install")
+    assert "created a secured cluster" not in install("up house --install")
     assert not Installation.of_this_host().outside_house
     assert [file.read_bytes() for file in root.glob("kvnode/*/key.pem") if file.parent.name != "admin"] == [key]
     assert options_of("kvnode-attic")["http"] == "127.0.0.1:27599"

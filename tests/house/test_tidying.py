@@ -154,7 +154,7 @@ class Tidying:
         for file, text in texts.items():
             file.write_text(re.sub(old, new, text))
         said = self.command("apply", ".", "--yes")
-        if "to change" in said:
+        if re.search("^applied: ", said, re.MULTILINE):
             return True
         assert "nothing provides" in said, said
         for file, text in texts.items():

@@ -34,8 +34,10 @@ def test_a_plan_shows_its_reading_and_helpers_get_a_first_value(real_house: Real
         shown = "+ agent.rules.house.dry\n    while not home.den.rain\n    do: home.den.lamp = true\n"
         planned = house.kv("plan", ".", code=1)
         assert shown in planned
-        assert "signs: + add" in planned
-        house.apply()
+        assert "1 to add" in planned
+        applied = house.kv("apply", ".", "--yes")
+        assert "applied: 1 added" in applied
+        assert "to add" not in applied
         house.until("home.den.lamp.set", True)
         assert client.get("home.den.alarm").value == "07:00"
 

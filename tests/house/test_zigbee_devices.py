@@ -55,4 +55,4 @@ def test_a_day_with_devices(real_house: RealHouse) -> None:
         assert "at most 25" in house.kv("set", "home.hall.goal", "30", code=2)
         assert house.kv("get", "home.holiday", "--format", "json") == "true"
 
-        assert "guess: by its name, home.gate is a way into the house" in house.kv("plan", ".", code=None)
+        assert "guess: by its name, home.gate is an entrance" in house.kv("plan", ".", code=None)

@@ -73,7 +73,7 @@ def test_wrong_times_and_missing_steps_differ_and_a_step_without_effect_proves_n
         assert list(found["idle"].lines()) == ["house.idle: untested; 2 steps would have changed nothing"]
         assert found["long"].value()["apart_s"] == {"home.long.pump": pytest.approx(2 * 900, abs=2)}
         assert found["short"].value()["apart_s"] == {"home.short.pump": pytest.approx(2 * 240, abs=2)}
-        assert "the house regularly does this 15 min before it would have" in "\n".join(found["long"].lines())
+        assert "the house regularly does this 15 min before the rule" in "\n".join(found["long"].lines())
 
     run_house(story)
 

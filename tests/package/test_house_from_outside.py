@@ -59,5 +59,5 @@ def test_a_proxy_a_monitor_and_a_user_without_rights(new_host: Callable[[str], H
     for words in ("errors", "status", "plan house"):
         said = attic(f"cd /home/eva; runuser -u eva -- kv {words} 2>&1 || true")
         assert any(reason in said for reason in ("may not", "only an operator", "sudo")), said
-        assert not any(claim in said for claim in ("no errors", "no peers", "to change")), said
+        assert not any(claim in said for claim in ("no errors", "no peers", "to add", "to change")), said
     eventually(attic, "kv doctor | grep 'the recovery code is still in /'")

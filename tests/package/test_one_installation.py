@@ -174,7 +174,7 @@ def test_from_mosquitto_to_the_removal(walk: Walk) -> None:
     move(walk)
     walk.type("attic", "kv up house", fails=True)
     walk.follow("attic", r"sudo kv up [^;]+")
-    assert walk.printed.index("takes over kvnode-attic") < walk.printed.index("founded")
+    assert walk.printed.index("takes over kvnode-attic") < walk.printed.index("created a secured cluster")
     walk.check()
     walk.hosts["attic"]("mosquitto_pub -h ::1 -u hass -P old-hass -t a -m b")
     assert "start it" not in walk.type("attic", "kv doctor", fails=True)

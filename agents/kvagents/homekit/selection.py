@@ -84,7 +84,7 @@ class Thing:
 
 
 def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thing], list[Path]]:
-    """Return the accessories, those `shown` already first, and the ways into the house that are not named."""
+    """Return the accessories, those `shown` already first, and the entrances that are not named."""
     named = {pattern.prefix for pattern in spec.patterns if pattern.is_exact} | set(spec.doors)
     chosen: list[tuple[Device, list[Function]]] = []
     unnamed: list[Path] = []

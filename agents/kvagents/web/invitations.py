@@ -50,10 +50,10 @@ def membership(
 ) -> dict[str, Any]:
     """Return the fields that make a user an ``adult``, a ``child`` or a ``guest``. Raises CliError.
 
-    `entrances` says whether a child may open the ways into the house. None leaves that as it is.
+    `entrances` says whether a child may open outer doors and gates. None leaves that as it is.
     """
     if entrances is not None and role != "child":
-        raise usage("only for a child can you choose whether it opens the ways into the house")
+        raise usage("the right to open outer doors and gates can only be set for a child")
     if role != GUEST:
         if rooms or until is not None:
             raise usage("only a guest has rooms and an end")

@@ -106,7 +106,7 @@ def _lost_protection(index: DeviceIndex, rights: Rights, described: Mapping[Path
         old = before.abouts.get(path, About())
         new = after.abouts.get(path, About())
         if new.entrance is False and old.entrance is not False:
-            return f"declare that {path} is not a way into the house; an admin can"
+            return f"declare that {path} is not an entrance; an admin can"
         if (new.contacts, new.travel) != (old.contacts, old.travel):
             return f"change the contacts or the travel time of {path}; an admin can"
         if (new.adults, new.confirm) != (old.adults, old.confirm):
@@ -126,7 +126,7 @@ def _facts(points: Points, rights: Rights, household: Household) -> Iterator[_Fa
         for part in device.parts:
             path = part.path
             if device.is_entrance and part.role is PartRole.CONTROL:
-                yield _Fact(path, f"declare that {path} is not a way into the house")
+                yield _Fact(path, f"declare that {path} is not an entrance")
             if device.is_for_adults:
                 yield _Fact(path, f"declare that {path} is not for adults only")
             if rights.is_for_everyday_use(path):

@@ -5,8 +5,8 @@ household, the descriptions in ``@.sources`` and ``@.about`` narrow it down:
 
 ====== =====================================================================================================
 family commands controls and sets helpers, but neither overwrites a reading nor changes a device's setting
-child  likewise, except for the devices that are marked ``adults``; it opens the ways into the house only if allowed
-guest  sees only the devices of some rooms, without people and ways into the house, and uses them as a child
+child  likewise, except for the devices that are marked ``adults``; it opens outer doors and gates only if allowed
+guest  sees only the devices of some rooms, without people and entrances, and uses them as a child
 ====== =====================================================================================================
 
 A command for a group counts as one for each member, and the edit of a week as one for each device that follows it.
@@ -190,7 +190,7 @@ def refusal_of(household: Household, rights: Rights, consequences: list[Conseque
             if device.is_for_adults:
                 return f"use {device.name}, which is for adults only"
             if device.is_entrance and not rights.opens_entrances and not _closes(household, write):
-                return f"open {device.name}, which is a way into the house"
+                return f"open {device.name}, which is an entrance"
     return None
 
 

@@ -53,7 +53,7 @@ def _print(out: Output, readings: Sequence[Reading]) -> None:
             value = "(deleted)" if sibling.deleted else short_value(sibling.value)
             if reading.cut and at:
                 value = "(too large to show)"
-            first = ("", "") if at else (str(reading.path), "reads")
+            first = ("", "") if at else (str(reading.path), "winner")
             table.add(*first, value, str(sibling.dot), age(sibling.time, now), sibling.author or "-")
     table.end()
 

@@ -39,7 +39,7 @@ def of_dialling(statuses: Mapping[Path, Mapping[str, Any]]) -> Iterator[Finding]
         dialled = status.get(DIALLED)
         for device, target in dialled.items() if isinstance(dialled, dict) else ():
             if target != address:
-                what = f"{device} dials {target} instead of the house's address, so it needs that one host"
+                what = f"{device} connects to {target} instead of the house's address, so it depends on that host"
                 yield "warning", "address", what, f"enter {address} in its settings"
         if status.get(UNCERTIFIED):
             what = f"the certificate of the broker on {path[-1]} is older than the house's address, and lacks it"

@@ -101,7 +101,7 @@ def no_past(found: History) -> str:
     if found.path[:1] == ("@",) and found.path[1:2] != ("about",):
         return f"no history is kept for {found.path}: entries below @ have none"
     if found.keeps is None:
-        return f"no history is kept for {found.path}; to enable it below @.history, see kv history --help"
+        return f"no history is kept for {found.path}; to turn it on, see kv history --help"
     return f"no earlier versions are recorded for {found.path}"
 
 

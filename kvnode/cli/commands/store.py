@@ -46,7 +46,7 @@ _UNITS: Final = ("bytes", "kB", "MB", "GB")
 _REPAIR_HINT: Final = (
     "start the node; it salvages the intact data, keeps the damaged file, and gets the rest from its peers"
 )
-_REJOIN: Final = "start the node; it rejoins under a new incarnation, and its peers send the changes since the backup"
+_REJOIN: Final = "start the node; its peers will send the changes made since the backup"
 
 
 def _data_option(text: str, *, variable: bool = False) -> Callable[[Any], Any]:

@@ -179,5 +179,5 @@ def _version_lines(found: History, recorded: Recorded, now: datetime, zone: tzin
         who = f"{other.version.author or '-'} at {other.version.node}"
         lines.append(f"  replaced  {shown(other)}  ({age(other.version.time, now)}, {who}, {other.version.dot})")
     if not found.past:
-        lines.append(f"  replaced  {no_past(found)}")
+        lines.append(f"  history   {no_past(found)}")
     return lines

@@ -55,7 +55,7 @@ async def logbook_of(client: Client, path: Path, before: datetime, most: int, *,
             return [
                 line | {"time": rfc3339(datetime.fromtimestamp(line["time"] // 1_000 / 1e3, UTC))} for line in lines
             ]
-    raise KvError("not_found", "there is no logbook: it takes a running series agent")
+    raise KvError("not_found", "there is no logbook, because no series agent is running")
 
 
 async def _ask(client: Client, agent: Path, call: str, arguments: Mapping[str, Any], wait_s: float) -> list[Any] | None:

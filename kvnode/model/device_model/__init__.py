@@ -13,7 +13,7 @@ module      decides
 roles       whether a point is a control, a reading, a setting or a diagnostic
 functions   which points are one light, cover, thermostat or fan
 grouping    which functions and other points are one device, and which are channels of their own
-types       a device's type and main part, and whether it is a way into the house
+types       a device's type and main part, and whether it is an entrance
 doors       which relay and contacts are one door
 thermostats which setpoint counts in which mode
 naming      its name and room, and the labels of its parts

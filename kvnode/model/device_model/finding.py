@@ -123,7 +123,7 @@ def _device(group: Group, roles: Mapping[Path, PartRole], abouts: Mapping[Path, 
         by_path = names._replace(own=(*own, words_of(*group.path)))
         if not is_entrance and may_let_in(controls, by_path):
             is_entrance = True
-            guesses.append("a way into the house")
+            guesses.append("an entrance")
     members = next((about.members for about in said if about.members), declared.members if declared else ())
     main_part = None if main is None else parts[0]
     marks = _annotations_over(group, abouts) + said

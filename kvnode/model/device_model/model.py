@@ -55,7 +55,7 @@ class Device:
     """The part that stands for the whole. It is never a setting or a diagnostic."""
     parts: tuple[Part, ...]
     is_entrance: bool = False
-    """True for a way into the house, such as a lock or a garage door."""
+    """True for an entrance, such as a lock or a garage door."""
     members: tuple[Path, ...] = ()
     """The devices of a group."""
     whole: Path | None = None

@@ -1,4 +1,4 @@
-"""Decides the type of a group of points, its main part, and whether it is a way into the house."""
+"""Decides the type of a group of points, its main part, and whether it is an entrance."""
 
 from __future__ import annotations
 

@@ -128,8 +128,8 @@ def test_a_child_does_not_end_a_parents_hold(owner, child):
         ("home.bake", True, "Oven, which is for adults only"),
         ("home.dinner", True, "Oven, which is for adults only"),
         ("home.mood", "hungry", "Oven, which is for adults only"),
-        ("home.welcome", True, "Yard, which is a way into the house"),
-        (f"{YARD}.set", True, "Yard, which is a way into the house"),
+        ("home.welcome", True, "Yard, which is an entrance"),
+        (f"{YARD}.set", True, "Yard, which is an entrance"),
     ],
 )
 def test_a_scene_gives_a_child_no_more_rights(child, path, value, reason):

@@ -69,7 +69,7 @@ def login_of(tab: Tab) -> str:
 
 def invite_the_child(tab: Tab) -> str:
     invite(tab, "Jürgen", "child")
-    expect(tab.page.get_by_label("May open the ways into the house")).not_to_be_checked()
+    expect(tab.page.get_by_label("May open outer doors and gates")).not_to_be_checked()
     tab.check("invite-child")
     return login_of(tab)
 
@@ -96,7 +96,7 @@ def try_at_bedtime(tab: Tab) -> None:
     tile(tab, "bedroom_lamp").get_by_role("switch").tap()
     expect(page.locator(".toasts")).to_contain_text("while the rule bedtime is active")
     button(page, "Welcome").tap()
-    expect(page.locator(".toasts")).to_contain_text("Front lock, which is a way into the house")
+    expect(page.locator(".toasts")).to_contain_text("Front lock, which is an entrance")
     tab.check("bedtime")
 
 
@@ -106,7 +106,7 @@ def lock_the_door(tab: Tab) -> None:
     button(page, "Good night").tap()
     question = tab.open("#/inbox").get_by_role("article", name="Lock the front door?")
     question.get_by_role("button", name="Unlock").tap()
-    expect(page.locator(".toasts")).to_contain_text("a way into the house")
+    expect(page.locator(".toasts")).to_contain_text("an entrance")
     question.get_by_role("button", name="Lock", exact=True).tap()
     expect(question).to_contain_text("Jürgen answered: Lock")
 

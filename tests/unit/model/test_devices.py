@@ -133,7 +133,7 @@ def test_a_person_can_make_one_device_of_several_values():
         ("home.garage.blind", {"kind": "cover", "device_class": "shutter"}, {}, False, ()),
         ("home.yard.gate", "switch", {}, True, ("a door",)),
         ("home.yard.relay", "button", {"name": "Türöffner"}, True, ("a door",)),
-        ("home.garage.motor", "cover", {}, True, ("a way into the house",)),
+        ("home.garage.motor", "cover", {}, True, ("an entrance",)),
         ("home.yard.relay", "switch", {"entrance": True}, True, ()),
         ("home.yard.door_light", "switch", {}, False, ()),
         ("home.yard.door", "open", {}, False, ()),

@@ -195,7 +195,7 @@ def test_a_broken_page_costs_what_it_held(file: Path) -> None:
     report = check(str(file))
     assert {finding.kind for finding in errors(report)} == {"file"}
     assert 200 < report.entries < COUNT
-    assert report.findings[-1].text == f"{report.entries} entries of it can be read"
+    assert report.findings[-1].text == f"{report.entries} entries can still be read"
     assert file.read_bytes() == data
 
 

@@ -46,7 +46,7 @@ def _flow(power: int) -> str:
 def plan_lines(plan: Entry, zone: tzinfo | None) -> Iterator[str]:
     """The cost, a bar for each hour, and the stretches in which the plan leaves self-consumption."""
     slots = plan["slots"]
-    breaches = ", ".join(f"{name} misses {energy:g} kWh" for name, energy in plan["breaches"].items()) or "no breaches"
+    breaches = ", ".join(f"{name} misses {energy:g} kWh" for name, energy in plan["breaches"].items()) or "no shortfall"
     yield (
         f"until {_end(slots[-1]).astimezone(zone):%a %H:%M}: cost {plan['cost']:.2f}; "
         f"self-consumption alone {plan['cost_self']:.2f}; {breaches}"

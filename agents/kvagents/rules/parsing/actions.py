@@ -255,7 +255,7 @@ class Actions:
         points = points if whole else self._without_ranges(name, points)
         allowed = self._without_ways_in(name, points, value)
         if not allowed:
-            hint = ", except a way into the house: name it, or its type" if points else ""
+            hint = ", except an entrance, which you must select by its name or type" if points else ""
             names.report(self._key, f"{name} matches no value that can be set{hint}", UNMATCHED)
         return allowed
 
@@ -267,14 +267,14 @@ class Actions:
         return [point for point in selected if point.path not in ends]
 
     def _without_ways_in(self, text: str, selected: Iterable[Point], value: Any) -> list[Point]:
-        """Leave out the ways into the house that `value` may open, unless the selection asks for them."""
+        """Leave out the entrances that `value` may open, unless the selection asks for them."""
         points = []
         for point in selected:
             way_in = self._names.catalogue.way_in_beside(text, point)
             if way_in is None or _shuts(point, value):
                 points.append(point)
             else:
-                self._names.left_out[f"{text} leaves out {point.path}: {way_in.name} is a way into the house"] = None
+                self._names.left_out[f"{text} leaves out {point.path}: {way_in.name} is an entrance"] = None
         return points
 
     def _set(self, point: Point, value: Any) -> Iterator[Write]:

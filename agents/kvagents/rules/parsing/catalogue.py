@@ -285,7 +285,7 @@ class Catalogue:
         return shown is not None and shown.path == point.path
 
     def way_in_beside(self, text: str, point: Point) -> Device | None:
-        """Return the way into the house that a selected point would move, unless the selection asks for it.
+        """Return the entrance that a selected point would move, unless the selection asks for it.
 
         It asks by its type, as in ``lock in home`` or ``home.gates.+``, or by lying within that one device.
         """

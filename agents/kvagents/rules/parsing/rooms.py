@@ -91,7 +91,7 @@ class Room:
 
     def _by_type(self, name: str) -> list[Match]:
         types = types_called(name)
-        # A blind that is a way into the house opens only for its own name.
+        # A blind that is an entrance opens only for its own name.
         devices = (one for one in self._devices if one.type.name in types and one.is_entrance <= one.type.is_entrance)
         matches = _wholes(list(devices))
         named = [match for match in matches if name in self._names(match.device)]

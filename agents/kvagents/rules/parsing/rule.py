@@ -119,7 +119,7 @@ class Write:
 
     @property
     def shows_position(self) -> bool:
-        """True if its reading says whether a way into the house is open. That of a gate's bare relay does not."""
+        """True if its reading says whether an entrance is open. That of a gate's bare relay does not."""
         return self.habits.is_door or self.habits.kind == "lock"
 
     def still(self, reading: Any) -> str:
@@ -318,7 +318,7 @@ class Rule:
     plain_values: tuple[Path, ...] = ()
     """Those of its inputs that no device provides, except for weeks."""
     left_out: tuple[str, ...] = ()
-    """A sentence for each way into the house that its selections leave alone."""
+    """A sentence for each entrance that its selections leave alone."""
     problems: tuple[Problem, ...] = field(default=(), compare=False)
     """Mistakes that leave the rest of the rule running."""
     warnings: tuple[Problem, ...] = field(default=(), compare=False)

@@ -20,7 +20,12 @@ PUNCTUAL_S: Final = 1.0
 AFTER_TRIGGER: Final = "after its trigger"
 AFTER_STEP: Final = "after its last step"
 BEFORE_STEP: Final = "before it would have"
-_REFERENCES: Final = (BEFORE_STEP, AFTER_TRIGGER, AFTER_STEP)
+_REFERENCES: Final = {
+    BEFORE_STEP: "before the rule",
+    AFTER_TRIGGER: "after the rule's trigger",
+    AFTER_STEP: "after the rule's last step",
+}
+"""The wording in a report, by the key that is stored."""
 
 
 class Difference(msgspec.Struct):
@@ -62,11 +67,9 @@ def recurring(suspects: Sequence[Suspect]) -> list[tuple[Suspect, Difference]]:
     pairs = []
     for suspect in suspects:
         alike = [other for other in suspects if other.has_effect(suspect.path, suspect.house)]
-        for reference in _REFERENCES:
+        for reference, wording in _REFERENCES.items():
             if suspect in _punctual(alike, reference):
-                cause = (
-                    f"the house regularly does this {short_duration(round(suspect.offsets_s[reference]))} {reference}"
-                )
+                cause = f"the house regularly does this {short_duration(round(suspect.offsets_s[reference]))} {wording}"
                 difference = Difference(suspect.time, cause, suspect.path, suspect.house, None, suspect.lasted_s)
                 pairs.append((suspect, difference))
                 break

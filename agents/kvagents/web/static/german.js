@@ -11,13 +11,13 @@ export const GERMAN_REASONS = {
   // Rights
   "you may not {reason}": "Nicht erlaubt: {reason}", "you may not write {path}": "Keine Berechtigung, {path} zu ändern",
   "you may not read {path}": "Keine Berechtigung, {path} zu lesen", "you may not use {name}, which is for adults only": "{name} ist nur für Erwachsene",
-  "you may not open {name}, which is a way into the house": "Keine Berechtigung, {name} zu öffnen, denn das ist ein Zugang zum Haus",
+  "you may not open {name}, which is an entrance": "Keine Berechtigung, {name} zu öffnen, denn das ist ein Zugang zum Haus",
   "you may not write {path}, which also acts on devices that are not for guests": "{path} wirkt auch auf Geräte, die nicht für Gäste sind",
   "you may not do this; only an operator may": "Das darf nur ein Admin", "{reason}; an admin can": "{reason}. Ein Admin darf das",
   "{reason}; an adult can": "{reason}. Ein Erwachsener darf das", "{reason}; the family can": "{reason}. Die Familie darf das",
   "change the setting {path}": "die Einstellung {path} ändern", "overwrite the reading {path}": "den Messwert {path} überschreiben",
   "delete a helper that a rule reads": "einen Helfer löschen, den eine Regel liest", "rename or describe {path}": "{path} umbenennen oder beschreiben",
-  "declare that {path} is not a way into the house": "festlegen, dass {path} kein Zugang zum Haus ist",
+  "declare that {path} is not an entrance": "festlegen, dass {path} kein Zugang zum Haus ist",
   "declare that {path} is not for adults only": "festlegen, dass {path} nicht nur für Erwachsene ist",
   "declare that {path} is not a setting": "festlegen, dass {path} keine Einstellung ist",
   "change the contacts or the travel time of {path}": "die Kontakte oder die Laufzeit von {path} ändern",
@@ -169,7 +169,7 @@ export const GERMAN = {
 
   // What a thing is, and the household's locale
   "New group": "Neue Gruppe", "Members": "Mitglieder", "A group needs at least two members.": "Eine Gruppe braucht mindestens zwei Mitglieder.", "Type": "Art",
-  "A way into the house": "Ein Zugang zum Haus", "No contact": "Kein Kontakt", "Contact while it is shut": "Kontakt bei geschlossenem Tor",
+  "An entrance (outer door or gate)": "Ein Zugang zum Haus", "No contact": "Kein Kontakt", "Contact while it is shut": "Kontakt bei geschlossenem Tor",
   "Contact while it is fully open": "Kontakt bei ganz offenem Tor",
   "Without a contact, it cannot be told to open or close.": "Ohne Kontakt lässt es sich nicht gezielt öffnen oder schließen.",
   "Seconds from one end to the other": "Sekunden von einem Ende zum anderen", "half open": "halb offen", "Blind": "Rollladen", "Plug": "Steckdose", "Valve": "Ventil",
@@ -213,7 +213,7 @@ export const GERMAN = {
   // Logbook
   "Whole house": "Ganzes Haus", "Earlier": "Früher", "pressed": "gedrückt", "by {who}": "durch {who}", "at the device, or by another controller": "am Gerät oder durch eine andere Steuerung",
   "It changed too often, so the rest of this hour is left out.": "Der Wert änderte sich zu oft, deshalb fehlt der Rest dieser Stunde.",
-  "there is no logbook: it takes a running series agent": "Es gibt kein Logbuch, weil der Agent series nicht läuft.",
+  "there is no logbook, because no series agent is running": "Es gibt kein Logbuch, weil der Agent series nicht läuft.",
 
   // Inbox and setting up
   "All is well": "Alles in Ordnung", "No conflicts and no new errors.": "Keine Konflikte und keine neuen Fehler.", "Errors": "Fehler", "Acknowledge": "Quittieren",
@@ -395,7 +395,7 @@ export const GERMAN = {
 
   // Nodes
   "Cluster": "Verbund", "Version": "Version", "Store": "Speicher", "good": "in Ordnung", "Conflicts": "Konflikte", "Clients": "Clients", "catching up": "holt auf",
-  "leads": "führt", "stands by": "steht bereit", "runs its own agents": "betreibt eigene Agenten", "is not heard": "ist nicht zu hören",
+  "leads": "führt", "stands by": "steht bereit", "runs its own agents": "betreibt eigene Agenten", "is unreachable": "ist nicht erreichbar",
   "Links": "Verbindungen", "Links, as {node} sees them": "Verbindungen aus Sicht von {node}", "{node} has no peers. To add one:": "{node} hat keine Nachbarn. So kommt einer hinzu:",
   "Node": "Knoten", "Changes behind": "Rückstand", "Clock ahead": "Uhr geht vor", "Address": "Adresse", "linked": "verbunden", "dialling": "verbindet", "Health": "Prüfung", "Check again": "Erneut prüfen",
   "Checking …": "Wird geprüft …", "No problems found.": "Keine Probleme gefunden.", "Only operators can see links and health.": "Nur Betreiber sehen Verbindungen und Prüfergebnisse.",
@@ -428,8 +428,8 @@ export const GERMAN = {
   "Lights": "Licht", "Are you sure?": "Wirklich?", "Icon": "Symbol", "Ask first": "Erst nachfragen", "Adults only": "Nur für Erwachsene", "Adult": "Erwachsen",
   "Child": "Kind", "Guest": "Gast", "Uses all devices, but cannot change their settings.": "Bedient alle Geräte, ändert aber nicht deren Einstellungen.",
   "Uses all devices except those for adults only, and cannot overrule a rule.": "Bedient alle Geräte außer denen für Erwachsene und kann keine Regel übergehen.",
-  "Locks, gates and the garage": "Schlösser, Tore und die Garage", "May open the ways into the house": "Darf die Zugänge zum Haus öffnen",
-  "Child, may open the ways into the house": "Kind, darf die Zugänge zum Haus öffnen",
+  "Locks, gates and the garage": "Schlösser, Tore und die Garage", "May open outer doors and gates": "Darf die Zugänge zum Haus öffnen",
+  "Child, may open outer doors and gates": "Kind, darf die Zugänge zum Haus öffnen",
   "Apple Home and Home Assistant have their own users. These limits do not apply there.": "Apple Home und Home Assistant haben eigene Benutzer. Dort gelten diese Grenzen nicht.",
   "Uses the devices of some rooms, but no locks or doors.": "Bedient die Geräte einiger Räume, aber keine Schlösser und Türen.", "Last day": "Letzter Tag",
   "Role": "Rolle", "The visit has ended.": "Der Besuch ist beendet.", "Guest in {rooms} until {day}": "Gast in {rooms} bis {day}", "Logins": "Zugänge",

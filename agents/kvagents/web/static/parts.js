@@ -183,7 +183,7 @@ const commands = new Map();
 const WAIT_MS = 15000;
 
 /**
- * Return the verb for a command that unlocks or opens a way into the house.
+ * Return the verb for a command that unlocks or opens an entrance.
  * @param {string} path
  * @param {About} what
  * @param {any} value

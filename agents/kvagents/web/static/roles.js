@@ -37,7 +37,7 @@ export function roleFields(allRooms, person = {}) {
     <div class="field"><label for="last-day">${t("Last day")}</label>
       <input id="last-day" type="date" min=${dayOf(live.now())} max="9998-12-31" .value=${lastDay} @input=${(/** @type {any} */ event) => (lastDay = event.target.value)} /></div>`;
   const waysIn = () => html`<fieldset class="ticks"><legend>${t("Locks, gates and the garage")}</legend>
-    <label><input type="checkbox" .checked=${entrances} @change=${(/** @type {any} */ event) => (entrances = event.target.checked)} />${t("May open the ways into the house")}</label></fieldset>`;
+    <label><input type="checkbox" .checked=${entrances} @change=${(/** @type {any} */ event) => (entrances = event.target.checked)} />${t("May open outer doors and gates")}</label></fieldset>`;
   const elsewhere = () => html`<p class="quiet small">${t("Apple Home and Home Assistant have their own users. These limits do not apply there.")}</p>`;
   function chosen() {
     if (role === "guest") return { role, rooms: [...rooms], until: new Date(`${lastDay}T23:59:59`).toJSON() };
@@ -59,7 +59,7 @@ export function roleFields(allRooms, person = {}) {
 /** @param {Person} person */
 export function roleInWords({ role, groups, entrances, rooms = [], until }) {
   if (!role) return groups.join(", ");
-  if (entrances) return t("Child, may open the ways into the house");
+  if (entrances) return t("Child, may open outer doors and gates");
   if (!until) return t(ROLES[role].title);
   if (Date.parse(until) < live.now()) return t("The visit has ended.");
   return t("Guest in {rooms} until {day}", { rooms: rooms.join(", "), day: new Date(until).toLocaleDateString(locale, { day: "numeric", month: "long" }) });

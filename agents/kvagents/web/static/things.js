@@ -1,4 +1,4 @@
-// What a thing is: its type, whether it is a way into the house, the contacts of a door, and the members of a group.
+// What a thing is: its type, whether it is an entrance, the contacts of a door, and the members of a group.
 
 import { House, roomsOf, spokenNames } from "./devices.js";
 import { edit } from "./edits.js";
@@ -173,7 +173,7 @@ export class ThingFields {
           type="checkbox"
           .checked=${bound(isOne)}
           @change=${(/** @type {any} */ event) => this.#give({ entrance: event.target.checked })}
-        />${t("A way into the house")}</label
+        />${t("An entrance (outer door or gate)")}</label
       >
     </div>`;
   }

@@ -33,5 +33,5 @@ def test_a_child_without_entrances_may_close_one_but_not_open_it(kind: str, clos
     for value in closing:
         assert refusal(household, child, COMMAND, value) is None
     for value in others:
-        assert refusal(household, child, COMMAND, value).endswith("which is a way into the house")
+        assert refusal(household, child, COMMAND, value).endswith("which is an entrance")
         assert refusal(household, Rights((), is_child=True), COMMAND, value) is None

@@ -65,7 +65,7 @@ export default function nodes(kv) {
     const hosts = Object.entries(status.hosts ?? {});
     if (!hosts.length) return nothing;
     /** @type {Record<string, string>} */
-    const roles = { lead: t("leads"), standby: t("stands by"), pinned: t("runs its own agents"), unheard: t("is not heard") };
+    const roles = { lead: t("leads"), standby: t("stands by"), pinned: t("runs its own agents"), unheard: t("is unreachable") };
     return html`<section class="card">
       <h2>${t("Hosts")}</h2>
       ${hosts.map(
