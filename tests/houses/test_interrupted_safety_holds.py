@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from kvhouse.testing import play
-from tests.support.combinations import combinations
 
 pytestmark = pytest.mark.slow
 
@@ -48,7 +47,8 @@ def danger_while_offline(interruption: str) -> str:
     """
 
 
-@combinations(door=DOORS, interruption=INTERRUPTIONS)
+@pytest.mark.parametrize("door", DOORS)
+@pytest.mark.parametrize("interruption", INTERRUPTIONS)
 def test_a_gate_that_was_offline_closes_at_its_return(door: str, interruption: str) -> None:
     checks = """
         expect real GATE = 0
@@ -73,7 +73,8 @@ def test_no_gate_opens_for_a_danger_from_before_a_blackout(door: str) -> None:
     play_house(door, 100, danger_while_offline("blackout") + checks)
 
 
-@combinations(door=DOORS[:2], interruption=["crash", "blackout"])
+@pytest.mark.parametrize("door", DOORS[:2])
+@pytest.mark.parametrize("interruption", ["crash", "blackout"])
 def test_a_gate_that_has_turned_back_stays_open_with_an_error(door: str, interruption: str) -> None:
     steps = f"""
         bus jams

@@ -32,11 +32,6 @@ RULES = [
 ]
 
 
-def half_in_the_gate(first: int) -> list:
-    """Every other rule. The rest are proofs."""
-    return [pytest.param(rule, marks=() if rule in RULES[first::2] else pytest.mark.proof) for rule in RULES]
-
-
 def house_with_rule(rule: str, hosts: tuple[str, ...] = ("pi",)) -> str:
     """The rules run on the first host, and the car's sensor is on the last."""
     return f"""
@@ -85,7 +80,7 @@ def test_an_arrival_after_a_restart_opens_the_door(rule: str) -> None:
     """)
 
 
-@pytest.mark.parametrize("rule", half_in_the_gate(1))
+@pytest.mark.parametrize("rule", RULES)
 def test_an_old_arrival_beyond_a_split_opens_no_door(rule: str) -> None:
     play(f"""
         {house_with_rule(rule, ("pi", "shed"))}
@@ -100,10 +95,8 @@ def test_an_old_arrival_beyond_a_split_opens_no_door(rule: str) -> None:
     """)
 
 
-@pytest.mark.parametrize("rule", half_in_the_gate(0))
-@pytest.mark.parametrize(
-    "outage", ["power off pi; power on pi", pytest.param("cut box; heal", marks=pytest.mark.proof)]
-)
+@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize("outage", ["power off pi; power on pi", "cut box; heal"])
 def test_an_arrival_that_is_first_reported_after_an_outage_opens_no_door(rule: str, outage: str) -> None:
     begin, end = outage.split("; ")
     play(f"""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from kvhouse.testing import play
-from tests.support.combinations import combinations
 
 pytestmark = pytest.mark.slow
 
@@ -124,10 +123,8 @@ def test_without_late_a_gate_stays_open_with_an_error(kind: str) -> None:
     """)
 
 
-@combinations(
-    kind=["device", "agent", "rules", "host"],
-    rule=[CLOSE_LATE, 'night {during: "12:01-18:00", late: 10 min, do: {gate: closed}}'],
-)
+@pytest.mark.parametrize("kind", ["device", "agent", "rules", "host"])
+@pytest.mark.parametrize("rule", [CLOSE_LATE, 'night {during: "12:01-18:00", late: 10 min, do: {gate: closed}}'])
 def test_with_late_a_gate_closes_once(kind: str, rule: str) -> None:
     play(f"""
         {house(rule)}
@@ -160,7 +157,8 @@ def test_a_late_closing_that_jams_is_not_repeated() -> None:
     """)
 
 
-@combinations(kind=["device", "rules", "host"], length=["3 min", "15 min"])
+@pytest.mark.parametrize("kind", ["device", "rules", "host"])
+@pytest.mark.parametrize("length", ["3 min", "15 min"])
 def test_a_gate_that_was_shut_all_along_gets_no_pulse_and_no_error(kind: str, length: str) -> None:
     play(f"""
         {house(CLOSE_LATE)}
@@ -264,10 +262,8 @@ def test_a_closing_after_the_wait_needs_the_gate_in_view() -> None:
     """)
 
 
-@combinations(
-    cause=["while: gate > 0, for: 3 min", "when: [{becomes: gate > 0, for: 3 min}]"],
-    fault=["", "run 30 s\npower off pi\nrun 1 h\npower on pi"],
-)
+@pytest.mark.parametrize("cause", ["while: gate > 0, for: 3 min", "when: [{becomes: gate > 0, for: 3 min}]"])
+@pytest.mark.parametrize("fault", ["", "run 30 s\npower off pi\nrun 1 h\npower on pi"])
 def test_a_gate_closes_after_its_whole_delay_has_been_watched(cause: str, fault: str) -> None:
     play(f"""
         {house(f"auto {{{cause}, do: {{gate: closed}}}}")}

@@ -8,7 +8,6 @@ import pytest
 
 from kvhouse.testing import play, twin
 from tests.houses.test_planted_bugs import Bug, plant, returns
-from tests.support.combinations import combinations
 
 pytestmark = pytest.mark.slow
 
@@ -92,7 +91,8 @@ def changes(text: str) -> dict[str, list]:
     return {path: [value for value, _ in groupby(move.value for move in channels[path].moves)] for path in channels}
 
 
-@combinations(bus=["mqtt", "modbus"], how=RENAMES)
+@pytest.mark.parametrize("how", RENAMES)
+@pytest.mark.parametrize("bus", ["mqtt", "modbus"])
 def test_a_room_is_renamed_with_its_loans_holds_and_runs(bus: str, how: str) -> None:
     story = BATH.replace("BUS", bus)
     assert changes(story.replace("RENAME", RENAMES[how])) == changes(story.replace("RENAME", ""))

@@ -10,12 +10,10 @@ from kvhouse.testing import play
 
 SCENARIOS = sorted((Path(__file__).parent / "scenarios").glob("*.txt"))
 SMOKE = ("both-sides-drive", "door-opens-once", "hold-and-interlock", "mqtt-plug", "press-during-a-takeover")
-LONG = ("gateways-return-after-an-hour", "readings-on-a-cut-off-host")
-MARKS = dict.fromkeys(SMOKE, pytest.mark.smoke) | dict.fromkeys(LONG, pytest.mark.proof)
 
 
 def case(file: Path):
-    return pytest.param(file, id=file.stem, marks=MARKS.get(file.stem, ()))
+    return pytest.param(file, id=file.stem, marks=pytest.mark.smoke if file.stem in SMOKE else ())
 
 
 @pytest.mark.slow

@@ -10,7 +10,6 @@ import pytest
 from kvagents.job import runner
 from kvagents.job.record import RunEnd
 from kvhouse.testing import House, play, run_house
-from tests.support.combinations import combinations
 
 pytestmark = pytest.mark.slow
 
@@ -78,7 +77,8 @@ def test_a_door_moves_on_time_once_the_clock_is_set(time: str) -> None:
     """)
 
 
-@combinations(behind=["1 s", "30 min"], time=TIMES_OF_DAY)
+@pytest.mark.parametrize("behind", ["1 s", "30 min"])
+@pytest.mark.parametrize("time", TIMES_OF_DAY)
 def test_a_door_is_not_moved_late_when_the_wait_ends(time: str, behind: str) -> None:
     error = "missed" if time.startswith("when") else "not_moved"
     play(f"""

@@ -22,7 +22,6 @@ from kvagents.framework.supervision.connection import LINGER_S, Connection, Conn
 from kvagents.framework.supervision.retry import DEFAULT_POLICY
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
-from tests.support.combinations import combinations
 from tests.support.virtual_node import VirtualNode, on_trio
 from tests.unit.kvagents.framework.driving.test_drive import tree
 from tests.unit.kvagents.toy import running
@@ -134,10 +133,9 @@ async def test_a_lost_connection_is_one_record_and_commands_are_carried_out_when
 
 
 @pytest.mark.slow
-@combinations(failing=["open", "run"], code=["unreachable", "login"])
-async def test_only_a_device_that_is_out_of_reach_is_tried_often(failing: str, code: str):
-    record = {"open": "@.errors.lamps.t", "run": "@.errors.lamps.t.l0"}[failing]
-    pause_s = {"unreachable": 10, "login": 300}[code]
+@pytest.mark.parametrize(("failing", "record"), [("open", "@.errors.lamps.t"), ("run", "@.errors.lamps.t.l0")])
+@pytest.mark.parametrize(("code", "pause_s"), [("unreachable", 10), ("login", 300)])
+async def test_only_a_device_that_is_out_of_reach_is_tried_often(failing: str, record: str, code: str, pause_s: int):
     kv = house(1)
     with patch.object(Lamps, failing, side_effect=Failed(code, "no luck")) as attempts:
         async with running(kv, Lamps()):  # type: ignore[arg-type]
