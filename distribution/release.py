@@ -13,20 +13,20 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import tomllib
 from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
 from distribution.commands import ROOT, BuildError, build_python, run
+from distribution.shards import due_shards, latest_release
 
 FIXTURES: Final = Path("tests/fixtures/releases")
 _VERSION: Final = re.compile(r"(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}")
 
 
 def check_ready(repository: Path, version: str) -> None:
-    """Raise BuildError unless the version is new, has a changelog, and everything is committed."""
+    """Raise BuildError unless the version is new, has a changelog, the proofs have passed, and all is committed."""
     if not _VERSION.fullmatch(version):
         raise BuildError(f"expected VERSION=MAJOR.MINOR.PATCH, not {version!r}")
     if changed := run("git", "status", "--porcelain", cwd=repository):
@@ -35,7 +35,7 @@ def check_ready(repository: Path, version: str) -> None:
     for name in (*tags, *(folder.name for folder in (repository / FIXTURES).iterdir())):
         if _VERSION.fullmatch(name) and _numbers(name) >= _numbers(version):
             raise BuildError(f"{name} already has a tag or fixtures; choose a higher version")
-    current = tomllib.loads((repository / "pyproject.toml").read_text())["project"]["version"]
+    current = latest_release(repository)
     if _numbers(version) < _numbers(current):
         raise BuildError(f"pyproject.toml is already at {current}")
     _, _, sections = (repository / "CHANGELOG.md").read_text().partition("\n## ")
@@ -44,6 +44,8 @@ def check_ready(repository: Path, version: str) -> None:
         raise BuildError(f"the first section of CHANGELOG.md must be '## {version}, not released yet'")
     if not re.search(r"^[*-] \S", body, re.MULTILINE):
         raise BuildError(f"CHANGELOG.md lists no changes for {version}")
+    if due := due_shards(repository):
+        raise BuildError(f"these shards have not passed since {current}: {', '.join(due)}; run make proofs, and commit")
 
 
 def release(repository: Path, version: str, check: str) -> None:

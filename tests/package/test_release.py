@@ -9,6 +9,7 @@ import pytest
 
 from distribution.commands import ROOT, BuildError, run
 from distribution.release import FIXTURES, check_ready
+from distribution.shards import RESULTS, SHARDS, Result, latest_release, read_shards, save_result
 
 CHANGELOG = "# Changelog\n\n## 90.10.0, not released yet\n\n* A change.\n\n## 90.9.0, 2026-01-01\n\n* Another.\n"
 
@@ -22,6 +23,12 @@ def commit(repository: Path, file: str | Path, text: str) -> str:
     return run("git", "rev-parse", "HEAD", cwd=repository)
 
 
+def commit_results(repository: Path, outcome: str, after_release: str) -> None:
+    for shard in read_shards(repository):
+        save_result(repository, shard.name, Result(outcome, after_release, "0" * 40))
+    run("git", "commit", "--all", "--message=Results", cwd=repository)
+
+
 def test_unfinished_work_is_refused(tmp_path: Path) -> None:
     def refuses(version: str, why: str) -> None:
         with pytest.raises(BuildError, match=why):
@@ -31,6 +38,13 @@ def test_unfinished_work_is_refused(tmp_path: Path) -> None:
     commit(tmp_path, FIXTURES / "90.9.0/dump.jsonl", "")
     commit(tmp_path, "pyproject.toml", '[project]\nversion = "90.9.5"\n')
     commit(tmp_path, "CHANGELOG.md", CHANGELOG)
+    commit(tmp_path, SHARDS, '[twin]\ntests = ["houses/"]\nparts = 2\n')
+    commit(tmp_path, RESULTS, "{}")
+    refuses("90.10.0", "not passed since 90.9.5: twin-1, twin-2")
+    for outcome, after_release in (("passed", "90.9.0"), ("unfinished", "90.9.5"), ("failed", "90.9.5")):
+        commit_results(tmp_path, outcome, after_release)
+        refuses("90.10.0", "not passed")
+    commit_results(tmp_path, "passed", "90.9.5")
     check_ready(tmp_path, "90.10.0")
     for version in ("", "v90.10.0", "90.10", "90.010.0"):
         refuses(version, "MAJOR.MINOR.PATCH")
@@ -66,6 +80,7 @@ def test_a_release_is_all_or_nothing(tmp_path: Path) -> None:
 
     git("clone", "--no-tags", str(ROOT), ".")
     commit(tmp_path, "CHANGELOG.md", CHANGELOG)
+    commit_results(tmp_path, "passed", latest_release(tmp_path))
     commit(tmp_path, "docs/reference/cli.md", "stale\n")
     with pytest.raises(BuildError, match=r"out of date: .*docs/reference/cli\.md"):
         make("release", "CHECK=true")

@@ -1,11 +1,10 @@
-"""A plug-in for pytest: ``--progress FILE`` notes each test that passes, and leaves out those that have passed."""
+"""A plug-in for pytest: ``--only FILE`` runs the tests that a file lists, and ``--progress FILE`` notes each pass."""
 
 from __future__ import annotations
 
 import json
 from collections import defaultdict
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -21,13 +20,7 @@ class Recorder:
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._passed_before = list(passed_tests(file))
         self._reports: dict[str, list[pytest.TestReport]] = defaultdict(list)
-
-    @pytest.hookimpl(optionalhook=True)
-    def pytest_configure_node(self, node: Any) -> None:
-        """A worker that replaces a crashed one must collect the same tests, although the file has grown."""
-        node.workerinput["passed"] = self._passed_before
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         phases = self._reports[report.nodeid]
@@ -39,6 +32,7 @@ class Recorder:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--only", type=Path, help="a file with the ids of the tests to run, one on each line")
     parser.addoption("--progress", type=Path, required=True, help="the file of the tests that have passed")
 
 
@@ -48,7 +42,6 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    is_worker = hasattr(config, "workerinput")
-    passed = set(config.workerinput["passed"] if is_worker else passed_tests(config.option.progress))
-    config.hook.pytest_deselected(items=[item for item in items if item.nodeid in passed])
-    items[:] = [item for item in items if item.nodeid not in passed]
+    if config.option.only is not None:
+        listed = set(config.option.only.read_text().splitlines())
+        items[:] = [item for item in items if item.nodeid in listed]
