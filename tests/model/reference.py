@@ -476,6 +476,7 @@ class Model:
             self._choose()
 
     def _on_release(self) -> None:
+        self.output.step = None
         self.rules.owed = None
         self.rules.recall()
         self._end_hold()
