@@ -7,12 +7,14 @@ so a peer cannot force a large allocation. The stream is then out of sync and mu
 
 from __future__ import annotations
 
+import struct
 from typing import Final
 
 HEADER_BYTES: Final = 4
 MAX_PAYLOAD_BYTES: Final = 8 * 1024 * 1024
 """The largest payload, in either direction."""
 
+_length_at: Final = struct.Struct(">I").unpack_from
 _SHORT_BYTES: Final = 1024
 _HEADERS: Final = tuple(size.to_bytes(HEADER_BYTES, "big") for size in range(_SHORT_BYTES))
 """Precomputed headers for short payloads, which are the most common."""
@@ -73,15 +75,14 @@ class FrameDecoder:
         wanted = HEADER_BYTES
         while size - pos >= HEADER_BYTES:
             start = pos + HEADER_BYTES
-            length = int.from_bytes(data[pos:start], "big")
+            (length,) = _length_at(data, pos)
             if length > self.max_payload:
                 raise FrameError(_describe(data[pos:start], length, self.max_payload))
-            wanted = HEADER_BYTES + length
-            if size - pos < wanted:
+            if size - start < length:
+                wanted += length
                 break
             pos = start + length
             payloads.append(data[start:pos])
-            wanted = HEADER_BYTES
         if pos < size:
             self._parts.append(data[pos:] if pos else data)
         self._gathered = size - pos

@@ -151,7 +151,8 @@ class TotalsTree:
 
     def total_or_stored(self, key: bytes) -> Siblings:
         """Like :meth:`get`, for a client that may name a share. A total never hides a value that is not a number."""
-        if not self.is_counter(key):
+        may_be_counter = key in self._candidates or self.state.deferred  # spares most reads two calls
+        if not may_be_counter or not self.is_counter(key):
             return self._tree.get(key)
         if self.stored_at(key) and self._term_at(key) is None:
             return self._tree.get(key)
