@@ -99,6 +99,7 @@ class Persist(msgspec.Struct, frozen=True, gc=False):
     It carries records by path key, replacement known ticks by incarnation, and quarantined versions by number; in each,
     None removes the item. It also carries small identity values and history rows. Confirm with ``persisted(token)``; a
     token implies all lower tokens. `dense` means that it holds gathered lazy writes, which are worth compressing.
+    `catching_up` means that it holds versions from the first session of a link, so that many more may follow.
     """
 
     token: int
@@ -108,6 +109,7 @@ class Persist(msgspec.Struct, frozen=True, gc=False):
     quarantine: Mapping[int, bytes | None] = msgspec.field(default_factory=dict)
     past: Sequence[Past] = ()
     dense: bool = False
+    catching_up: bool = False
 
 
 class Send(msgspec.Struct, frozen=True, gc=False):

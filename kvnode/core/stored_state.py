@@ -50,6 +50,8 @@ class StoredState:
     """The time at which the waiting lazy writes must be stored, or None if there are none (R12)."""
     is_pressing = False
     """True if the next :meth:`take` must store everything that has changed."""
+    is_catching_up = False
+    """True if the first session of a link has brought versions since the last transaction."""
     _lazy_bytes = 0
     _gather_rows = 0
     """The number of entries that :meth:`gather` is waiting for."""
@@ -136,7 +138,10 @@ class StoredState:
         self._marks_changed = self.doubted_changed = self.view_changed = False
         self.store_at = None
         self._lazy_bytes = self._gather_rows = 0
-        return Persist(self._token, rows, known, meta, self.quarantine.take_changed(), self.history.take(), dense)
+        catching_up = self.is_catching_up
+        self.is_catching_up = False
+        quarantine = self.quarantine.take_changed()
+        return Persist(self._token, rows, known, meta, quarantine, self.history.take(), dense, catching_up)
 
     def rewrite(self, key: bytes) -> None:
         """Store this entry again because its stored record is damaged."""

@@ -392,7 +392,8 @@ def _is_dense(batch: Sequence[Persist]) -> bool:
 def merged(batch: Sequence[Persist]) -> Persist:
     """Merge a sequence of transactions into one with the same effect on the store."""
     whole = Batch(batch)
-    return Persist(batch[-1].token, whole.rows, whole.known, whole.meta, whole.quarantine, whole.past, _is_dense(batch))
+    content = (whole.rows, whole.known, whole.meta, whole.quarantine, whole.past)
+    return Persist(batch[-1].token, *content, dense=_is_dense(batch), catching_up=whole.catching_up)
 
 
 Commits = Store  # its former name

@@ -224,7 +224,7 @@ class Batch:
     Raises ValueError if a name in `meta` is reserved for the store.
     """
 
-    __slots__ = ("known", "meta", "past", "quarantine", "rows")
+    __slots__ = ("catching_up", "known", "meta", "past", "quarantine", "rows")
 
     def __init__(self, batches: Sequence[Persist]) -> None:
         whole = batches[0] if len(batches) == 1 else _joined(batches)
@@ -233,6 +233,7 @@ class Batch:
         self.meta = whole.meta
         self.quarantine = whole.quarantine
         self.past = whole.past
+        self.catching_up = whole.catching_up
         for name in self.meta:
             if name.startswith(RESERVED):
                 raise ValueError(f"the name {name!r}: names that start with {RESERVED!r} are reserved for the store")
@@ -264,7 +265,8 @@ def _joined(batches: Sequence[Persist]) -> Persist:
         meta.update(batch.meta)
         quarantine.update(batch.quarantine)
     past = last_of_each([item for batch in batches for item in batch.past])
-    return Persist(batches[-1].token if batches else 0, rows, known, meta, quarantine, past)
+    catching_up = any(batch.catching_up for batch in batches)
+    return Persist(batches[-1].token if batches else 0, rows, known, meta, quarantine, past, catching_up=catching_up)
 
 
 def last_of_each(past: Sequence[Past]) -> tuple[Past, ...]:

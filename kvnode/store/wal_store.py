@@ -67,6 +67,11 @@ def bound_of(log_bytes: int, snapshot_bytes: int) -> int:
     return min(max(log_bytes, 2 * snapshot_bytes), LONGEST * log_bytes)
 
 
+def _is_long(log: Wal, bound: int) -> bool:
+    """Return True if the active segment is long enough to merge into the snapshot."""
+    return log.active_bytes >= bound or log.active_rows >= LOG_ROWS
+
+
 class Drain(threading.Thread):
     """A job that merges a segment into the snapshot on its own thread."""
 
@@ -157,7 +162,7 @@ class WalStore:
         if not batch:
             return
         with reported(self.path):
-            self._rotate(log)
+            self._rotate(log, catching_up=batch.catching_up)
             if self._fits(log, size_of([batch])):
                 log.append(batch, dense=dense)
             else:
@@ -166,7 +171,7 @@ class WalStore:
     def is_brief(self, batches: Sequence[Persist]) -> bool:
         """See :meth:`Store.is_brief`. A running segment merge competes for the disk and the interpreter."""
         log = self._opened()
-        if self._drain is not None or self._is_long(log):
+        if self._drain is not None or _is_long(log, self._bound):
             return False
         size = size_of(batches)
         return size <= BRIEF_BYTES and self._fits(log, size)
@@ -203,20 +208,20 @@ class WalStore:
 
     # -- segment rotation ------------------------------------------------------------------------------------
 
-    def _rotate(self, log: Wal) -> None:
-        """If the active segment is long enough, start merging it into the snapshot and switch to the other one."""
+    def _rotate(self, log: Wal, *, catching_up: bool) -> None:
+        """If the active segment is long enough, start merging it into the snapshot and switch to the other one.
+
+        A merge would compete with a catch-up for the interpreter, so the segment may then grow to its upper limit.
+        """
         if self._drain is not None and not self._drain.is_alive():
             self._wait(log)
-        if not self._is_long(log):
+        bound = LONGEST * self._log_bytes if catching_up else self._bound
+        if not _is_long(log, bound):
             return
-        if self._drain is not None and log.active_bytes >= 2 * self._bound:
+        if self._drain is not None and log.active_bytes >= 2 * bound:
             self._wait(log)
         if self._drain is None and self._may_append(log):
             self._begin_drain(log)
-
-    def _is_long(self, log: Wal) -> bool:
-        """Return True if the active segment is long enough to merge into the snapshot."""
-        return log.active_bytes >= self._bound or log.active_rows >= LOG_ROWS
 
     def _begin_drain(self, log: Wal) -> None:
         if not log.spare:

@@ -13,6 +13,7 @@ from kvnode.core.dot_index import DotIndex
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Ack, Digest, End, PathAsk, PathTell, Versions
 from kvnode.core.path import Path
+from kvnode.core.ticks import Ticks
 from tests.support.replicas import Net, linked
 
 SMALL = Limits(slice_keys=20, many_holes=5, window_bytes=2_000, chunk_bytes=500, behind_changes=50)
@@ -88,6 +89,43 @@ def test_holes_cost_few_transactions_and_one_range() -> None:
     assert net.converged()
     assert net["B"].state.next_token < len(net.sent(Versions, "A")) // 4
     assert max(len(bounds) for end in net.sent(End, "A") for bounds in end.ranges.values()) == 2
+
+
+def test_only_the_transactions_of_a_first_session_are_marked_as_catching_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    net = Net("A", "B", limits=SMALL)
+    churn(net, 100)
+    persist = net["B"].state._persist
+    marks = {}
+
+    def noting_marks():
+        transaction = persist()
+        marks.update(dict.fromkeys(transaction.rows, transaction.catching_up))
+        return transaction
+
+    monkeypatch.setattr(net["B"].state, "_persist", noting_marks)
+    net.link("B", "A")
+    net.run()
+    net.write("A", "later", 1)
+    net.run()
+    assert [marks[key] for key, _ in net["B"].tree.scan(("d",))] == [True] * 100
+    assert not marks[Path.parse("later").key]
+
+
+def test_the_holes_are_not_copied_for_each_message(monkeypatch: pytest.MonkeyPatch) -> None:
+    net = Net("A", "B", limits=SMALL)
+    churn(net, 1_000)
+    build = Ticks.__init__
+    holes = []
+
+    def noting_holes(ticks, bounds=()):
+        holes.append(len(bounds) // 2)
+        build(ticks, bounds)
+
+    monkeypatch.setattr(Ticks, "__init__", noting_holes)
+    net.link("B", "A")
+    net.run()
+    assert net.converged()
+    assert sum(count > 400 for count in holes) < len(net.sent(Versions, "A")) // 4
 
 
 def test_a_copy_resumes_with_more_holes_than_a_message_may_name() -> None:

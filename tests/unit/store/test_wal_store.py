@@ -863,6 +863,24 @@ def test_a_commit_waits_when_the_other_segment_is_far_behind(gated: tuple[WalSto
     assert not store._to_snapshot
 
 
+@pytest.mark.parametrize("goes_on", [True, False])
+def test_a_catch_up_postpones_the_merge_until_it_ends_or_fills_the_longest_segment(
+    gated: tuple[WalStore, Gate], tmp_path: Path, goes_on: bool
+) -> None:
+    store, _ = gated
+    log = store._log
+    assert log is not None
+    rows = {}
+    while log.active_bytes < 1000 * (wal_store.LONGEST if goes_on else 2):
+        new = {b"k%d" % len(rows): bytes(200)}
+        store.commit([Persist(2, new, {}, catching_up=True), Persist(3, {}, {})])
+        rows |= new
+        assert store._drain is None
+    assert rows.items() <= held(copied(tmp_path / "a", tmp_path / "b")).rows.items(), "a crash loses nothing"
+    store.commit([Persist(4, {b"last": b"1"}, {}, catching_up=goes_on)])
+    assert store._drain is not None
+
+
 def test_how_long_a_segment_becomes() -> None:
     assert bound_of(100, 10) == 100
     assert bound_of(100, 80) == 160
