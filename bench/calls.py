@@ -29,3 +29,11 @@ class Calls:
     def _called(self, frame: FrameType, event: str, arg: Any) -> None:
         if event in ("call", "c_call") and self._is_wanted():
             self.count += 1
+
+
+class OwnCalls(Calls):
+    """Counts only the calls of functions in :mod:`kvnode`, which no upgrade of a library changes."""
+
+    def _called(self, frame: FrameType, event: str, arg: Any) -> None:
+        if event == "call" and frame.f_globals.get("__name__", "").startswith("kvnode."):
+            self.count += 1

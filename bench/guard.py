@@ -5,8 +5,8 @@ of a function, its own and those in C. Time is virtual, so the same timers fire 
 adds a house with a broker and a rule.
 
 ``python -m bench.guard`` prints the counts beside those on record in
-guard.json, with ``--write`` they go on record. A test (tests/unit/bench/test_guard.py) fails where a count is more than
-a fifth above: then either the change is worth its price and the new counts go on record, or it is not.
+guard.json, with ``--write`` they go on record. A test (tests/unit/bench/test_guard.py) fails where a count exceeds
+its slack: then either the change is worth its price and the new counts go on record, or it is not.
 
 What a call costs is not seen here, nor the disk and the kernel: for these there is ``python -m bench``.
 """
@@ -15,7 +15,9 @@ from __future__ import annotations
 
 import asyncio
 import json
+import random
 import sys
+import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
@@ -25,39 +27,53 @@ from typing import Any, Final
 import anyio
 
 from bench import reaction
-from bench.calls import Calls
+from bench.calls import Calls, OwnCalls
+from bench.credentials import provision
+from bench.systems.kv import ROOT, RULES
 from kvhouse.testing.loop import VirtualLoop
 from kvnode.cli.benchmark.kv import KvStore
 from kvnode.cli.benchmark.store import BATCH
 from kvnode.cli.benchmark.timing import in_flight
 from kvnode.client import Client, Put, connect
+from kvnode.codec.client import first_frame
+from kvnode.codec.client_messages import ClientHello
 from kvnode.core.path import Path as KvPath
 from kvnode.data.clock import SET_SINCE_S, Clock, running_on
+from kvnode.node.membership import Caller
 from kvnode.node.peers.dial import DialLimits
 from kvnode.node.peers.liveness import LivenessLimits
-from kvnode.testing.inprocess import running_node
+from kvnode.testing.inprocess import eventually, running_node
 from kvnode.testing.served import ServedNode
+from kvnode.transport.base import Connection
+from kvnode.transport.frame_reader import Frames
 from kvnode.transport.memory import MemoryTransport
 
 RECORD: Final = Path(__file__).with_name("guard.json")
 SLACK: Final = 1.2
 """Versions of Python and of libraries differ by a few calls."""
+USERS_GET: Final = "get by a user, 64 in flight: kvnode's own calls"
+CATCH_UP: Final = "value of a catch-up: kvnode's own calls"
+OWN_SLACK: Final = {USERS_GET: 1.02, CATCH_UP: 1.05}
+"""These counts do not depend on libraries, so one more call for each operation is too many."""
+MISSED: Final = 6_000
+"""The values of a catch-up. With a third of them overwritten, they exceed the limit `many_holes`."""
 COUNT: Final = 200
 PACE_S: Final = 0.05
 """The time between two messages of a house."""
 DEVICES: Final = 10
 SETTLE_S: Final = 0.2
 """Follow-up work counts for this long after the last operation."""
+_CALM: Final[dict[str, Any]] = {"liveness": LivenessLimits(), "dial": DialLimits()}
+"""The limits of a node in service, with which few timers fire."""
 
 
 @asynccontextmanager
 async def _pair() -> AsyncIterator[tuple[Client, Client]]:
     """Clients of two linked nodes."""
     network = MemoryTransport()
-    calm: dict[str, Any] = {"liveness": LivenessLimits(), "dial": DialLimits()}  # as in service: few timers fire
     async with (
-        running_node(ServedNode("a"), network, **calm) as a,
-        running_node(ServedNode("b"), network, seeds=["a"], **calm) as b,
+        running_node(ServedNode("a"), network, **_CALM) as a,
+        running_node(ServedNode("b"), network, seeds=["a"], **_CALM) as b,
         connect(str(a.address), transport=network) as near,
         connect(str(b.address), transport=network) as far,
     ):
@@ -139,6 +155,51 @@ async def _count(operation: Callable[[], Awaitable[int]]) -> float:
     return calls.count / done
 
 
+class _UsersNode(ServedNode):
+    """A node that treats each client as the user of ``python -m bench``, without TLS."""
+
+    def __init__(self) -> None:
+        super().__init__("a")
+        with tempfile.TemporaryDirectory() as folder:
+            self.clients.membership.identity = provision(Path(folder), [self.name], RULES)[self.name]
+
+    async def _accept(self, connection: Connection) -> None:
+        frames = Frames(connection)
+        hello = first_frame(await frames.first())
+        assert isinstance(hello, ClientHello)
+        await self.clients.serve(connection, frames, hello, Caller(user="user", operator=False))
+
+
+async def _count_users_get() -> float:
+    network = MemoryTransport()
+    async with (
+        running_node(_UsersNode(), network, **_CALM) as node,
+        connect(str(node.address), transport=network) as client,
+    ):
+        store = KvStore(client, ROOT)
+        await store.put_batch(range(COUNT))
+        await in_flight(store.get, COUNT, 64)  # caches fill
+        calls = OwnCalls()
+        with calls.counted():
+            await in_flight(store.get, COUNT, 64)
+    return calls.count / COUNT
+
+
+async def _count_catch_up() -> float:
+    network = MemoryTransport()
+    async with running_node(ServedNode("a"), network, **_CALM) as sender:
+        async with connect(str(sender.address), transport=network) as client:
+            store = KvStore(client, ROOT)
+            await store.put_batch(range(MISSED))
+            await store.put_batch(random.Random(1).sample(range(MISSED), MISSED // 3))
+        written = sender.replica.known.copy()
+        calls = OwnCalls()
+        async with running_node(ServedNode("b"), network, seeds=["a"], advertise=False, **_CALM) as receiver:
+            with calls.counted():
+                await eventually(lambda: written <= receiver.replica.state.durable)
+    return calls.count / MISSED
+
+
 async def _counts() -> dict[str, float]:
     found = {}
     loop = asyncio.get_running_loop()
@@ -153,6 +214,8 @@ async def _counts() -> dict[str, float]:
             replicated = KvStore(clients[0], KvPath.parse("bench"), ack="peer:1")
             for name in ("put, one at a time", "put, in batches of 100"):
                 found[f"{name}, with peer:1"] = await _count(partial(OPERATIONS[name], replicated, far))
+        found[USERS_GET] = await _count_users_get()
+        found[CATCH_UP] = await _count_catch_up()
     return found
 
 
@@ -173,7 +236,7 @@ def too_many(found: dict[str, float], record: dict[str, float]) -> dict[str, str
     return {
         name: f"{count:.0f} calls, on record are {record[name]:.0f}"
         for name, count in found.items()
-        if count > record[name] * SLACK
+        if count > record[name] * OWN_SLACK.get(name, SLACK)
     }
 
 
