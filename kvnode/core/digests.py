@@ -8,6 +8,7 @@ its other peers to defer theirs, since they would send the same data.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import lru_cache
 from hashlib import blake2b
 from typing import Final
 
@@ -19,6 +20,7 @@ from .state import State
 from .ticks import EMPTY, Incarnation, Known, Ticks, is_incarnation
 
 _BUCKETS: Final = 64
+_CACHED_INCARNATIONS: Final = 1 << 14
 _MOST_LISTED: Final = 256
 """Maximum number of differing incarnations that a digest lists individually."""
 
@@ -90,18 +92,14 @@ class Digests:
         """Let one waiting peer start its session, if no inbound session is in progress."""
         for link in self._links.values():
             if link.holding and not self._is_fed_beside(link, now):
-                self.send_digest(link, now, None if link.estimate is None else self._differing(link.estimate))
-
-    def _differing(self, estimate: Known) -> list[Incarnation]:
-        """Return the incarnations for which our known ticks differ."""
-        known = self._state.known
-        return [inc for inc in sorted({*known.map, *estimate.map}) if known[inc] != estimate[inc]]
+                listed = None if link.estimate is None else self._state.known.differing(link.estimate)
+                self.send_digest(link, now, listed)
 
     def answer(self, link: PeerState, estimate: Known, now: Now) -> None:
         """Send our *known* as a difference from the peer's resolved one, if a reply is owed."""
         if link.owes_digest or link.owes_exact:
             link.owes_digest = link.owes_exact = False
-            self.send_digest(link, now, self._differing(estimate))
+            self.send_digest(link, now, self._state.known.differing(estimate))
 
     # -- hearing ---------------------------------------------------------------------------------------------
 
@@ -152,26 +150,22 @@ class Digests:
     def on_ask(self, link: PeerState, message: DigestAsk, now: Now) -> None:
         """Reply using *known* as of our digest, since acknowledgements in flight refer to exactly that state."""
         if message.buckets is None:
-            self._send(link, DigestBuckets(tuple(b.hash() for b in _bucketed(link.announced))))
+            self._send(link, DigestBuckets(_bucket_hashes(link.announced)))
             return
-        buckets = _bucketed(link.announced)
-        ids = tuple(sorted({i for i in message.buckets if 0 <= i < _BUCKETS}))
-        full = {inc: t.bounds for i in ids for inc, t in buckets[i].map.items()}
-        self._send(link, DigestParts(ids, full))
+        asked = {bucket for bucket in message.buckets if 0 <= bucket < _BUCKETS}
+        full = {inc: ticks.bounds for inc, ticks in link.announced.map.items() if _bucket_of(inc) in asked}
+        self._send(link, DigestParts(tuple(sorted(asked)), full))
 
     def on_buckets(self, link: PeerState, message: DigestBuckets, now: Now) -> None:
         """Use our own data for buckets whose hashes match, and request the others in full."""
         if not self._is_answered(link) or len(message.hashes) != _BUCKETS:
             return
         assert link.resolving is not None
-        mine = _bucketed(self._state.known)
-        differing = tuple(i for i, bucket in enumerate(mine) if bucket.hash() != message.hashes[i])
-        for i, bucket in enumerate(mine):
-            if i not in differing:
-                for inc, ticks in bucket.map.items():
-                    link.resolving.union(inc, ticks)
+        known = self._state.known
+        differing = {bucket for bucket, own in enumerate(_bucket_hashes(known)) if own != message.hashes[bucket]}
+        link.resolving.union_all({inc: ticks for inc, ticks in known.map.items() if _bucket_of(inc) not in differing})
         if differing:
-            self._ask(link, differing)
+            self._ask(link, tuple(sorted(differing)))
         else:
             self._on_resolved(link, link.resolving, now)
 
@@ -180,8 +174,7 @@ class Digests:
         if not self._is_answered(link):
             return
         assert link.resolving is not None
-        for inc, ticks in read_ranges(message.known).items():
-            link.resolving.union(inc, ticks)
+        link.resolving.union_all(read_ranges(message.known))
         self._on_resolved(link, link.resolving, now)
 
 
@@ -195,8 +188,13 @@ def read_ranges(ranges: Ranges) -> dict[Incarnation, Ticks]:
     return out
 
 
-def _bucketed(known: Known) -> list[Known]:
-    buckets: list[dict[Incarnation, Ticks]] = [{} for _ in range(_BUCKETS)]
-    for inc, ticks in known.map.items():
-        buckets[blake2b(inc.encode(), digest_size=1).digest()[0] % _BUCKETS][inc] = ticks
-    return [Known(b) for b in buckets]
+def _bucket_hashes(known: Known) -> tuple[int, ...]:
+    hashes = [0] * _BUCKETS
+    for inc, hashed in known.hashes().items():
+        hashes[_bucket_of(inc)] ^= hashed
+    return tuple(hashes)
+
+
+@lru_cache(maxsize=_CACHED_INCARNATIONS)
+def _bucket_of(inc: Incarnation) -> int:
+    return blake2b(inc.encode(), digest_size=1).digest()[0] % _BUCKETS

@@ -45,6 +45,13 @@ class Events:
         self._relay(event, None)
         return event
 
+    def greet(self, link: PeerState, heartbeat: bytes, author: str) -> None:
+        """Send a heartbeat to the peer of a new link, and to no other node."""
+        if link.sees(HEARTBEATS):
+            self._seq += 1
+            state = self._state
+            self._send(link, Event(state.name, state.session, self._seq, HEARTBEATS, heartbeat, author, direct=True))
+
     def receive(self, link: PeerState, event: Event, now: Now) -> None:
         """Deliver and relay a peer's event, once. Raises ValueError if it is malformed."""
         if not Path(event.path) or not 0 < event.seq <= MAX_TICK:
@@ -60,7 +67,8 @@ class Events:
         if len(self.heard) > self._state.limits.event_sessions:
             del self.heard[next(iter(self.heard))]
         self._state.note(Deliver(event))
-        self._relay(event, link)
+        if not event.direct:
+            self._relay(event, link)
 
     def _relay(self, event: Event, source: PeerState | None) -> None:
         windows = _HEARTBEAT_WINDOWS if event.path == HEARTBEATS else 1

@@ -23,6 +23,8 @@ PROTOCOL_MAX = 1
 
 MORE_LINKS = "more-links"
 """Feature of a hello: the sender understands :class:`MoreLinks`."""
+LOST_LINKS = "lost-links"
+"""Feature of a hello: the sender understands `lost` in :class:`MoreLinks`."""
 LEAF = "leaf"
 """Feature of a hello: the sender is a partial replica that sends :class:`AckAsk` for the acknowledgements it needs."""
 
@@ -190,7 +192,10 @@ class PathTell(PeerMessage, frozen=True, array_like=True, tag=12):
 
 
 class Event(PeerMessage, frozen=True, array_like=True, tag=13):
-    """An unversioned, unstored message on a path; deduplicated by (session, seq), in order per sender."""
+    """An unversioned, unstored message on a path; deduplicated by (session, seq), in order per sender.
+
+    `direct` means that it is meant for the receiver alone, which need not relay it.
+    """
 
     name: str
     session: int
@@ -199,6 +204,7 @@ class Event(PeerMessage, frozen=True, array_like=True, tag=13):
     value: bytes
     author: str = ""
     principal: str | None = None
+    direct: bool = False
 
 
 class Check(PeerMessage, frozen=True, array_like=True, tag=14):
@@ -213,12 +219,13 @@ class Check(PeerMessage, frozen=True, array_like=True, tag=14):
 
 
 class MoreLinks(PeerMessage, frozen=True, array_like=True, tag=15):
-    """The processes that the sender has linked to since its last report on this link.
+    """The processes that the sender has linked to since its last report on this link, and those that it has `lost`.
 
-    Sent to peers with the feature :data:`MORE_LINKS`. All others receive the full list.
+    Sent to peers with the feature :data:`MORE_LINKS`, or :data:`LOST_LINKS` after a loss. Others receive the full list.
     """
 
     links: tuple[Process, ...]
+    lost: tuple[Process, ...] = ()
 
 
 class AckAsk(PeerMessage, frozen=True, array_like=True, tag=16):

@@ -18,7 +18,7 @@ from .effects import Now
 from .messages import Process
 from .peer_state import PeerState
 from .state import State
-from .ticks import Incarnation, Known
+from .ticks import Incarnation, Known, is_volatile
 
 
 @dataclass(slots=True)
@@ -41,6 +41,8 @@ class Held:
     """The heartbeat with which `links` was reported."""
     partial: bool = False
     """It has greeted us as a partial replica, so its `known` says nothing about what it holds (R8)."""
+    is_superseded: bool = False
+    """It has ended, and its successor holds all that it held, so peers need no report about it."""
 
 
 class Processes:
@@ -137,6 +139,7 @@ class Processes:
     def lives(self, name: str, held: Held, lived: int, now: Now) -> None:
         """Record a heartbeat. The most recently alive process represents its name."""
         held.alive = max(held.alive, lived)
+        held.is_superseded = False
         if len(self._of[name]) == 1 and name != self._state.name:
             return  # a single process cannot be a clone
         self._sort(name)
@@ -145,9 +148,22 @@ class Processes:
     def greeted(self, link: PeerState, now: Now) -> Held:
         """Handle a hello: discard earlier reports about this process and let it represent its name (R9)."""
         held = self.heard_of((link.name, link.session), now.mono)
+        if held.known.map:  # its machine may have been rolled back
+            for earlier in self.of(link.name):
+                earlier.is_superseded = False
         held.known, held.marks, held.partial = Known(), link.marks, link.partial
         self.lives(link.name, held, now.mono, now)
         return held
+
+    def mark_superseded(self, now: Now) -> None:
+        """Find the earlier processes that no longer matter. One that held more reveals a restored store, and stays."""
+        since = now.mono - self._state.limits.duplicate_clear_ms
+        for name, processes in self._of.items():
+            latest = self._state.durable if name == self._state.name else processes[-1].known
+            for held in processes:
+                has_ended = held.known is not latest and held.alive <= since
+                if has_ended and not held.is_superseded:
+                    held.is_superseded = all(map(is_volatile, held.known.ahead_of(latest)))
 
     # -- clones ----------------------------------------------------------------------------------------------
 

@@ -561,13 +561,15 @@ def test_links_are_told_once_and_then_what_is_more() -> None:
     assert {name for name, _ in held.links} == link.near
 
 
-def test_after_a_loss_all_links_are_told() -> None:
+def test_after_a_loss_only_the_lost_link_is_reported() -> None:
     net = linked(*"ABC", mesh=True)
     net.run(10_000)
     net.log.clear()
     net.cut("A", "C")
     net.run(5_000)
-    assert told_links(net, "A", "B") == [("all", ["B"])]
+    assert told_links(net, "A", "B") == [("more", [])]
+    assert net.sent(MoreLinks, "A", "B") == [MoreLinks((), lost=(("C", net["C"].session),))]
+    assert net["B"].links[net.links_of("B", "A")[0]].near == {"B"}
 
 
 def test_a_peer_that_does_not_know_of_more_links_hears_all_of_them() -> None:
