@@ -8,5 +8,5 @@ docs/internals/election.md describes the design. The other modules serve those t
 * Local input: ``instances`` lists this host's agents, and ``entries`` reads the tree.
 * While a host is down: ``absences`` marks its agents as lost, and ``reports`` opens an error.
 * When it returns: ``verdicts`` decides when its data has arrived. ``late_events`` and ``late_readings`` drop what is
-  out of date.
+  out of date. ``relevance`` selects the verdicts that local agents need.
 """

@@ -27,6 +27,7 @@ from kvnode.codec.values import pack
 from kvnode.core.effects import Change, Notify, Now
 from kvnode.core.events import HEARTBEATS
 from kvnode.core.messages import Event
+from kvnode.core.peer_state import PeerState
 from kvnode.core.ticks import Dot, Ticks, name_of
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.hosts import (
@@ -47,6 +48,7 @@ from .entries import (
     choice_in,
     devices_in,
     failing_programs_in,
+    has_conflict_in,
     is_house_in,
     is_overtaken_in,
     is_preferred_in,
@@ -60,6 +62,7 @@ from .instances import FORGET_S, LocalInstances
 from .late_events import LateEvents
 from .late_readings import LateReadings
 from .prober import DOWN_S, Prober
+from .relevance import RelevantHosts
 from .reports import HostReports
 from .verdicts import Verdicts
 from .witnesses import Surroundings
@@ -100,6 +103,9 @@ class Candidate:
         self._name: Final = driver.replica.name
         self._wake: Final = Wakeup()
         self._standing = self._read_tree()
+        self._entry = self._standing
+        """The part of the standing that is in the tree."""
+        self._relevant: Final = RelevantHosts(partial(has_conflict_in, driver.replica))
         self._has_tree_changed = False
 
         now = driver.now()
@@ -112,6 +118,9 @@ class Candidate:
         self._stepped_at = -math.inf
         self._sent: Heartbeat | None = None
         self._sent_at = -math.inf
+        self._greeted_all_at = now.mono / 1000
+        """When a new link last caused a heartbeat to all hosts. The links of a start share one."""
+        self._greeting_due_at = math.inf
         self._last_hosts: Final[dict[str, str]] = {}
         """The last host on which each roaming agent was active."""
 
@@ -148,7 +157,10 @@ class Candidate:
             return math.inf
         if not self._others:
             return self._stepped_at + FORGET_S
-        return min(self._sent_at + self._heartbeat_interval_s(), self._election.next_step())
+        return min(self._heartbeat_due_at(), self._election.next_step())
+
+    def _heartbeat_due_at(self) -> float:
+        return min(self._sent_at + self._heartbeat_interval_s(), self._greeting_due_at)
 
     def _heartbeat_interval_s(self) -> float:
         return HEARTBEAT_S if self._election.is_candidate else SLOW_HEARTBEAT_S
@@ -185,6 +197,7 @@ class Candidate:
             if heartbeat.leads and election.heartbeat.leads:
                 self._repeat_heartbeat()
             self._wake.set()
+        self._relevant.on_offers(host, heartbeat.offers, self._instances.agents())
         clock_ahead_s = 0.0 if progress.sent_ms is None else (progress.sent_ms - now.wall) / 1000
         self._verdicts.on_heartbeat(host, progress.last_write, clock_ahead_s, was_separated=was_separated)
         if host in self._verdicts.not_current():
@@ -218,12 +231,31 @@ class Candidate:
         """Make a heartbeat due. Another lead may be back through a third host, and have missed the last one."""
         self._sent_at = -math.inf
 
-    def _on_new_link(self, now: Now) -> None:
+    def _on_new_link(self, link: PeerState) -> None:
         """Send a heartbeat ahead of any data on a new link, so that two leads settle their conflict first."""
         if self._sent is not None:
             self._step()  # this host may just have woken up
-            self._send_heartbeat(now, self._election.heartbeat)
+            self._greet(link, self._driver.now())
         self._prober.hurry()
+
+    def _greet(self, link: PeerState, now: Now) -> None:
+        """Send a heartbeat to the hosts that a new link may have brought within reach.
+
+        A candidate sends it to all. If every host did, one restart would cost a heartbeat on every link, many times
+        over. So the others do that only if they lack a link to some host, and at most once a second.
+        """
+        replica = self._driver.replica
+        now_s = now.mono / 1000
+        heartbeat = self._election.heartbeat
+        needs_relays = not self._others.keys() <= {peer.name for peer in replica.links.values()}
+        allowed_at = self._greeted_all_at + HEARTBEAT_S
+        if self._election.is_candidate or (needs_relays and now_s >= allowed_at):
+            self._greeted_all_at = now_s
+            self._send_heartbeat(now, heartbeat)
+            return
+        replica.events.greet(link, self._encode(now, heartbeat), AUTHOR)
+        self._greeting_due_at = allowed_at if needs_relays else math.inf
+        self._wake.set()
 
     def _read_tree(self) -> Standing:
         """Read the other hosts, the devices of the agents, and this host's fitness. Return this host's entry."""
@@ -243,10 +275,9 @@ class Candidate:
         now = self._driver.now()
         now_s = now.mono / 1000
         self._stepped_at = now_s
-        stored = self._standing
         if self._has_tree_changed:
             self._has_tree_changed = False
-            stored = self._read_tree()
+            self._entry = self._read_tree()
         takes_part = self._instances or self._standing.agents or self._absences.statuses
         if not takes_part:
             return
@@ -260,8 +291,10 @@ class Candidate:
         catching_up = self._update_verdicts(now_s)
 
         self._apply_standing(self._new_standing(now, catching_up), now)
-        if self._standing != stored:
-            self._driver.post(self._write_standing, self._standing)
+        entry = self._relevant.entry_for(self._standing, self._election.rivals())
+        if entry != self._entry:
+            self._entry = entry
+            self._driver.post(self._write_standing, entry)
         self._send_heartbeat_if_due(now_s)
         self._prober.step(self._others.keys(), self._devices, now_s)
 
@@ -288,7 +321,8 @@ class Candidate:
         if not self._others:
             return
         heartbeat = self._election.heartbeat
-        if heartbeat != self._sent or now_s >= self._sent_at + self._heartbeat_interval_s():
+        if heartbeat != self._sent or now_s >= self._heartbeat_due_at():
+            self._greeting_due_at = math.inf
             self._sent = heartbeat
             self._sent_at = now_s
             self._driver.post(self._send_heartbeat, heartbeat)
@@ -365,10 +399,12 @@ class Candidate:
         self._driver.replica.propose([change], now)
 
     def _send_heartbeat(self, now: Now, heartbeat: Heartbeat) -> None:
+        self._driver.replica.send_event(HEARTBEATS, self._encode(now, heartbeat), AUTHOR, now)
+
+    def _encode(self, now: Now, heartbeat: Heartbeat) -> bytes:
         state = self._driver.replica.state
         last_write = None if state.inc is None else Dot(state.inc, state.counters[state.inc])
-        message = encode_heartbeat(heartbeat, Progress(last_write, now.wall))
-        self._driver.replica.send_event(HEARTBEATS, message, AUTHOR, now)
+        return encode_heartbeat(heartbeat, Progress(last_write, now.wall))
 
     def _note_absences(self, facts: Facts, down: list[str], on_fallback: set[str], now_s: float) -> None:
         gone = set(down) - self._driver.replica.reachable()

@@ -14,7 +14,7 @@ from kvnode.core.replica import Replica
 from kvnode.core.ticks import name_of
 from kvnode.model.applied import RECORD
 from kvnode.model.health import HEALTH, HostHealth, Loss
-from kvnode.model.hosts import HOSTS, Standing
+from kvnode.model.hosts import HOSTS, Standing, agent_of
 from kvnode.model.lead import CHOSEN, LEAD, PREFERRED
 from kvnode.model.sources import STATUS, agent_path, state_of
 
@@ -101,6 +101,12 @@ def is_overtaken_in(replica: Replica, path: Path, since_ms: int) -> bool:
     """Return True if another host has written a path since a wall time."""
     versions = replica.tree.get(path.key)
     return any(name_of(version.inc) != replica.name and version.details.time_ms >= since_ms for version in versions)
+
+
+def has_conflict_in(replica: Replica, agents: Set[str]) -> bool:
+    """Return True if a write of one of these agents is in conflict with another write."""
+    versions = (version for key in replica.state.undecided for version in replica.tree.get(key))
+    return any(agent_of(version.details.author) in agents for version in versions)
 
 
 def _entries(replica: Replica, top: Path) -> Iterator[tuple[Path, Any]]:
