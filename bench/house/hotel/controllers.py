@@ -19,7 +19,7 @@ from bench.house.kv import host_environment
 from bench.house.usage import memory_by_process, reaped_cpu_s, usage
 from tests.agents.hass.proof import install, server
 
-DEVICES: Final = "192.0.2.10"
+DEVICES: Final = "198.51.100.10"
 """A second address of that network's loopback. Agents whose devices are at 127.0.0.1 would not roam."""
 GATEWAY_PORT: Final = 23671
 METERS_PORT: Final = 25020

@@ -14,6 +14,7 @@ from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
 from bench.house.hotel.building import POINTS
+from bench.house.hotel.results import Visit
 from kvagents.knx.datapoints import Datapoint, Payload, address_number
 from kvagents.knx.simulated import DEVICE, Installation
 from kvhouse.testing.knx_gateway import StrictGateway
@@ -71,9 +72,13 @@ class Line(StrictGateway):
         self.connections = 0
 
     def power_off(self) -> None:
-        """Forget all tunnels, and answer nothing until `is_powered` is set again."""
+        """Forget all tunnels, and answer nothing until :meth:`power_on`."""
         self.is_powered = False
         self._tunnels.clear()
+
+    def power_on(self) -> None:
+        """Accept connections again."""
+        self.is_powered = True
 
     async def hurry(self) -> None:
         """Answer for the unread addresses unasked, and faster than a line can. This shortens what is not measured."""
@@ -146,6 +151,7 @@ class Guests:
         self._lit: Final[dict[float, float]] = {}
         """When the lamp came on, by the time at which its guest entered."""
         self._occupied: Final[set[int]] = set()
+        self._waiting: Final[set[anyio.CancelScope]] = set()
         self.keep_coming = True
 
     async def run(self) -> None:
@@ -158,14 +164,15 @@ class Guests:
                     tasks.start_soon(self._visit, room)
                 await anyio.sleep(GUEST_EVERY_S)
 
-    def waits_s(self, entered_before: float) -> list[float]:
-        """Return the seconds from motion to light. A guest who is still in the dark counts with the time so far."""
-        now = time.perf_counter()
-        return [self._lit.get(at, now) - at for at in self._entered if at <= entered_before]
+    def visits(self, since: float, entered_before: float) -> list[Visit]:
+        """Return the visits so far, with their times counted from `since`."""
+        waits_s = {at: lit_at - at for at, lit_at in self._lit.items()}
+        return [Visit(at - since, waits_s.get(at)) for at in self._entered if at <= entered_before]
 
-    def count_in_the_dark(self, entered_before: float) -> int:
-        """Count the guests whose lamps have not come on."""
-        return sum(at not in self._lit for at in self._entered if at <= entered_before)
+    def give_up_in(self, seconds: float) -> None:
+        """Let those who are in the dark now leave after this time, which frees their rooms for later guests."""
+        for patience in self._waiting:
+            patience.deadline = anyio.current_time() + seconds
 
     def has_got_light(self, entered_after: float) -> bool:
         """Return True if the lamp has come on for a guest who has entered since then."""
@@ -180,8 +187,11 @@ class Guests:
         self._entered.append(entered_at)
         try:
             await self._line.say(motion, ON)
-            await self._line.until_written(lamp, ON)
-            self._lit[entered_at] = time.perf_counter()
+            with anyio.CancelScope() as patience:
+                self._waiting.add(patience)
+                await self._line.until_written(lamp, ON)
+                self._lit[entered_at] = time.perf_counter()
+            self._waiting.remove(patience)
             await anyio.sleep(STAY_S)
         finally:
             with anyio.CancelScope(shield=True):

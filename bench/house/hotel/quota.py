@@ -47,6 +47,7 @@ class Quota:
             for pid in pids:
                 with suppress(ProcessLookupError):
                     os.kill(int(pid), signal.SIGKILL)
+            self.limit(1.0)  # freeing their memory takes CPU time too
             time.sleep(0.01)  # most are not our children, so they cannot be waited for
 
     def remove(self) -> None:

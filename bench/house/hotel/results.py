@@ -27,6 +27,13 @@ class Case(msgspec.Struct, frozen=True, order=True):
         return f"{self.system}-{self.rooms}-{self.share:g}"
 
 
+class Visit(msgspec.Struct, array_like=True):
+    """The seconds from the event until a guest has entered, and from then until the lamp came on, if it did."""
+
+    entered_s: float
+    wait_s: float | None
+
+
 class Recovery(msgspec.Struct, tag=True):
     """The figures from an event until the system has settled, or until the time limit."""
 
@@ -39,11 +46,22 @@ class Recovery(msgspec.Struct, tag=True):
     """Of the leading host, by process."""
     memory_mb: dict[str, float]
     """Likewise, at the end."""
-    waits_s: list[float]
-    """From motion to lamp, while states were being read."""
-    in_the_dark: int
+    visits: list[Visit]
+    """From the event until the last state was read."""
     telegrams_per_s: float | None
     connections: int
+
+    @property
+    def first_light_s(self) -> float | None:
+        """The time from the event until a lamp has first followed its sensor."""
+        return min((visit.entered_s + visit.wait_s for visit in self.visits if visit.wait_s is not None), default=None)
+
+    @property
+    def heard_visits(self) -> list[Visit]:
+        """The visits since the first read request, which shows that the system is on the line."""
+        if self.first_read_s is None:
+            return []
+        return [visit for visit in self.visits if visit.entered_s >= self.first_read_s]
 
 
 class Upkeep(msgspec.Struct, tag=True):
@@ -84,22 +102,29 @@ def percentile(values: Sequence[float], percent: int) -> float | None:
 
 def _row(rounds: Sequence[Recovery]) -> dict[str, str]:
     over = "" if all(result.is_settled for result in rounds) else "over "
-    waits_s = [wait_s for result in rounds for wait_s in result.waits_s]
+    visits = [visit for result in rounds for visit in result.visits]
+    heard_visits = [visit for result in rounds for visit in result.heard_visits]
     return {
         "event": rounds[0].event,
         "case": str(rounds[0].case),
         "rounds": str(len(rounds)),
         "first read, s": _spread(result.first_read_s for result in rounds),
+        "first light, s": _spread(result.first_light_s for result in rounds),
         "settled, s": over + _spread(result.seconds for result in rounds),
         "CPU, s": over + _spread(sum(result.cpu_s.values()) for result in rounds),
         "memory, MB": _spread(sum(result.memory_mb.values()) for result in rounds),
-        "lamp, median, s": _spread([percentile(waits_s, 50)]),
-        "95th percentile": _spread([percentile(waits_s, 95)]),
-        "longest": _spread([percentile(waits_s, 100)]),
-        "left in the dark": f"{sum(result.in_the_dark for result in rounds)} of {len(waits_s)}",
+        "lamp, median, s": _wait(visits, 50),
+        "95th percentile": _wait(visits, 95),
+        "the same after the first read": _wait(heard_visits, 95),
+        "left in the dark": f"{sum(visit.wait_s is None for visit in visits)} of {len(visits)}",
         "telegrams a second": _spread(result.telegrams_per_s for result in rounds),
         "connections": _spread(result.connections for result in rounds),
     }
+
+
+def _wait(visits: Sequence[Visit], percent: int) -> str:
+    wait_s = percentile([math.inf if visit.wait_s is None else visit.wait_s for visit in visits], percent)
+    return "no light" if wait_s == math.inf else _spread([wait_s])
 
 
 def _spread(values: Iterable[float | None]) -> str:

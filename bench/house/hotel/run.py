@@ -6,9 +6,10 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -100,8 +101,7 @@ class _Run:
 
     async def _boot(self) -> None:
         self._controller.limit(self._order.case.share)
-        self._controller.start()
-        await self._measure("boot", cpu_before={})
+        await self._measure("boot", self._controller.start)
 
     async def _commands(self) -> None:
         assert isinstance(self._controller, KvHotel)
@@ -114,37 +114,35 @@ class _Run:
         self._controller.limit(self._order.case.share)
         self._line.power_off()
         await anyio.sleep(OUTAGE_S)
-        self._line.is_powered = True
-        await self._measure("return", self._controller.cpu_s())
+        await self._measure("return", self._line.power_on)
 
     async def _takeover(self) -> None:
         lead = await run_sync(self._controller.lead)
-        await run_sync(self._controller.kill, lead)
         self._controller.limit(self._order.case.share)
-        await self._measure("takeover", self._controller.cpu_s())
+        await self._measure("takeover", partial(self._controller.kill, lead))
 
     async def _warm_up(self) -> None:
         """Let the system settle as quickly as it can."""
         with anyio.fail_after(WARM_UP_S):
             async with anyio.create_task_group() as tasks:
+                await _until(lambda: bool(self._line.read_times))
                 tasks.start_soon(self._hurry)
                 await self._settle(Guests(self._line, self._order.case.rooms))
                 tasks.cancel_scope.cancel()
         self._is_settled = True
 
     async def _hurry(self) -> None:
-        await _until(lambda: bool(self._line.read_times))
         while True:
             await anyio.sleep(TAIL_S)  # a point that has yet to start would miss its answer
             await self._line.hurry()
 
     async def _settle(self, guests: Guests) -> float:
         """Wait until all states are read, and a later guest has got light. Returns that time, `TAIL_S` later."""
-        await _until(lambda: bool(self._line.read_times))
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(guests.run)
             await _until(lambda: not self._line.unread)
             read_at = time.perf_counter()
+            guests.give_up_in(TAIL_S)
             await _until(lambda: guests.has_got_light(entered_after=read_at))
             settled_at = time.perf_counter()
             guests.keep_coming = False
@@ -152,12 +150,15 @@ class _Run:
             tasks.cancel_scope.cancel()
         return settled_at
 
-    async def _measure(self, event: str, cpu_before: Mapping[str, Mapping[str, float]]) -> None:
+    async def _measure(self, event: str, cause: Callable[[], None]) -> None:
+        """Call `cause`, and record the recovery. The clock runs and guests arrive from that moment on."""
         line = self._line
         order = self._order
         line.reset_counts()
         guests = Guests(line, order.case.rooms)
+        cpu_before = self._controller.cpu_s()
         began_at = time.perf_counter()
+        cause()
         settled_at = began_at + order.limit_s
         with anyio.move_on_after(order.limit_s) as limit:
             settled_at = await self._settle(guests)
@@ -166,7 +167,7 @@ class _Run:
         cpu_after = self._controller.cpu_s()
         reads = line.read_times.copy()
         reading_until = reads[-1] if self._is_settled else settled_at
-        waits_s = guests.waits_s(entered_before=reading_until)
+        visits = guests.visits(since=began_at, entered_before=reading_until)
         connections = line.connections
         self._controller.limit(1.0)
         lead = await run_sync(self._controller.lead)
@@ -179,8 +180,7 @@ class _Run:
             first_read_s=reads[0] - began_at if reads else None,
             cpu_s={name: seconds - before.get(name, 0) for name, seconds in cpu_after[lead].items()},
             memory_mb=self._controller.memory_mb(lead),
-            waits_s=waits_s,
-            in_the_dark=guests.count_in_the_dark(entered_before=reading_until),
+            visits=visits,
             telegrams_per_s=_rate_during(reads, line.telegram_times),
             connections=connections,
         )
