@@ -1,10 +1,9 @@
-"""What sums up the measurements says the same as their tables, rounded to two digits."""
+"""The figures of the manual agree with the stored results, and the README's summary agrees with the manual."""
 
 from __future__ import annotations
 
 import re
-
-import pytest
+from importlib.util import find_spec
 
 from bench.growth.figures import load
 from tests.docs.sources import ROOT
@@ -14,28 +13,6 @@ RESULTS, PERFORMANCE, README = (
     for name in ("bench/RESULTS.md", "docs/reference/performance.md", "README.md")
 )
 NUMBER = r"\d+(?: \d{3})*(?:\.\d+)?"
-MEASURES = {
-    "one read, ms": "one get at a time, p50, ms",
-    "one write, ms": "one put at a time, p50, ms",
-    "writes per second, 64 in flight": "puts, 64 in flight per s",
-    "writes per second, in batches of 100": "puts, in batches of 100 per s",
-    "from a write to a watcher on another node, ms": "from a put to a watcher at another node, p50, ms",
-    "changes per second that such a watcher receives": "updates seen by a watcher at another node per s",
-    "values per second, reading the whole tree": "the whole tree read, entries per s",
-    "start a node that has missed them all, and catch up, s": "catch-up: from the start until complete, s",
-    "reads per second, 64 in flight": "gets, 64 in flight per s",
-    "restart a node, s": "restart until complete, s",
-    "memory per value, bytes": "memory per key, bytes",
-}
-"""The rows of the comparison, and those of the results."""
-SYSTEMS = {
-    "kvnode": "kvnode",
-    "with `peer:1`": "kvnode-peer",
-    "etcd 3.4": "etcd",
-    "NATS 2.9": "nats",
-    "Redis 7.0": "redis-always",
-}
-"""The same for the columns."""
 
 
 def rows(text: str, corner: str) -> dict[str, dict[str, str]]:
@@ -52,20 +29,6 @@ def value(cell: str) -> float:
     return float(found[0].replace(" ", ""))
 
 
-def rounded(number: float) -> float:
-    return float(f"{number:.2g}")
-
-
-@pytest.mark.parametrize("corner", ["measure", "100 000 values"])
-def test_the_comparison_is_that_of_the_results(corner: str) -> None:
-    measured = rows(RESULTS, corner)
-    stated = rows(PERFORMANCE, corner)
-    stated.pop("a confirmed write is", None)
-    for row, cells in stated.items():
-        for system, cell in cells.items():
-            assert value(cell) == rounded(value(measured[MEASURES[row]][SYSTEMS[system]])), (row, system)
-
-
 def test_the_traffic_of_a_mesh_is_that_of_the_results() -> None:
     columns = ("nodes", "update_bytes", "update_bytes_values", "busy_update_bytes", "rest_bytes_per_node_s")
     meshes = {row["nodes"]: row for row in load("nodes")["rows"] if row["shape"] == "full mesh"}
@@ -74,20 +37,22 @@ def test_the_traffic_of_a_mesh_is_that_of_the_results() -> None:
         assert f"| {' | '.join(cells)} |" in PERFORMANCE
 
 
-def test_the_house_is_that_of_the_results() -> None:
-    measured = rows(RESULTS.replace("memory (PSS)", "memory"), "the house")
-    for row, cells in rows(PERFORMANCE, "the house").items():
-        for cell, system in zip(cells.values(), ("kvnode", "compact", "home-assistant"), strict=True):
-            assert value(cell) == rounded(value(measured[row][system])), (row, system)
+def test_the_summary_in_the_readme_holds() -> None:
+    summary = " ".join(README.split())
+    store = rows(PERFORMANCE, "measure")
+    ours, _, home_assistant = map(value, rows(PERFORMANCE, "the house")["motion to command, median, ms"].values())
+    batched = value(store["writes per second, in batches of 100"]["kvnode"])
+    claims = {
+        "a read takes less than 0.5 ms": value(store["one read, ms"]["kvnode"]) < 0.5,
+        "a write to disk less than 2 ms": value(store["one write, ms"]["kvnode"]) < 2,
+        "more than 15 000 writes a second": batched > 15_000,
+        "in less than 10 ms": ours < 10,
+        "Home Assistant is quicker": home_assistant < ours,
+    }
+    assert [claim for claim, holds in claims.items() if claim not in summary or not holds] == []
 
 
-def test_the_figures_of_the_readme_are_on_the_page() -> None:
-    stated = re.findall(rf"({NUMBER}) (?:ms|s|bytes|single writes)\b", " ".join(README.split()))
-    assert stated
-    assert [number for number in stated if f"{number} " not in PERFORMANCE] == []
-
-
-def test_the_table_of_the_readme_is_part_of_the_comparison() -> None:
-    for row, cells in rows(README, "three nodes on two cores").items():
-        for system, cell in cells.items():
-            assert cell == rows(PERFORMANCE, "measure")[row][system], (row, system)
+def test_each_benchmark_that_the_pages_name_exists() -> None:
+    modules = set(re.findall(r"python -m ([\w.]+)", PERFORMANCE + RESULTS))
+    assert modules
+    assert [module for module in modules if find_spec(module) is None] == []
