@@ -12,7 +12,7 @@ from kvagents.framework.toolbox.checks import CHANNELS
 from kvagents.homekit.thermostat import AUTO, COOL, HEAT, HIGH, LOW, MODE, MODE_NAMES, OFF, TARGET, Thermostat
 from kvagents.homekit.travel import Motion
 from kvnode.core.path import Path
-from kvnode.model.device_model.thermostats import COOLING, HEATING, SETPOINT, has_range, setpoints_in
+from kvnode.model.device_model.thermostats import COOLING, HEATING, SETPOINT, has_range, modes_of, setpoints_in
 from kvnode.model.points import Point
 from kvnode.model.units import conversion
 
@@ -202,8 +202,8 @@ def climate(parts: Parts) -> Service:
     """A thermostat. Without modes it is set to heat, and without a thermometer it shows its setpoint."""
     setpoint = parts.get(SETPOINT) or parts[HEATING]
     mode = parts.get("mode")
-    if mode is not None and (mode.options or mode.kind_name == "climate"):
-        options = mode.options
+    if mode is not None and (modes_of(mode) or mode.kind_name == "climate"):
+        options = modes_of(mode)
     else:
         mode = None
         options = ("auto",) if has_range(parts) else ("heat",)

@@ -33,6 +33,7 @@ from kvagents.framework import (
 from kvagents.knx.datapoints import Datapoint, address_number, address_pattern, kind_of, type_number
 from kvnode.core.path import Path
 from kvnode.data.text.host_port import split_host
+from kvnode.model.device_model.thermostats import HVAC_MODE
 from kvnode.model.kinds import device_types, kind
 from kvnode.model.sources import PartOf
 
@@ -314,6 +315,8 @@ def read_point(config: Config, path: Path) -> KnxPoint | None:
             filter = Filter(filter.delta, heartbeat_s=0.0)
         name = meaning if input.kind is None and input.unit is None else input.kind
         details = _as_part(input.details, input.dest, path, device)
+        if datapoint.number == "20.102":
+            details = replace(details, device_class=HVAC_MODE)
         is_key = is_action and state == address and (output is None or main_type in SCENE_TYPES)
         is_event = is_key or name == "button" or own.get("each_telegram", False)
         input = replace(input, filter=filter, kind=name, is_event=is_event, details=details)

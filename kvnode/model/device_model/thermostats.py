@@ -7,7 +7,10 @@ Some have all three, and use the range only while they may both heat and cool.
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from kvnode.model.point import Point
 
 SETPOINT: Final = "setpoint"
 HEATING: Final = "setpoint_low"
@@ -19,6 +22,9 @@ USUAL_MODES: Final = ("off", "heat", "cool", "auto", "dry", "fan_only")
 """The modes of a thermostat that lists none."""
 STANDARD_MODES: Final = (*USUAL_MODES, "heat_cool")
 """The modes that Home Assistant knows."""
+HVAC_MODE: Final = "hvac_mode"
+"""The device class of KNX's type 20.102. Such a point lists no options, since it also takes a mode's number."""
+HVAC_MODES: Final = ("auto", "comfort", "standby", "economy", "building_protection")
 NEAREST_MODES: Final = {
     **dict.fromkeys(("building_protection", "frost_protection"), "off"),
     **dict.fromkeys(("emergency_heat", "emergency_heating", "emergency_steam_mode"), "heat"),
@@ -31,6 +37,12 @@ NEAREST_MODES: Final = {
     "fan": "fan_only",
 }
 """The further names are mostly those of KNX and Zigbee."""
+
+
+def modes_of(point: Point) -> tuple[str, ...]:
+    """Return the modes that a point lists, or that follow from its class. It is empty if they are unknown."""
+    is_hvac_mode = point.source is not None and point.source.device_class == HVAC_MODE
+    return point.options or (HVAC_MODES if is_hvac_mode else ())
 
 
 def has_range(parts: Collection[str]) -> bool:

@@ -3,9 +3,12 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from xknx.dpt.payload import DPTArray
 
+from kvagents.framework.running.survey import survey
 from kvagents.homekit.thermostat import AUTO, COOL, HEAT, HIGH, LOW, MODE, OFF, TARGET
 from kvagents.homekit.tile import Rejected
+from kvagents.knx.datapoints import Datapoint
 from kvnode.core.path import Path
 from kvnode.model.outcomes import Outcome, Result
 from tests.agents.homekit.test_accessories import device, out, show, tile_of, write
@@ -38,6 +41,17 @@ def test_each_mode_is_shown_as_its_nearest_and_writing_that_changes_nothing(opti
         panel = thermostat(mode, SINGLE, options)
         assert show(panel, mode=mode, **STATE)[MODE] == number
         assert write(panel, **{MODE: number}) == {}
+
+
+def test_the_operating_mode_that_the_knx_agent_declares_is_shown_and_set():
+    climate = {"setpoint": "1/0/1", "mode": "1/0/2"}
+    entry = {"host": "knx.example", "climate": climate, "dest": "home.x", "src": True}
+    sources = survey({Path.parse("agent.knx.house.bath"): entry}).points
+    fields = ("kind", "set", "options", "device", "device_class")
+    panel = tile_of({str(path): {name: getattr(source, name) for name in fields} for path, source in sources.items()})
+    modes = [Datapoint("20.102").decode(DPTArray(number)) for number in range(5)]
+    assert [show(panel, mode=mode, **STATE)[MODE] for mode in modes] == [AUTO, HEAT, HEAT, HEAT, OFF]
+    assert write(panel, **{MODE: HEAT}) == {"mode": "comfort"}
 
 
 def test_a_thermostat_that_lists_no_modes_is_shown_as_off_when_it_is():
