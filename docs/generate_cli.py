@@ -78,8 +78,8 @@ RULES: Final = """\
 
 1. `--node`, as `HOST:PORT`, `[IPV6]:PORT` or `unix:PATH`.
 2. The variable `KV_NODE`.
-3. The socket of a running node in `$XDG_RUNTIME_DIR/kvnode` or `/run/kvnode`. If there are several, `kv` lists them
-   and exits.
+3. The socket of a running node in `$XDG_RUNTIME_DIR/kvnode`, or else in `/run/kvnode`. If that folder has several,
+   `kv` lists them and exits.
 4. `127.0.0.1:27590`.
 5. If nothing listens there and `XDG_RUNTIME_DIR` is not set, the house that you have started with `kv up`.
 

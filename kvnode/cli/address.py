@@ -1,4 +1,4 @@
-"""Chooses the default node for ``kv``: the only local socket, or else the default port on loopback."""
+"""Chooses the default node for ``kv``: the user's own socket, a service's, or else the default port on loopback."""
 
 from __future__ import annotations
 
@@ -85,7 +85,8 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
         houses = local_sockets(house_socket_dirs(environ))
         if houses and not answers(DEFAULT_ADDRESS):
             found = houses
-    return _only(found) if found else DEFAULT_ADDRESS
+    own = [path for path in found if path.parent == socket_folder(environ)]
+    return _only(own or found) if found else DEFAULT_ADDRESS
 
 
 def node_variable(environ: Mapping[str, str] = os.environ) -> str | None:

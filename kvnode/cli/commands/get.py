@@ -38,7 +38,9 @@ if TYPE_CHECKING:
 @click.argument("path", type=PATH, nargs=-1, required=True)
 @click.option("--details", is_flag=True, help="Also print dot, time, author, and all concurrent versions.")
 @click.option("--file", metavar="FILE", help="Write the exact bytes or text to FILE. - is standard output.")
-@click.option("--counter", is_flag=True, help="Sum the numbers at and directly below PATH, as for a counter of 0.6.")
+@click.option(
+    "--counter", is_flag=True, help="Sum the numbers at and directly below PATH, even if it is not a counter."
+)
 @template_option
 async def get(
     console: Console, path: tuple[Path, ...], details: bool, template: str | None, file: str | None, counter: bool

@@ -45,6 +45,13 @@ def test_the_services_socket(runtime: Path) -> None:
         assert _address(runtime) == f"unix:{runtime}/service/a.sock"
 
 
+def test_the_users_own_node_comes_before_services(runtime: Path) -> None:
+    (runtime / "service").mkdir()
+    own = runtime / "kvnode/house.sock"
+    with _listen(runtime / "service/a.sock"), _listen(runtime / "service/b.sock"), _listen(own):
+        assert _address(runtime) == f"unix:{own}"
+
+
 def test_several_sockets_are_named(runtime: Path) -> None:
     with _listen(runtime / "kvnode/a.sock"), _listen(runtime / "kvnode/b.sock"):
         with pytest.raises(CliError, match=r"several nodes run here.*a\.sock, unix:.*b\.sock") as caught:
