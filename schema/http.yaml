@@ -226,6 +226,17 @@ paths:
           description: As kv uses, within the configuration that the user may read.
           content: {application/json: {schema: {$ref: "#/components/schemas/Uses"}}}
         default: {$ref: "#/components/responses/Problem"}
+  /warnings/{path}:
+    get:
+      operationId: listWarnings
+      summary: List the likely mistakes in an agent's stored entry, and in those above and below it
+      parameters:
+        - $ref: "#/components/parameters/path"
+      responses:
+        "200":
+          description: The warnings that kv edit prints.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Warnings"}}}
+        default: {$ref: "#/components/responses/Problem"}
   /history/{path}:
     get:
       operationId: getHistory
@@ -981,6 +992,11 @@ components:
         key: {type: [string, "null"]}
         code: {type: string}
         message: {type: string}
+    Warnings:
+      type: object
+      required: [warnings]
+      properties:
+        warnings: {type: array, items: {type: string}}
     CheckResult:
       type: object
       required: [problems, bindings]

@@ -60,6 +60,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("DELETE", "/holds/{path:.*}"): points.release,
     ("GET", "/why/{path:.*}"): points.why,
     ("GET", "/uses/{path:.*}"): uses.uses,
+    ("GET", "/warnings/{path:.*}"): uses.warnings,
     ("GET", "/history/{path:.*}"): past.history,
     ("POST", "/undo/{path:.*}"): past.undo,
     ("GET", "/series/{path:.*}"): past.series,

@@ -56,7 +56,7 @@ async def agent_log(request: web.Request, visitor: Visitor) -> web.Response:
 
     agent = request.match_info["path"]
     try:
-        await _check_may_write(visitor, [AGENTS / tuple(agent.split("/")[:2])])
+        await check_may_write(visitor, [AGENTS / tuple(agent.split("/")[:2])])
         async with ask(visitor.kv, agent, LOG_CALL, {}, timeout_s=ANSWER_S) as lines:
             return answer({"rows": [line async for line in lines]})
     except PathError as error:
@@ -133,7 +133,7 @@ async def check(request: web.Request, visitor: Visitor) -> web.Response:
     changed = {path_of(text): None if data is None else await value_from(data) for text, data in given.items()}
     if any(not path.is_below(root) for path in changed):
         raise Problem("bad_request", f"an entry is not at or below {root}")
-    await _check_may_write(visitor, changed or (root,))
+    await check_may_write(visitor, changed or (root,))
     try:
         loaded = await anyio.to_thread.run_sync(registry.load, kind)
     except registry.RegistryError as error:
@@ -150,7 +150,8 @@ async def check(request: web.Request, visitor: Visitor) -> web.Response:
     return answer({"problems": problems, "bindings": len(plan.bindings)})
 
 
-async def _check_may_write(visitor: Visitor, paths: Iterable[Path]) -> None:
+async def check_may_write(visitor: Visitor, paths: Iterable[Path]) -> None:
+    """Raise Problem unless the visitor may write all these paths."""
     if visitor.user is not None:
         rights = await visitor.kv.trust.rights(visitor.user)
         for path in paths:

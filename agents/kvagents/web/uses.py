@@ -1,7 +1,7 @@
 """``GET uses/PATH``: the bindings, rules and dashboards that read or write a path. Also what an edit does to them.
 
-The answer takes a plan of every agent. That imports all their code and may run for seconds, so a child process does it,
-once for each version of the configuration.
+These answers, and those of ``GET warnings/PATH``, take a plan of every agent. That imports all their code and may run
+for seconds, so a child process does it, once for each version of the configuration.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ from aiohttp import web
 
 from kvagents.framework.running.edits import Consequences, Edit, read_surroundings
 from kvagents.web.arguments import place_of
-from kvagents.web.house import entries_below
+from kvagents.web.house import AGENTS, check_may_write, entries_below
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.client import Client
 from kvnode.codec.value_bytes import pack
 from kvnode.core.path import Path
 
@@ -40,16 +41,28 @@ class Surveys:
 
     async def of(self, entries: dict[Path, Any]) -> Survey:
         """Return the uses in these entries. Raises Problem."""
-        survey: Survey = await self._answer(pickle.dumps((_packed(entries), None)))
+        survey: Survey = await self._answer(_packed(entries), "survey")
         return survey
 
     async def consequences(self, entries: dict[Path, Any], edit: Edit) -> Consequences:
         """Return what an edit does to these entries. Raises Problem."""
-        question = _packed(entries), (_packed(edit.written), sorted(map(str, edit.deleted)))
-        result: Consequences = await self._answer(pickle.dumps(question))
+        deleted = sorted(map(str, edit.deleted))
+        result: Consequences = await self._answer(_packed(entries), "consequences", _packed(edit.written), deleted)
         return result
 
-    async def _answer(self, given: bytes) -> Any:
+    async def warnings(self, kv: Client, top: Path) -> list[str]:
+        """Return the warnings of ``kv edit`` for the entries at, below and above `top`. Raises Problem."""
+        from kvagents.framework.running.lint_tree import house_record, look_up
+
+        entries = _packed(await read_surroundings(kv))
+        record = await house_record(kv)
+        names = await self._answer(entries, "names", top, bool(record))
+        values, hosts = await look_up(kv, names, record)
+        lines: list[str] = await self._answer(entries, "warnings", top, bool(record), values, hosts)
+        return lines
+
+    async def _answer(self, *question: object) -> Any:
+        given = pickle.dumps(question)
         key = blake2b(given).digest()
         async with self._planning:
             if key not in self._kept:
@@ -74,6 +87,15 @@ async def uses(request: web.Request, visitor: Visitor) -> web.Response:
     touching = survey.touching(path, await entries_below(visitor, path))
     found = sorted({use.row(path) for use in touching})
     return answer({"rows": [{"entry": entry, "mode": mode, "pattern": pattern} for entry, mode, pattern in found]})
+
+
+async def warnings(request: web.Request, visitor: Visitor) -> web.Response:
+    """``GET warnings/PATH``: the likely mistakes in an agent's stored entry, for a visitor who may correct them."""
+    path = place_of(request)
+    await check_may_write(visitor, [path])
+    if not path.is_below(AGENTS):
+        return answer({"warnings": []})
+    return answer({"warnings": await request.app[SURVEYS].warnings(visitor.kv, path)})
 
 
 def _packed(entries: Mapping[Path, Any]) -> dict[str, bytes]:

@@ -9,6 +9,7 @@ import asyncclick as click
 
 from kvnode.cli.console import Console
 from kvnode.cli.lines import Item
+from kvnode.cli.loaded_entries import LoadedEntries
 from kvnode.cli.progress import Progress
 from kvnode.cli.rows import PATH
 from kvnode.cli.text import printable
@@ -44,9 +45,11 @@ async def write_values(
     def advance() -> None:
         progress.show(f"{counts.written} written", counts.written + counts.unchanged)
 
+    loaded = LoadedEntries()
     async with console.session() as link:
         with Progress(counts.paths) as progress:
-            await write_items(link, items(), counts, ack, advance, refused)
+            await write_items(link, loaded.noting(items()), counts, ack, advance, refused)
+        await loaded.report(link)
     return counts
 
 

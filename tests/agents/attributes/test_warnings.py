@@ -192,3 +192,13 @@ def test_the_commands_on_a_tree_agree(node, kv_here):
         assert warning in checked.out
         assert warning in kv("doctor", "--format", "json").out
     assert "did you mean off?" in kv("edit", "agent.gpio.a.pump", "fail_safe=of").err
+
+
+@pytest.mark.integration
+def test_an_import_warns_like_an_edit(node, kv_here, tmp_path):
+    file = tmp_path / "entries.csv"
+    entry = json.dumps({"chip": "c", "line": 1, "mode": "write", "src": "home.pump", "renew_within": 5})
+    file.write_text(f"path\tvalue\nagent.gpio.a.pump\t{entry}\n")
+    imported = kv_here("--node", node.address, "import", "csv", str(file))
+    assert imported.code == 0
+    assert "renew_within: has no effect without fail_safe" in imported.err

@@ -117,6 +117,17 @@ def test_an_agents_form_shows_what_is_inherited_and_is_checked_before_saving(tab
     web.wait_for(entry, HOUSE[entry] | {"interval": 30})
 
 
+def test_saving_an_entry_shows_the_warnings_of_kv_edit(tab, web):
+    web.write({"agent.gpio.house.gate": {"chip": "c", "line": 2, "dest": "home.gate"}})
+    web.write({"agent.gpio.house.door": {"chip": "c", "line": 1, "dest": "home.door"}})
+    page = tab.open("#/agents/gpio/house")
+    tab.press(button(page, "door"))
+    tab.type(page.get_by_label("dest", exact=True), "home.gate")
+    with page.expect_response("**/warnings/*"):
+        page.keyboard.press("Enter")
+    expect(page.get_by_text("writes home.gate too")).to_be_visible()
+
+
 def test_an_agent_with_instances_is_listed_by_them(tab, web):
     web.write({"agent.each.house": {}, "@.status.agent.each.house.attic": {"agent": "each/house/attic"}})
     page = tab.open("#/agents/each/house")

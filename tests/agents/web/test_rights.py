@@ -51,6 +51,7 @@ ATTEMPTS = {
     ("GET", "/logbook"): (None, 404),
     ("GET", "/drift"): (None, 200),
     ("GET", "/uses/{path:.*}"): (None, 200),
+    ("GET", "/warnings/{path:.*}"): (None, 403),
     ("GET", "/log/{path:.*}"): (None, 403),
     ("POST", "/invitations"): ({"user": "eva", "url": "https://attic/"}, 403),
     ("GET", "/users"): (None, 403),

@@ -1,4 +1,4 @@
-"""Runs :mod:`.lint` on the configuration in the tree, for ``kv agent check``, ``kv edit`` and ``kv doctor``."""
+"""Runs :mod:`.lint` on the configuration in the tree, for the commands that check or edit it, and for the page."""
 
 from __future__ import annotations
 
@@ -26,41 +26,62 @@ _NOT_VALUES: Final = frozenset({"@", "agent", "inv", "mqtt", "web"})
 _RULES: Final = Path(("agent", "rules"))
 
 
+class Linter:
+    """Plans the agents in `entries`, and finds the warnings at, below and above `top`. Pure."""
+
+    def __init__(self, entries: Mapping[Path, Any], top: Path, *, is_house: bool) -> None:
+        self._entries: Final = entries
+        self._top: Final = top
+        self._is_house: Final = is_house
+        # Rules take longest to plan, and matter to other agents only if they provide a name that is missing.
+        self._has_rules: Final = top.is_below(_RULES) or _RULES.is_below(top)
+        planned = {path: entry for path, entry in entries.items() if self._has_rules or not path.is_below(_RULES)}
+        self._surveyed: Final = survey(planned)
+
+    def names(self) -> set[str]:
+        """Return the paths and patterns that entries name and no agent provides. The tree may have them."""
+        names = {*named_paths(self._surveyed), *(str(use.target) for use in self._rule_inputs(self._surveyed))}
+        return names - set(map(str, self._surveyed.points))
+
+    def warnings(self, values: set[Path], hosts: set[str]) -> list[Problem]:
+        """Return the warnings, given what :func:`look_up` has found."""
+        warnings = self._warnings(self._surveyed, values, hosts)
+        if not self._has_rules and any(warning.code == UNKNOWN_NAME for warning in warnings):
+            return self._warnings(survey(self._entries, earlier=self._surveyed), values, hosts)
+        return warnings
+
+    def _warnings(self, surveyed: Survey, values: set[Path], hosts: set[str]) -> list[Problem]:
+        known = known_names(surveyed, self._entries, values=values, hosts=hosts)
+        warnings = lint(surveyed, known)
+        for use in self._rule_inputs(surveyed):
+            if message := known.mismatch("target", str(use.target)):
+                warnings.append(Problem(use.entry, message, code=UNKNOWN_NAME, is_warning=True))
+        return [warning for warning in warnings if warning.path.is_below(self._top) or self._top.is_below(warning.path)]
+
+    def _rule_inputs(self, surveyed: Survey) -> list[Use]:
+        """Return the paths that rules read and nothing writes. In a house, their own plan checks these."""
+        if self._is_house:
+            return []
+        written = {use.target for use in surveyed.uses if use.mode == WRITES}
+        of_rules = (use for use in surveyed.uses if use.entry.is_below(_RULES) and use.entry.is_below(self._top))
+        return [use for use in of_rules if use.is_needed and use.target not in written]
+
+
 async def lint_tree(kv: Client, top: Path, given: Mapping[Path, Any] | None = None) -> list[Problem]:
     """Return the warnings at, below and above `top`, as if the `given` entries were written. Raises KvError."""
     entries = await read_surroundings(kv) | dict(given or {})
-    # Rules take longest to plan, and matter to other agents only if they provide a name that is missing.
-    is_for_rules = top.is_below(_RULES) or _RULES.is_below(top)
-    surveyed = survey({path: entry for path, entry in entries.items() if is_for_rules or not path.is_below(_RULES)})
-    record = await _house_record(kv)
-    hosts = await _hosts(kv, record.get("hosts", ()))
-    names = {*named_paths(surveyed), *(str(use.target) for use in _rule_inputs(surveyed, record, top))}
-    values = await _stored_near(kv, names - set(map(str, surveyed.points)))
-
-    def warnings_of(surveyed: Survey) -> list[Problem]:
-        known = known_names(surveyed, entries, values=values, hosts=hosts)
-        warnings = lint(surveyed, known)
-        for use in _rule_inputs(surveyed, record, top):
-            if message := known.mismatch("target", str(use.target)):
-                warnings.append(Problem(use.entry, message, code=UNKNOWN_NAME, is_warning=True))
-        return [warning for warning in warnings if warning.path.is_below(top) or top.is_below(warning.path)]
-
-    warnings = warnings_of(surveyed)
-    if not is_for_rules and any(warning.code == UNKNOWN_NAME for warning in warnings):
-        return warnings_of(survey(entries, earlier=surveyed))
-    return warnings
+    record = await house_record(kv)
+    linter = Linter(entries, top, is_house=bool(record))
+    return linter.warnings(*await look_up(kv, linter.names(), record))
 
 
-def _rule_inputs(surveyed: Survey, record: Mapping[str, Any], top: Path) -> list[Use]:
-    """Return the paths that rules below `top` read and nothing writes. In a house, their own plan checks these."""
-    if record:
-        return []
-    written = {use.target for use in surveyed.uses if use.mode == WRITES}
-    of_rules = (use for use in surveyed.uses if use.entry.is_below(_RULES) and use.entry.is_below(top))
-    return [use for use in of_rules if use.is_needed and use.target not in written]
+async def look_up(kv: Client, names: Collection[str], record: Mapping[str, Any]) -> tuple[set[Path], set[str]]:
+    """Return the stored paths at or near these names, and the names of the hosts."""
+    return await _stored_near(kv, names), await _hosts(kv, record.get("hosts", ()))
 
 
-async def _house_record(kv: Client) -> dict[str, Any]:
+async def house_record(kv: Client) -> dict[str, Any]:
+    """Return the record of the last apply. It is empty without a house, or if the user may not read it."""
     with suppress(Refused):
         if isinstance(record := await value_at(kv, RECORD), dict):
             return record

@@ -145,10 +145,10 @@ export default function rules(kv) {
   }
 
   /** Why a rule is not acting now. @param {ReturnType<typeof describe>} rule */
-  function reason({ row, name, word, said }) {
+  function reason({ row, word, said }) {
     if (word === "paused") return t("Paused until {time}", { time: values.when(text(row.value.paused)) });
     if (word === "disabled") return t("It is disabled in its configuration.");
-    if (word === "not running") return t("Its agent is not running. Start it with: {command}", { command: `kv agent run rules ${paths.split(name)[0]}` });
+    if (word === "not running") return t("Its agent is not running. To see how to start it, run: {command}", { command: "kv doctor" });
     return word === "waiting" ? `${t("It is waiting for its condition.")} ${present(said.inputs.filter((path) => live.get(path)))}` : "";
   }
 

@@ -267,7 +267,7 @@ export const GERMAN = {
   "ready": "bereit", "paused": "pausiert", "disabled": "abgeschaltet", "not running": "läuft nicht", "error": "Fehler", "new": "neu", "ran": "lief", "ended": "endete",
   "Pause": "Pausieren", "Resume": "Fortsetzen", "For": "Für", "1 hour": "1 Stunde", "2 hours": "2 Stunden", "8 hours": "8 Stunden", "1 day": "1 Tag", "1 week": "1 Woche",
   "Paused until {time}": "Pausiert bis {time}", "It is disabled in its configuration.": "Sie ist in ihrer Konfiguration abgeschaltet.", "It is waiting for its condition.": "Sie wartet auf ihre Bedingung.",
-  "Its agent is not running. Start it with: {command}": "Ihr Agent läuft nicht. So wird er gestartet: {command}",
+  "Its agent is not running. To see how to start it, run: {command}": "Ihr Agent läuft nicht. Dieser Befehl zeigt, wie er gestartet wird: {command}",
   "Last run {ago}": "Letzter Lauf {ago}", "Has not run yet": "Noch nie gelaufen", "Filter": "Filtern", "Filter rules": "Regeln filtern",
   "No rules yet": "Noch keine Regeln",
   "and": "und", "or": "oder", "not": "nicht",
@@ -385,8 +385,8 @@ export const GERMAN = {
   "Too many to load at once: search covers open branches": "Zu viele, um alle zu laden: Die Suche erfasst nur offene Zweige",
 
   // Agents
-  "New agent": "Neuer Agent", "Kind": "Art", "Continue": "Weiter", "No agents yet": "Noch keine Agenten", "An agent connects devices. This command starts one:": "Ein Agent bindet Geräte an. Dieser Befehl startet einen:",
-  "State": "Zustand", "Since": "Seit", "Host": "Rechner", "Package": "Paket", "Start it on the host with the devices:": "So startet er auf dem Rechner mit den Geräten:",
+  "New agent": "Neuer Agent", "Kind": "Art", "Continue": "Weiter", "No agents yet": "Noch keine Agenten", "An agent connects devices. It appears here once it is configured.": "Ein Agent bindet Geräte an. Er erscheint hier, sobald er eingerichtet ist.",
+  "State": "Zustand", "Since": "Seit", "Host": "Rechner", "Package": "Paket", "Start it on the host with the devices. Once it is configured, this command shows how:": "Er muss auf dem Rechner mit den Geräten gestartet werden. Sobald er eingerichtet ist, zeigt dieser Befehl, wie:",
   "Log": "Protokoll", "Show older lines": "Ältere Zeilen zeigen", "Recent problems": "Letzte Probleme", "{name} works again": "{name} funktioniert wieder",
   "Configuration": "Konfiguration", "Configure": "Konfigurieren", "General": "Allgemein", "Add": "Hinzufügen", "New entry": "Neuer Eintrag", "The entry goes below {path}": "Der Eintrag kommt unter {path}",
   "Attributes": "Attribute", "{count} more attributes": "{count} weitere Attribute", "not set": "nicht gesetzt", "inherited": "geerbt", "{value} (inherited)": "{value} (geerbt)",

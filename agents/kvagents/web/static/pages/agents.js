@@ -35,6 +35,8 @@ export default function agents(kv) {
   let draft = null;
   /** @type {{path: string, key: string | null, message: string}[]} */
   let problems = [];
+  /** Likely mistakes in the entry that was saved last. @type {string[]} */
+  let warnings = [];
   let hasAll = false;
   /** The log of the running agent that is shown, oldest line first. @type {{agent: string, rows: any[] | null, isWhole: boolean, stop: () => void} | null} */
   let log = null;
@@ -45,7 +47,10 @@ export default function agents(kv) {
       watches = [live.watch({ path: "agent" }), live.watch({ path: "@.sources" })];
       loading = api.ask("schemas").then((found) => ((schemas = found), changed()), () => {});
     }
-    if (rest !== chosen) draft = null;
+    if (rest !== chosen) {
+      draft = null;
+      warnings = [];
+    }
     chosen = rest;
   }
 
@@ -163,6 +168,15 @@ export default function agents(kv) {
     const isSaved = await editHouse([{ path, value, expect: mine.dots }], t("Saved."));
     if (isSaved && draft === mine) draft = null;
     changed();
+    if (isSaved) await loadWarnings(path);
+  }
+
+  /** This can take seconds, so the answer is dropped if the user has moved on. @param {string} path */
+  async function loadWarnings(path) {
+    const pending = (warnings = /** @type {string[]} */ ([]));
+    const answer = await parts.attempt(() => api.ask(`warnings/${api.place(path)}`));
+    if (answer && warnings === pending) warnings = answer.warnings;
+    changed();
   }
 
   /**
@@ -182,7 +196,10 @@ export default function agents(kv) {
   /** @param {string} path */
   async function remove(path) {
     const question = { title: t("Delete this entry?"), body: html`<p class="mono">${path}</p>`, yes: t("Delete") };
-    if (await editHouse([deletion(live.get(path) ?? { path })], t("Deleted {name}.", { name: path }), question)) draft = null;
+    if (await editHouse([deletion(live.get(path) ?? { path })], t("Deleted {name}.", { name: path }), question)) {
+      draft = null;
+      warnings = [];
+    }
     changed();
   }
 
@@ -190,7 +207,7 @@ export default function agents(kv) {
 
   function list() {
     const found = all();
-    if (!found.length) return parts.empty("agents", t("No agents yet"), html`<p>${t("An agent connects devices. This command starts one:")} <code>kv agent run onewire house</code></p>`);
+    if (!found.length) return parts.empty("agents", t("No agents yet"), html`<p>${t("An agent connects devices. It appears here once it is configured.")}</p>`);
     return html`<nav aria-label=${t("Agents")}><ul class="list">
       ${found.map(([agent, status]) => {
         const state = status?.state ?? "unknown";
@@ -219,9 +236,10 @@ export default function agents(kv) {
     followLog(answers ? status.agent : "");
     return html`<div class="stack">
       <section class="card"><h2>${agent}</h2><dl class="figures">${facts.map(([name, fact]) => (fact ? html`<div><dt>${name}</dt><dd>${fact}</dd></div>` : nothing))}</dl>
-        ${status ? nothing : html`<p class="quiet">${t("Start it on the host with the devices:")} <code>kv agent run ${agent.replace("/", " ")}</code></p>`}
+        ${status ? nothing : html`<p class="quiet">${t("Start it on the host with the devices. Once it is configured, this command shows how:")} <code>kv doctor</code></p>`}
       </section>
       ${errors.length ? html`<section class="card"><h2>${t("Errors")}</h2>${errors.map((error) => html`<div class="item"><span class="dot ${error.value.severity}"></span><div><h3>${error.value.message}</h3><p class="quiet small">${values.plain(error.value.path)}</p></div></div>`)}</section>` : nothing}
+      ${warnings.map((text) => html`<p class="notice" role="status" lang="en">${text}</p>`)}
       ${draft ? editor(draft) : configuration(agent)} ${log?.rows ? drawLog(log) : recent(agent)}
       ${written.length
         ? html`<section class="card"><h2>${t("Values")}<span class="quiet small">${written.length}</span></h2>
