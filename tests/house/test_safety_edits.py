@@ -95,3 +95,29 @@ def test_the_water_main_stays_shut_until_its_rule_is_deleted(real_house: RealHou
         house.apply()
         house.kv("set", "home.main", "true")
         assert plugs.commands[-1] == b"true"
+
+
+@pytest.mark.integration
+@pytest.mark.timeout(400)
+def test_the_water_main_stays_shut_while_its_rule_moves_to_another_agent(real_house: RealHouse) -> None:
+    values = VALUES + "".join(f"  home.{name}: {{kind: switch, initial: false}}\n" for name in ("checked", "runs"))
+    rule = json.dumps(LEAK | {"until": "checked"})
+    house = real_house
+    house.write(f"{values}rules:\n  leak: {rule}\n")
+    with house.up(), plugs_at(house) as plugs:
+        plugs.names = {"valve": "main"}
+        house.kv("set", "home.main", "true")
+        house.kv("set", "home.wet", "true")
+        house.until("home.main", False)
+        house.kv("set", "home.wet", "false")
+
+        witness = "agent.rules.cellar.witness: {while: not home.checked, do: {home.runs: true}}"
+        moved = f"agents:\n  rules.cellar: {{}}\nentries:\n  agent.rules.cellar.leak: {rule}\n  {witness}\n"
+        house.write(values + moved)
+        house.apply()
+        house.until("home.runs", True)
+        assert "rules/cellar.leak" in house.kv("set", "home.main", "true", code=4)
+        assert plugs.commands.count(b"true") == 1
+
+        house.kv("set", "home.checked", "true")
+        house.until("home.main", True)
