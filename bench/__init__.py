@@ -10,6 +10,7 @@
 * :mod:`.startup`: the start of ``kv``
 * :mod:`.guard`: function calls per operation, which CI compares with those on record
 * :mod:`.watch`, :mod:`.catchup`, :mod:`.idle`: watching, joining and catching up, traffic at rest, message by message
+* :mod:`.remote`: the monthly traffic of a site behind NAT, with and without a metered link
 * :mod:`.core`: the core and its codec alone
 * :mod:`.flash`: what a node writes to its disk for what clients change
 * :mod:`.growth`: with more nodes, keys, watchers, larger values; what is to be expected of a thousand nodes

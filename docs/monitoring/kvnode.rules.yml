@@ -50,7 +50,7 @@ groups:
           action: "Fix time synchronisation on the node that kv status names."
 
       - alert: KvnodePeerUnlinked
-        expr: kvnode_peer_linked == 0
+        expr: kvnode_peer_linked == 0 unless kvnode_peer_relayed == 1
         for: 15m
         labels: { severity: warning }
         annotations:

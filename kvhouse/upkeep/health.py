@@ -20,6 +20,7 @@ from kvhouse.upkeep.services import Services
 from kvhouse.upkeep.shared_logins import share_logins
 from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
 from kvnode.client import Client, Del, KvError, Put
+from kvnode.client.metering import METERED_REPORT_S, Metering
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
@@ -100,6 +101,8 @@ class HealthReporter:
         self._written: HostHealth | None = None
         self._written_at = 0.0
         """By the wall clock, which readers use to tell whether the report is overdue."""
+        self._metering: Final = Metering()
+        self._every_s = REPORT_EVERY_S
         self._relapses: Final = Relapses()
 
     async def run(self, first_backup_s: float | None = None) -> None:
@@ -149,9 +152,12 @@ class HealthReporter:
         backup = None if self._backups is None else self._backups.health
         found = self._describe(programs, backup)
         wall = SYSTEM.wall()
-        if found == self._written and 0 <= wall - self._written_at < REPORT_EVERY_S:
+        if found == self._written and 0 <= wall - self._written_at < self._every_s:
             return
-        report = msgspec.structs.replace(found, seen=wall, installed=version_on_disk())
+        place = HEALTH / (self._watched.host,)
+        await self._metering.refresh(self._client)
+        self._every_s = METERED_REPORT_S if self._metering.covers(place) else REPORT_EVERY_S
+        report = msgspec.structs.replace(found, seen=wall, installed=version_on_disk(), every=self._every_s)
         errors = {Path(name.split("/")): message for name, message in problems.items()}
         if backup is not None and backup.problem:
             errors[_BACKUP] = backup.problem
@@ -159,7 +165,7 @@ class HealthReporter:
         self._keep_errors(errors)
         changed = {self._book.place(path): value for path, value in self._book.take_changed().items()}
         writes = [Del(path) if value is None else Put(path, value) for path, value in changed.items()]
-        writes.append(Put(HEALTH / (self._watched.host,), report.value()))
+        writes.append(Put(place, report.value()))
         await self._client.batch(writes, ack="memory" if changed else "lazy", idempotent=True)
         self._written = found
         self._written_at = wall

@@ -129,6 +129,7 @@ class Node:
             discover=discover,
             loopback=self.address.is_loopback,
             membership=self.membership,
+            advertised=advertise or (),
         )
         self._building: Final = Building(self.driver)
         doctor = Doctor(
@@ -286,7 +287,7 @@ class Node:
         return [parse_address(text).host for text in self._own_addresses()]
 
     def _set_addresses(self, replica: Replica, now: Now) -> None:
-        replica.set_addresses(self._own_addresses(), now)
+        replica.set_addresses(self._own_addresses(), now, behind_nat=self.peers.nat.is_behind)
 
     def _own_addresses(self) -> list[str]:
         if self._advertise is not None:

@@ -12,13 +12,17 @@ from . import coverage
 from .digests import SendTo
 from .effects import Change, Deliver, Now, Refused
 from .messages import Event
-from .path import Path
+from .path import Path, Pattern
 from .peer_state import PeerState
 from .state import State
 from .ticks import MAX_TICK, check_name
 from .validation import refusal, unfit_value
 
 HEARTBEATS: Final = Path(("@", "beat"))
+REPEATED: Final = "node [repeat]"
+"""The author of a heartbeat that says nothing new, and therefore does not cross metered links."""
+_ANNOUNCEMENTS: Final = Pattern("@.claims.+.+.instance")
+"""An agent announces itself to its own node only."""
 _HEARTBEAT_WINDOWS: Final = 3
 """Changes fill at most two windows of a link. The third is for heartbeats, so that a busy host does not look dead."""
 
@@ -71,9 +75,14 @@ class Events:
             self._relay(event, link)
 
     def _relay(self, event: Event, source: PeerState | None) -> None:
-        windows = _HEARTBEAT_WINDOWS if event.path == HEARTBEATS else 1
+        if event.path[0] == "@" and _ANNOUNCEMENTS.matches(event.path):
+            return
+        is_heartbeat = event.path == HEARTBEATS
+        windows = _HEARTBEAT_WINDOWS if is_heartbeat else 1
         for link in self._links.values():
             if link is source or not link.ready or not link.sees(event.path):
+                continue
+            if link.metered and is_heartbeat and event.author == REPEATED:
                 continue
             origin = (event.name, event.session)
             if source is not None and (origin in link.links or origin == (link.name, link.session)):

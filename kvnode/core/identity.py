@@ -25,6 +25,7 @@ from .system import closed_by, maps_in
 from .ticks import Incarnation, durable_twin, incarnation, is_incarnation, is_volatile, name_of, volatile_twin
 
 _MAX_DELAY_MS: Final = 600_000
+_LINE_FIELDS: Final = ("metered", "view", "nat")
 
 Write = Callable[[Change, Now], None]
 
@@ -32,12 +33,14 @@ Write = Callable[[Change, Now], None]
 class Identity:
     """The node's incarnation and its record."""
 
-    def __init__(self, state: State, acks: Acks, write: Write, now: Now) -> None:
+    def __init__(self, state: State, acks: Acks, write: Write, now: Now, *, metered: bool = False) -> None:
         self._state: Final = state
         self._acks: Final = acks
         self._write: Final = write
         self._where: Final = Path(("@", "nodes" if state.view is None else "partial", state.name))
         self._addresses: tuple[str, ...] | None = None
+        self._is_metered: Final = metered
+        self._is_behind_nat = any(record.get("nat") for record in self._records())
         self._is_retired = False
         self._delay = state.limits.close_delay_ms
         self._handled: set[Incarnation] = set()
@@ -76,8 +79,20 @@ class Identity:
         if addresses is None:
             known = [a for r in self._records() if isinstance(a := r.get("addresses"), list)]
             addresses = tuple(a for a in (known[0] if known else []) if isinstance(a, str))
-        value = {"inc": self._state.inc, "closes": closes, "addresses": list(addresses)}
+        value = {"inc": self._state.inc, "closes": closes, "addresses": list(addresses), **self._line()}
         self._write(Change(self._where, msgspec.msgpack.encode(value), author="node"), now)
+
+    def _line(self) -> dict[str, object]:
+        """Return the fields of the record that describe this node's connection. Most nodes have none."""
+        fields: dict[str, object] = {}
+        view = self._state.view
+        if self._is_metered:
+            fields["metered"] = True
+            if view is not None:
+                fields["view"] = [pattern.text for pattern in view]
+        if self._is_behind_nat and view is None:
+            fields["nat"] = True
+        return fields
 
     # -- minting ---------------------------------------------------------------------------------------------
 
@@ -104,16 +119,20 @@ class Identity:
 
     # -- upkeep ----------------------------------------------------------------------------------------------
 
-    def announce(self, addresses: tuple[str, ...], now: Now) -> None:
+    def announce(self, addresses: tuple[str, ...], now: Now, *, behind_nat: bool | None = None) -> None:
         """Register as a member at these addresses, unless this process has retired itself."""
         if self._is_retired:
             return
         self._addresses = addresses
+        if behind_nat is not None:
+            self._is_behind_nat = behind_nat
         records = self._records()
-        is_contested = self._where.key in self._state.undecided
-        if self._state.view is None and (
-            is_contested or len(records) != 1 or records[0].get("addresses") != list(addresses)
-        ):
+        stored_line = {key: record[key] for record in records for key in _LINE_FIELDS if key in record}
+        is_outdated = stored_line != self._line()
+        if self._state.view is None:
+            is_contested = self._where.key in self._state.undecided
+            is_outdated |= is_contested or len(records) != 1 or records[0].get("addresses") != list(addresses)
+        if is_outdated:
             self.refresh(set(), now)
 
     def retire(self, name: str, now: Now) -> None:

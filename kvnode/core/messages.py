@@ -27,6 +27,8 @@ LOST_LINKS = "lost-links"
 """Feature of a hello: the sender understands `lost` in :class:`MoreLinks`."""
 LEAF = "leaf"
 """Feature of a hello: the sender is a partial replica that sends :class:`AckAsk` for the acknowledgements it needs."""
+METERED = "metered"
+"""Feature of a hello: the sender pays for its traffic, so both ends keep the idle link quiet."""
 
 
 class PeerMessage(msgspec.Struct, frozen=True, array_like=True):

@@ -43,6 +43,11 @@ def owns(siblings: Siblings) -> bool:
     return any(not v.is_tombstone for v in siblings)
 
 
+def flagged(tree: Tree, name: str, flag: str) -> bool:
+    """Return whether a member's record has a flag, such as ``metered`` or ``nat``."""
+    return any(record.get(flag) is True for record in maps_in(tree.at((SYSTEM, "nodes", name))))
+
+
 def closed(siblings: Siblings) -> frozenset[Incarnation]:
     """Return the incarnations that a node's record closes (R3)."""
     return frozenset(i for row in maps_in(siblings) for i in closed_by(row))

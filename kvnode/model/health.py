@@ -107,6 +107,8 @@ class HostHealth(msgspec.Struct, frozen=True):
     """All that stops with the host, including its gateways."""
     lacking: tuple[str, ...] = ()
     """The programs that run without one of their files. The election avoids them, like those that keep failing."""
+    every: float = REPORT_EVERY_S
+    """The interval of reports, which is longer if they cross a metered link."""
 
     def what_stops(self) -> tuple[Loss, ...]:
         """Return the losses. Up to release 0.8, a report has only gateways."""

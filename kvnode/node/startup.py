@@ -16,6 +16,7 @@ import anyio.to_thread
 
 from kvnode.core.effects import Now
 from kvnode.core.limits import Limits
+from kvnode.core.messages import METERED
 from kvnode.core.path import Path as TreePath
 from kvnode.core.replica import Replica
 from kvnode.data.clock import SYSTEM, Clock
@@ -51,6 +52,9 @@ def load_replica(
     loaded = store.load()
     if loaded.doubts:
         _log.warning("the store is damaged", extra={"found": len(loaded.doubts), "last": loaded.doubts[-1]})
+    features = [software_feature(installed_version())]
+    if config.metered:
+        features.append(METERED)
     replica = Replica(
         config.name,
         session=random_bits(64),
@@ -59,7 +63,7 @@ def load_replica(
         limits=limits,
         loaded=loaded,
         cluster=config.cluster,
-        features=(software_feature(installed_version()),),
+        features=features,
         view=expand_view(config.name, config.view),
     )
     if replica.state.view is not None and replica.state.view_changed:

@@ -172,6 +172,7 @@ class Net:
         view: tuple[str, ...] | None = None,
         member: bool = True,
         limits: Limits | None = None,
+        features: tuple[str, ...] = (),
     ) -> Node:
         """Start a process; a full replica becomes a member unless `member` says otherwise."""
         store = store or Store()
@@ -185,6 +186,7 @@ class Net:
             limits=limits or self.limits,
             loaded=store.loaded(doubts),
             view=shown,
+            features=features,
         )
         node = self.nodes[label] = Node(replica, store)
         if member and view is None:

@@ -40,7 +40,12 @@ class HouseholdPolicy:
         return self._devices.update(changes)
 
     def reveals(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
-        """Show a host's view of the election to those who may read its node's record, as every agent may."""
+        """Show a host's view of the election to those who may read its node's record, as every agent may.
+
+        Agents and servers also see the records of all nodes, which say whether their reports cross a metered link.
+        """
+        if path[:2] in (("@", "nodes"), ("@", "partial")):
+            return rights.is_agent
         return path[:2] == HOSTS and rights.reads(("@", "nodes", *path[2:]))
 
     def encoder_for(self, rights: Callable[[], Rights], whole: RowEncoder) -> RowEncoder:

@@ -25,7 +25,7 @@ import msgspec
 
 from kvnode.codec.values import pack
 from kvnode.core.effects import Change, Notify, Now
-from kvnode.core.events import HEARTBEATS
+from kvnode.core.events import HEARTBEATS, REPEATED
 from kvnode.core.messages import Event
 from kvnode.core.peer_state import PeerState
 from kvnode.core.ticks import Dot, Ticks, name_of
@@ -52,6 +52,8 @@ from .entries import (
     is_house_in,
     is_overtaken_in,
     is_preferred_in,
+    links_in,
+    metered_in,
     on_fallback_in,
     standings_in,
     value_of,
@@ -63,6 +65,7 @@ from .late_events import LateEvents
 from .late_readings import LateReadings
 from .prober import DOWN_S, Prober
 from .relevance import RelevantHosts
+from .remote_hosts import RemoteHosts
 from .reports import HostReports
 from .verdicts import Verdicts
 from .witnesses import Surroundings
@@ -113,7 +116,10 @@ class Candidate:
         self._emptied: Final = self._standing.emptied if self._standing.agents else self._started
         self._instances: Final = LocalInstances(self._standing.agents, now.mono / 1000)
         self._election: Final = Election(self._name, now.mono / 1000, now.wall, self._standing.witnesses)
-        self._prober: Final = Prober(self._election, network, self._now_s, self._on_probe_result)
+        self._prober: Final = Prober(
+            self._election, network, self._now_s, self._on_probe_result, is_metered=driver.replica.is_metered
+        )
+        self._remote: Final = RemoteHosts(self._name)
         self._reports: Final = HostReports(driver, self._election)
         self._stepped_at = -math.inf
         self._sent: Heartbeat | None = None
@@ -192,6 +198,7 @@ class Candidate:
         now = self._driver.now()
         election = self._election
         now_s = now.mono / 1000
+        self._remote.on_heartbeat(host, progress.asks)
         was_separated = self._is_silent(host, now_s) or host in election.contenders(now_s)
         if election.on_heartbeat(host, heartbeat, now_s):
             if heartbeat.leads and election.heartbeat.leads:
@@ -233,6 +240,7 @@ class Candidate:
 
     def _on_new_link(self, link: PeerState) -> None:
         """Send a heartbeat ahead of any data on a new link, so that two leads settle their conflict first."""
+        self._remote.ask_again()
         if self._sent is not None:
             self._step()  # this host may just have woken up
             self._greet(link, self._driver.now())
@@ -266,6 +274,7 @@ class Candidate:
         self._failing_programs = failing_programs_in(replica)
         self._is_preferred = is_preferred_in(replica)
         self._choice = choice_in(replica)
+        self._metered = metered_in(replica)
         return own
 
     # -- deciding ----------------------------------------------------------------------------------------------
@@ -284,6 +293,7 @@ class Candidate:
 
         for host, at_ms in self._driver.heard_at.items():
             self._election.note_traffic(host, at_ms / 1000)
+        self._follow_remote_hosts(now_s)
         self._instances.expire(self._standing.active, now_s)
         facts = self._facts(now)
         self._election.step(facts, now_s, now.wall)
@@ -304,6 +314,15 @@ class Candidate:
         self._reports.report_catching_up(self._standing.catching_up, now_s)
         self._reports.report_bad_link(now_s)
         self._note_absences(facts, down, on_fallback, now_s)
+
+    def _follow_remote_hosts(self, now_s: float) -> None:
+        """Let a route stand in for the heartbeats that metered links leave out."""
+        links = links_in(self._driver.replica) if self._metered else {}
+        heard = {host for host in self._verdicts.current() if self._election.silence_s(host, now_s) < SILENCE_S}
+        if self._remote.step(links, metered=self._metered, hosts=self._others.keys(), heard=heard):
+            self._repeat_heartbeat()
+        for host in self._remote.presumed_alive():
+            self._election.note_traffic(host, now_s)
 
     def _apply_standing(self, standing: Standing, now: Now) -> None:
         """Put a result into effect at this node."""
@@ -399,12 +418,14 @@ class Candidate:
         self._driver.replica.propose([change], now)
 
     def _send_heartbeat(self, now: Now, heartbeat: Heartbeat) -> None:
-        self._driver.replica.send_event(HEARTBEATS, self._encode(now, heartbeat), AUTHOR, now)
+        is_repeat = bool(self._metered) and not self._remote.on_send(heartbeat, now.mono / 1000)
+        author = REPEATED if is_repeat else AUTHOR
+        self._driver.replica.send_event(HEARTBEATS, self._encode(now, heartbeat), author, now)
 
     def _encode(self, now: Now, heartbeat: Heartbeat) -> bytes:
         state = self._driver.replica.state
         last_write = None if state.inc is None else Dot(state.inc, state.counters[state.inc])
-        return encode_heartbeat(heartbeat, Progress(last_write, now.wall))
+        return encode_heartbeat(heartbeat, Progress(last_write, now.wall, self._remote.asked()))
 
     def _note_absences(self, facts: Facts, down: list[str], on_fallback: set[str], now_s: float) -> None:
         gone = set(down) - self._driver.replica.reachable()

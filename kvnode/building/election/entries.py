@@ -11,6 +11,7 @@ from kvnode.core.entry import Version
 from kvnode.core.path import Path
 from kvnode.core.policy import NEWEST, read
 from kvnode.core.replica import Replica
+from kvnode.core.system import flagged
 from kvnode.core.ticks import name_of
 from kvnode.model.applied import RECORD
 from kvnode.model.health import HEALTH, HostHealth, Loss
@@ -29,6 +30,21 @@ def standings_in(replica: Replica) -> dict[str, Standing]:
     members = {replica.name, *replica.members()}
     with_agents = {host: standing for host, standing in standings.items() if standing is not None and standing.agents}
     return {host: standing for host, standing in with_agents.items() if host in members}
+
+
+def metered_in(replica: Replica) -> frozenset[str]:
+    """Return the members whose links are metered."""
+    return frozenset(name for name in replica.members() if flagged(replica.tree, name, "metered"))
+
+
+def links_in(replica: Replica) -> dict[str, frozenset[str]]:
+    """Return the members to which each member is linked, by its last report. Partial replicas relay no heartbeats."""
+    members = replica.members()
+    links = {replica.name: members.intersection(link.name for link in replica.links.values() if link.introduced)}
+    for name in replica.acks.others():
+        if (process := replica.acks.processes.current(name)) is not None:
+            links[name] = members.intersection(peer for peer, _ in process.links)
+    return links
 
 
 def devices_in(replica: Replica, witness_at: Callable[[str, int], str | None]) -> dict[str, frozenset[str]]:

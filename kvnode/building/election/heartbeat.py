@@ -35,6 +35,8 @@ class Progress(msgspec.Struct, frozen=True):
 
     last_write: Dot | None = None
     sent_ms: int | None = None
+    asks: tuple[str, ...] | None = None
+    """The hosts from which the sender wants a heartbeat; see ``remote_hosts``. Release 0.8 lacks the field."""
 
 
 decode_heartbeat: Final = msgspec.msgpack.Decoder(Heartbeat).decode

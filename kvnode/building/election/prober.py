@@ -26,13 +26,20 @@ class Prober:
     """Probes the witnesses for an `election`. `on_result` gets True when a witness has come back."""
 
     def __init__(
-        self, election: Election, network: Surroundings, now: Callable[[], float], on_result: Callable[[bool], None]
+        self,
+        election: Election,
+        network: Surroundings,
+        now: Callable[[], float],
+        on_result: Callable[[bool], None],
+        *,
+        is_metered: bool = False,
     ) -> None:
         self._election: Final = election
         self._reachability: Final = election.reachability
         self._network: Final = network
         self._now: Final = now
         self._on_result: Final = on_result
+        self._is_metered: Final = is_metered
         self._hosts: frozenset[str] = frozenset()
         self._devices: Mapping[str, frozenset[str]] = {}
         self._probed_at = -math.inf
@@ -60,6 +67,8 @@ class Prober:
         is_host_down_or_nearly = any(election.silence_s(host, now) >= DOWN_S - RETURN_S for host in self._hosts)
         if is_host_down_or_nearly:
             return HEARTBEAT_S if election.is_isolated(now) else RETURN_S
+        if self._is_metered:  # its router may be at the other end of the line
+            return IDLE_PROBE_S
         if election.heartbeat.leads or not reachability.names:
             return RETURN_S
         has_network_fault = election.is_any_device_lost or reachability.has_failures or reachability.is_lossy

@@ -15,9 +15,9 @@ from kvnode.core.path import Path
 from kvnode.core.policy import NEWEST, Reading, read
 from kvnode.core.ticks import name_of
 from kvnode.data.errors import ERRORS, Acknowledgement, ErrorRecord, acknowledgement_of
-from kvnode.model.health import HEALTH, OVERDUE_S, HostHealth
+from kvnode.model.health import HEALTH, HostHealth
 from kvnode.model.points import Points
-from kvnode.model.sources import SOURCES, STATUS, Quality
+from kvnode.model.sources import MISSED, SOURCES, STATUS, Quality
 from kvnode.node.driver import Driver
 from kvnode.node.status import software_of
 
@@ -49,7 +49,7 @@ class HouseView:
         if report is None:
             return None
         problems = report.problems()
-        if min(now.wall / 1000 - report.seen, (now.mono - self._started) / 1000) > OVERDUE_S:
+        if min(now.wall / 1000 - report.seen, (now.mono - self._started) / 1000) > MISSED * report.every:
             problems = [f"nothing watches the programs of {name}: kv up, or the service kvhouse-{name}, is not running"]
             if not report.programs and report.backup is not None:
                 problems = [f"nothing backs {name} up: its container backup is not running"]

@@ -54,7 +54,7 @@ async def members(console: Console) -> None:
         with link.limit():
             status = await link.client.status()
         others = await _other_nodes(link) if "peers" in status else []
-    linked = _linked(status)
+    reached = _reached(status)
     rows = []
     for kind in (NODE, USER):
         for name in trust.names(kind):
@@ -62,7 +62,7 @@ async def members(console: Console) -> None:
             key = id_of(value["key"]).hex() if isinstance(value.get("key"), bytes) else ""
             state = ""
             if kind == NODE:
-                state = "here" if name == status.get("node") else "linked" if name in linked else "not linked"
+                state = "here" if name == status.get("node") else reached.get(name, "not linked")
             rows.append({"kind": kind, "name": name, "state": state, "key": key})
     outside = {(NODE, name): "has not joined" for name in others if trust.value(NODE, name) is None}
     outside |= {(NODE, name): "no longer admitted" for name in trust.withdrawn(NODE)}
@@ -220,8 +220,9 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
             try:
                 await link.client.retire(name)
             except KvError as error:
-                complain(f"{name} was removed but not retired ({error}); run kv node retire {name}")
-            reached = _linked(await link.client.status()) | {link.client.node}
+                if error.code != "not_found":  # a partial replica that has never written has no record
+                    complain(f"{name} was removed but not retired ({error}); run kv node retire {name}")
+            reached = {link.client.node, *_reached(await link.client.status())}
         unaware = [other for other in admin.trust.names(NODE) if other not in reached]
         logins = [label.replace(".", " ", 1) for label in admin.trust.names(LOGIN)] if stolen else []
     result = {"removed": name, "renew": logins, "not_linked": unaware}
@@ -269,6 +270,12 @@ async def _other_nodes(link: CommandSession) -> list[str]:
     with link.limit():
         children = await link.client.children(TreePath(("@", "nodes")))
     return [name for child in children if (name := str(child.path[-1])) != link.client.node]
+
+
+def _reached(status: Mapping[str, Any]) -> dict[str, str]:
+    """Return ``linked`` or ``relayed`` for each peer that is in reach."""
+    relayed = {peer["name"]: "relayed" for peer in status.get("peers", []) if peer.get("reachable")}
+    return relayed | dict.fromkeys(_linked(status), "linked")
 
 
 def _linked(status: Mapping[str, Any]) -> set[str]:

@@ -63,6 +63,7 @@ SETTINGS: Final = {
     "log.format": "log_format",
     **{key: key.replace(".", "_") for key in _LIMITS},
     "view": "view",
+    "metered": "metered",
 }
 """Maps each setting's dotted key to its option."""
 
@@ -91,6 +92,7 @@ def _limit_options(callback: Callable[..., Any]) -> Callable[..., Any]:
     "--peer", multiple=True, metavar="HOST:PORT", help="Another node, or serial:PORT. Can be repeated; one is enough."
 )
 @click.option("--view", multiple=True, metavar="PATTERN", help="Hold only this part of the tree. Can be repeated.")
+@click.option("--metered", is_flag=True, default=None, help="Keep idle links quiet; a lost one is noticed later.")
 @click.option("--advertise", multiple=True, metavar="HOST:PORT", help="Announce this address (default: detected).")
 @click.option("--discover/--no-discover", default=None, help="Also connect to nodes that others announce (default).")
 @click.option("--mdns", is_flag=True, default=None, help="Announce the node by mDNS. Needs encrypted links.")

@@ -33,7 +33,7 @@ from kvnode.service.whereabouts import code, sudo
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
 
-_ORDER: Final = ("name", "data", "listen", "peers", "view", "http", "insecure", "mdns")
+_ORDER: Final = ("name", "data", "listen", "peers", "view", "metered", "http", "insecure", "mdns")
 EVERYWHERE: Final = "[::]:27590"
 
 
@@ -104,6 +104,7 @@ _mode = click.option(
     "--peer", "peers", multiple=True, metavar="HOST:PORT", help="Another node, or serial:PORT. Can be repeated."
 )
 @click.option("--view", multiple=True, metavar="PATTERN", help="Hold only this part of the tree. Can be repeated.")
+@click.option("--metered", is_flag=True, help="Keep idle links quiet; a lost one is noticed later.")
 @click.option("--http", metavar="HOST:PORT", help="Serve health and metrics here, on loopback only (default: none).")
 @click.option("--insecure", is_flag=True, help="Allow unencrypted connections on a non-loopback --listen address.")
 @click.option("--secure", is_flag=True, help="Start a secured cluster, with you as its admin.")

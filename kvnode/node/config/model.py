@@ -80,6 +80,7 @@ class NodeConfig:
     log: LogConfig = field(default_factory=LogConfig)
     limits: LimitsConfig = field(default_factory=LimitsConfig)
     view: tuple[str, ...] = ()
+    metered: bool = False
 
     @property
     def data_dir(self) -> Path | None:

@@ -176,6 +176,10 @@ def of_peers(peers: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
             is_as_built = has_only_lines and row.get("reachable") and "network is unreachable" in error
             if finding is not None and not is_as_built:
                 yield finding
+    behind_nat = sorted(row["name"] for row in peers if row["state"] == "relayed" and row.get("nat"))
+    if behind_nat:
+        what = f"behind NAT, and reached through other nodes: {', '.join(behind_nat)}"
+        yield Finding("info", "links", what, "nothing to do; a direct link would need an open or forwarded port")
 
 
 def _no_link(row: Mapping[str, Any], error: str) -> Finding | None:
@@ -190,8 +194,12 @@ def _no_link(row: Mapping[str, Any], error: str) -> Finding | None:
     if row.get("reachable"):
         if not address:
             return None  # a direct link is neither configured nor needed
+        if not answers:
+            way += "; if it is behind NAT, remove it from this node's peers, and set discover: false"
         return Finding("warning", "links", f"no direct link to {who}{why}; changes are relayed by other nodes", way)
     behind = f"; it lacks {counted(lag, 'change')}" if lag else ""
+    if row.get("nat") and not answers:
+        way = "check that it is running and online; it is behind NAT, so it may have to dial first"
     if name and not answers:
         way += f"; if it is gone for good: kv node retire {name}"
     return Finding("warning", "links", f"no link to {who}{why}{behind}", way)

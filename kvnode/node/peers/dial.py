@@ -17,6 +17,8 @@ from kvnode.transport.address import Address
 
 MOST_TOLD: Final = 16
 """The maximum number of distinct failure reasons that are logged for one outage."""
+RARE_GROWTH: Final = 8
+"""The factor by which each pause of :meth:`Backoff.rarely` exceeds the last."""
 _DIGITS: Final = re.compile(r"\d+")
 
 
@@ -55,6 +57,8 @@ class DialLimits:
     """The longest pause for a host that shares agents with this one. A new card there listens for these attempts."""
     look_s: float = 2.0
     """The interval for checking whether a node is still reachable through others."""
+    rare_s: float = 6 * 3600.0
+    """The longest pause for a member that has never answered; see :meth:`Backoff.rarely`."""
 
 
 class Backoff:
@@ -65,6 +69,7 @@ class Backoff:
         self._limits: Final = limits or DialLimits()
         self._since: float | None = None
         self._flaps = 0
+        self._rare_s = self._limits.look_s
 
     def reset(self) -> None:
         """Forget past failures."""
@@ -99,6 +104,11 @@ class Backoff:
             self._since = now_s
         return now_s - self._since
 
+    def rarely(self) -> float:
+        """Return the seconds to wait for a peer that probably cannot be dialled. No reset shortens this pause."""
+        self._rare_s = min(self._rare_s * RARE_GROWTH, self._limits.rare_s)
+        return self._rare_s * (0.5 + self._random() / 2)
+
     def unfit(self) -> float:
         """Return the seconds to wait after a rejection that redialling will not change."""
         return self._limits.unfit_s * (0.5 + self._random() / 2)
@@ -125,6 +135,8 @@ class Target:
     scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
     patience: anyio.CancelScope | None = None
     """The time limit of the attempt that is waiting for an answer."""
+    has_answered: bool = False
+    """True once an attempt has led to a link."""
 
     @property
     def is_local(self) -> bool:

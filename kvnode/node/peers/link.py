@@ -54,6 +54,7 @@ class PeerLink:
         self.name = ""
         self.session = 0
         self.since = 0
+        self.is_metered = False
         self.fatal = False
         self.why = ""
         self.skew_ms: int | None = None
@@ -75,13 +76,19 @@ class PeerLink:
 
     def send(self, seq: int, message: PeerMessage) -> None:
         """Buffer a message from the replica."""
-        if not self.awaits and isinstance(message, _ANSWERED):
+        if not self.awaits and self._expects_reply(message):
             self.awaits = True
             self.on_awaiting()
         try:
             self._frames.append(frame(codec.encode(seq, message)))
         except FrameError as err:
             self.connection.close(str(err))
+
+    def _expects_reply(self, message: PeerMessage) -> bool:
+        """Lazy writes are acknowledged late, so each would cost a metered link a probe."""
+        if self.is_metered and isinstance(message, Versions):
+            return not all(version.is_lazy for version in message.versions)
+        return isinstance(message, _ANSWERED)
 
     def flush(self) -> None:
         """Queue the buffered messages as one chunk."""

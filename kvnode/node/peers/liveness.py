@@ -13,6 +13,8 @@ After SWIM (Das, Gupta, Motivala, 2002) and Lifeguard (Dadgar, Phillips, Currey,
   towards `suspect_least_ms` (Lifeguard's dynamic suspicion).
 * *Local health* scales all timeouts. It worsens when our own timers are late or none of the peers we asked replies,
   since the problem is then probably ours. Slow is not dead, and that applies to this node too.
+* A *metered* link may be silent for much longer, and gets more time to reply, since a modem may have to wake up. The
+  end that has dialled probes first. That keeps its router's address translation alive, and spares the other's probe.
 
 The owner reports incoming traffic and calls :meth:`Liveness.wake` in time; both return the actions to take.
 """
@@ -49,6 +51,9 @@ class LivenessLimits:
     """The worst health score. Timeouts are multiplied by the score plus one."""
     questions: int = 64
     """The maximum number of pending queries about one node. Others are answered immediately, without a probe."""
+    metered_idle_ms: int = 60_000
+    metered_probe_ms: int = 10_000
+    """These replace `idle_ms` and `probe_ms` on a metered link."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +92,8 @@ class _Watched:
     link: LinkId
     name: str
     heard: int
+    idle_ms: int
+    probe_ms: int
     phase: str = "quiet"
     since: int = 0
     awaiting: int | None = None
@@ -120,10 +127,15 @@ class Liveness:
 
     # -- input -----------------------------------------------------------------------------------------------
 
-    def up(self, link: LinkId, name: str, now: int) -> list[Verdict]:
+    def up(self, link: LinkId, name: str, now: int, *, metered: bool = False, dialled: bool = False) -> list[Verdict]:
         """Register a link to the node `name`. An older link is probed immediately, since it may be half-open."""
         older = [w for w in self._links.values() if w.name == name and w.phase == "quiet"]
-        self._links[link] = _Watched(link, name, now)
+        limits = self._limits
+        watched = _Watched(link, name, now, idle_ms=limits.idle_ms, probe_ms=limits.probe_ms)
+        if metered:
+            watched.idle_ms = limits.metered_idle_ms + (0 if dialled else limits.metered_probe_ms)
+            watched.probe_ms = limits.metered_probe_ms
+        self._links[link] = watched
         return [self._probe(w, now) for w in older]
 
     def down(self, link: LinkId) -> None:
@@ -202,10 +214,10 @@ class Liveness:
 
     def _deadline(self, watched: _Watched) -> int:
         if watched.phase == "quiet":
-            rest = watched.heard + self._limits.idle_ms
+            rest = watched.heard + watched.idle_ms
             return rest if watched.awaiting is None else min(rest, watched.awaiting + self._limits.answer_ms)
         if watched.phase == "probing":
-            return watched.since + max(self._stretched(self._limits.probe_ms), 4 * watched.rtt_ms)
+            return watched.since + max(self._stretched(watched.probe_ms), 4 * watched.rtt_ms)
         return watched.since + self._patience(watched)
 
     def _stretched(self, time_ms: int) -> int:

@@ -4,6 +4,9 @@ At a start, every known member is dialled. Later, a newly learned one gets time 
 
 A target is idle while its node is linked by another route. A dropped link is redialled immediately, repeated failures
 back off, and any success elsewhere (the network is back) ends the back-off.
+
+A discovered member that has never answered is probably behind NAT. It is dialled rarely while other nodes relay its
+changes. A metered node does so in any case, if the member reports NAT.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from anyio.abc import TaskGroup
 
 from kvnode.core.effects import Notify, Now
 from kvnode.core.handshake import ITSELF
+from kvnode.core.system import flagged
 from kvnode.node.driver import Driver
 from kvnode.transport.address import Address
 from kvnode.transport.base import DialFailed
@@ -97,6 +101,13 @@ class Targets:
         untried = [target for target in self._known_at_start if not target.is_tried and target in self._targets]
         return not untried or {target.name for target in untried} <= self._driver.replica.reachable()
 
+    def is_relayed_behind_nat(self, target: Target) -> bool:
+        """Return whether NAT explains the lack of a direct link to a member that is in reach."""
+        replica = self._driver.replica
+        if not target.learned or target.has_answered:
+            return False
+        return flagged(replica.tree, target.name, "nat") and target.name in replica.reachable()
+
     def look(self) -> None:
         """Recheck the targets after a link was added or removed."""
         self._changed.set()
@@ -166,6 +177,7 @@ class Targets:
                 await anyio.sleep(self._limits.seeds_first_s)
             while True:
                 await self._until_wanted(target, patience_s)
+                tried = target.addresses
                 delay = await self._attempt(target)
                 if not target.is_tried:
                     target.is_tried = True
@@ -174,6 +186,23 @@ class Targets:
                 target.state = "waiting"
                 with anyio.move_on_after(delay):
                     await target.nudge.wait()
+                await self._pause_while_futile(target, tried)
+
+    async def _pause_while_futile(self, target: Target, tried: tuple[Address, ...]) -> None:
+        """Put off the next attempt at addresses that have never answered, unless the member needs a link."""
+        if not self._is_futile(target):
+            return
+        with anyio.move_on_after(target.backoff.rarely()):
+            while target.addresses == tried and self._is_futile(target):
+                await self._look_again()
+
+    def _is_futile(self, target: Target) -> bool:
+        if not target.learned or target.has_answered or self._is_engaged(target):
+            return False
+        replica = self._driver.replica
+        if replica.is_metered and flagged(replica.tree, target.name, "nat"):
+            return True
+        return target.name in replica.reachable()
 
     async def _until_wanted(self, target: Target, patience_s: float) -> None:
         """Wait until the node has been unlinked long enough that no other route is expected to link it."""
@@ -232,7 +261,7 @@ class Targets:
             if link.name or link.fatal:
                 return self._pause_after(target, link)
             target.error = f"{address}: {link.connection.why or 'no answer'}"
-        if target.is_news(target.error):
+        if not self.is_relayed_behind_nat(target) and target.is_news(target.error):
             _log.warning("no link", extra={"peer": target.name, "address": target.text, "why": target.error})
         return self._capped(target, target.backoff.failed(anyio.current_time()))
 

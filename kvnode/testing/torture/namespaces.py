@@ -57,7 +57,7 @@ class NamespaceNetwork:
     def place(self, host: str) -> Place:
         """See :class:`~.network.Network`."""
         peers = tuple(f"{self._ip(other)}:{DEFAULT_PORT}" for other in self.hosts if other != host)
-        return Place(f"{self._ip(host)}:{DEFAULT_PORT}", peers, _enter(self._holders[host]), ("--insecure",))
+        return Place(f"{self._ip(host)}:{DEFAULT_PORT}", peers, entering(self._holders[host]), ("--insecure",))
 
     def block(self, cuts: Collection[Cut]) -> None:
         """See :class:`~.network.Network`."""
@@ -65,7 +65,7 @@ class NamespaceNetwork:
         if cuts:
             pairs = ", ".join(f'"{self._port(source)}" . "{self._port(sink)}"' for source, sink in cuts)
             change += f"add element bridge cuts blocked {{ {pairs} }}\n"
-        _run([*_enter(self._switch), "nft", "-f", "-"], change)
+        _run([*entering(self._switch), "nft", "-f", "-"], change)
 
     def make(self) -> None:
         """Connect the namespaces."""
@@ -74,11 +74,11 @@ class NamespaceNetwork:
             port = self._port(host)
             lines.append(f"link add name {port} type veth peer name eth0 netns {holder}")
             lines.append(f"link set dev {port} master switch up")
-        _run([*_enter(self._switch), "ip", "-batch", "-"], "\n".join(lines))
-        _run([*_enter(self._switch), "nft", "-f", "-"], _RULES)
+        _run([*entering(self._switch), "ip", "-batch", "-"], "\n".join(lines))
+        _run([*entering(self._switch), "nft", "-f", "-"], _RULES)
         for host, holder in self._holders.items():
             own = ["link set dev lo up", f"addr add {self._ip(host)}/24 dev eth0", "link set dev eth0 up"]
-            _run([*_enter(holder), "ip", "-batch", "-"], "\n".join(own))
+            _run([*entering(holder), "ip", "-batch", "-"], "\n".join(own))
 
     def _ip(self, host: str) -> str:
         return f"10.77.0.{self.hosts.index(host) + 1}"
@@ -93,7 +93,7 @@ def namespaces(hosts: Sequence[str]) -> Iterator[NamespaceNetwork]:
     if len(hosts) > MAX_HOSTS:
         raise NetworkError(f"{len(hosts)} hosts are too many for one network; at most {MAX_HOSTS}")
     with ExitStack() as stack:
-        switch, *holders = [stack.enter_context(_held()) for _ in range(len(hosts) + 1)]
+        switch, *holders = [stack.enter_context(held_namespace()) for _ in range(len(hosts) + 1)]
         network = NamespaceNetwork(hosts, holders, switch)
         network.make()
         yield network
@@ -115,7 +115,7 @@ def why_not() -> str | None:
 
 
 @contextmanager
-def _held() -> Iterator[int]:
+def held_namespace() -> Iterator[int]:
     """Create an empty namespace, and yield the process id of its holder."""
     with subprocess.Popen(
         ["unshare", "--net", "sh", "-c", _HOLDER],
@@ -134,7 +134,8 @@ def _held() -> Iterator[int]:
             holder.communicate(timeout=TIMEOUT_S)
 
 
-def _enter(holder: int) -> tuple[str, ...]:
+def entering(holder: int) -> tuple[str, ...]:
+    """Return the words that make a command run in a holder's namespace."""
     return ("nsenter", f"--net=/proc/{holder}/ns/net", "--")
 
 

@@ -10,6 +10,10 @@ Each new holder gets a *fencing token* greater than all earlier ones. A device m
 For example, A holds a lease of 30 s with token 7, and renews it at 10 s and 20 s. Then its machine dies. B has seen the
 last renewal, so at 50 s it writes its own claim with token 8. When A returns, it reads that claim and stands by.
 
+A claim that crosses a metered link is renewed *on request*. It has a long lease, and its holder only reads it instead
+of renewing it. An instance that wants it asks for a renewal, and takes over if none comes within the usual lease. So a
+takeover is as quick as elsewhere, and only a claim that two instances want causes traffic.
+
 Between hosts, the election comes first (see ``membership``): only the elected instance competes, and it overrules
 the agent's claims from other hosts. Claims alone decide between agents of different names, and without an election.
 
@@ -37,6 +41,8 @@ from kvnode.model.hosts import CLAIMS as CLAIMS
 WRITE_TIMEOUT_S: Final = 5.0
 CONTENDED_S: Final = 0.1
 """The minimum pause between two tries at a contended claim, so that it does not load the node."""
+METERED_RENEW_S: Final = 600.0
+"""The interval of renewals that no one has requested. After a request, the usual interval applies for this long."""
 
 TwoHolders = Literal["safe", "unsafe"]
 
@@ -75,6 +81,8 @@ class Claim:
     released: bool = False
     node: str = field(default="", compare=False)
     """The node at which it was written. This is not part of the value."""
+    on_request_s: float | None = None
+    """For a claim that is renewed on request, the time within which its holder does so."""
 
     def value(self) -> dict[str, Any]:
         """The claim as the value of an entry."""
@@ -88,6 +96,7 @@ class Claim:
             "host": self.host,
             "pid": self.pid,
             "released": self.released,
+            **({} if self.on_request_s is None else {"on_request": self.on_request_s}),
         }
 
     @classmethod
@@ -98,6 +107,8 @@ class Claim:
         if not all(isinstance(value.get(key), kind) for key, kind in _FIELDS.items()):
             return None
         fields = {key: value[key] for key in _FIELDS}
+        if isinstance(value.get("on_request"), (int, float)):
+            fields["on_request_s"] = float(value["on_request"])
         return cls(**fields, lease_s=float(value["lease"]), released=bool(value.get("released")), node=node)
 
     @property
@@ -133,6 +144,11 @@ class Claimant:
         self._seen_at = 0.0
         self._renewed_at: float | None = None
         self._written_at = -math.inf
+        self._requested_at = math.inf
+        """When this session first asked for a renewal of the winning claim."""
+        self._contested_at = -math.inf
+        """When another session last wanted this one's claim."""
+        self.is_metered = False
         self._highest_token = 0
         self.predecessor: str | None = None
         """The session that held the claim before this one took it."""
@@ -158,11 +174,43 @@ class Claimant:
             valid = [claim for claim in siblings if not overrules(claim)]
             if len(valid) < len(siblings):
                 siblings = [self._mine, *valid]
-                self._renew_by(max(now, self._written_at + CONTENDED_S))
+                self.contested(now)
         winner = max(siblings, key=lambda claim: claim.rank, default=None)
         if winner != self._winner:
             self._seen_at = now
+            self._requested_at = math.inf
         self._winner = winner
+        if self._is_read_enough(now):
+            self._renewed_at = now
+
+    def _is_read_enough(self, now: float) -> bool:
+        """Return True if finding its claim in the tree spares this session a renewal."""
+        if not self.may_drive(now) or self._mine.on_request_s is None:
+            return False
+        return self._renews_on_request(now) and now < self._written_at + METERED_RENEW_S
+
+    def _renews_on_request(self, now: float) -> bool:
+        needs_peers = self._terms.ack != "disk"
+        return self.is_metered and not needs_peers and now >= self._contested_at + METERED_RENEW_S
+
+    def contested(self, now: float) -> None:
+        """Record that another session wants the claim, so that it is renewed soon."""
+        self._contested_at = now
+        self._renew_by(max(now, self._written_at + CONTENDED_S))
+
+    @property
+    def has_to_request(self) -> bool:
+        """True if another session holds the claim, and shows that it is alive only when it is asked."""
+        holder = self.holder
+        return holder is not None and holder.session != self._mine.session and holder.on_request_s is not None
+
+    def requested(self, now: float) -> None:
+        """Record that this session has asked the holder for a renewal."""
+        self._requested_at = min(self._requested_at, now)
+
+    def _expires_at(self, holder: Claim) -> float:
+        lease_end = self._seen_at + holder.lease_s
+        return lease_end if holder.on_request_s is None else min(lease_end, self._requested_at + holder.on_request_s)
 
     def _renew_by(self, deadline: float) -> None:
         """Bring the next renewal forward, by backdating the last one."""
@@ -189,10 +237,15 @@ class Claimant:
             if not is_due:
                 return None
             # Use the stored token: the first write may have succeeded without `wrote` being called.
-            return replace(self._mine, token=holder.token, renewed=wall, beat=self._mine.beat + 1)
-        if holder is not None and now < self._seen_at + holder.lease_s and not self._is_dead(holder):
+            return replace(self._with_lease(now), token=holder.token, renewed=wall, beat=self._mine.beat + 1)
+        if holder is not None and now < self._expires_at(holder) and not self._is_dead(holder):
             return None
-        return replace(self._mine, token=self._highest_token + 1, renewed=wall)
+        return replace(self._with_lease(now), token=self._highest_token + 1, renewed=wall)
+
+    def _with_lease(self, now: float) -> Claim:
+        if self._renews_on_request(now):
+            return replace(self._mine, lease_s=3 * METERED_RENEW_S, on_request_s=self._terms.lease_s)
+        return replace(self._mine, lease_s=self._terms.lease_s, on_request_s=None)
 
     def wrote(self, claim: Claim, now: float) -> None:
         """Record that the claim was acknowledged as the terms require. `now` is when the write began."""
@@ -218,5 +271,5 @@ class Claimant:
         if holder is None:
             return now
         if holder.session != self._mine.session:
-            return min(self._seen_at + holder.lease_s, now + self._terms.renew_s)
+            return min(self._expires_at(holder), now + self._terms.renew_s)
         return now if self._renewed_at is None else self._renewed_at + self._terms.renew_s

@@ -22,6 +22,7 @@ from kvagents.framework.claims.membership import Membership
 from kvagents.framework.claims.process import Process
 from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Change, Client, Expect, KvError, NotFound, Reading, Written
+from kvnode.client.metering import Metering
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.wakeup import Wakeup
@@ -38,7 +39,8 @@ class Keeper:
     """Acquires and renews the claim at `path` for `holder`, while :meth:`run` is running.
 
     All claims of a process use the same `session`. `is_dead` identifies dead sessions that `process` cannot detect.
-    With a `membership`, it competes only while this host is elected.
+    With a `membership`, it competes only while this host is elected. If `metering` covers the path, the claim is
+    renewed on request. Such a request is an event at that path.
     """
 
     def __init__(
@@ -53,7 +55,9 @@ class Keeper:
         session: str | None = None,
         is_dead: Callable[[str], bool] = lambda session: False,
         membership: Membership | None = None,
+        metering: Metering | None = None,
     ) -> None:
+        self._metering: Final = metering or Metering()
         self._membership: Final = membership
         self._is_for_a_bus: Final = session is not None
         self._is_session_dead: Final = is_dead
@@ -134,8 +138,13 @@ class Keeper:
                 stack.callback(self._membership.on_change(self._on_membership_change))
             tasks = await stack.enter_async_context(anyio.create_task_group())
             tasks.start_soon(self._watch)
+            takes_requests = False
             while True:
                 self._changed.clear()
+                self._claimant.is_metered = self._metering.covers(self._path)
+                if self._claimant.is_metered and not takes_requests:
+                    takes_requests = True
+                    tasks.start_soon(self._take_requests)
                 await self._changed.wait(await self._bounded_step())
 
     def _on_membership_change(self) -> None:
@@ -162,6 +171,16 @@ class Keeper:
                             self._changed.set()
             await anyio.sleep(RETRY_S)
 
+    async def _take_requests(self) -> None:
+        while True:
+            with suppress(KvError):
+                async with self._kv.events(self._path, depth=0) as requests:
+                    async for _ in requests:
+                        if self._drives:
+                            self._claimant.contested(SYSTEM.steady())
+                            self._changed.set()
+            await anyio.sleep(RETRY_S)
+
     def _is_own_renewal(self, item: WatchItem) -> bool:
         if not self._drives or not isinstance(item, Change) or item.conflict:
             return False
@@ -184,7 +203,7 @@ class Keeper:
     async def _step(self) -> float:
         """Read the claim, write it if necessary, and return the time to wait."""
         revision = self._revision
-        needs_read = revision != self._renewed_at_revision
+        needs_read = revision != self._renewed_at_revision or self._claimant.is_metered
         self._renewed_at_revision = None
         if not self._is_elected():
             return math.inf
@@ -193,6 +212,9 @@ class Keeper:
                 await self._read()
             if await self._write():
                 self._renewed_at_revision = revision
+            if self._claimant.has_to_request:
+                await self._kv.send(self._path, "renew")
+                self._claimant.requested(SYSTEM.steady())
         except CasFailed:
             return CONTENDED_S  # lost a race; read again
         except KvError as error:

@@ -22,7 +22,7 @@ from kvnode.client import KvError
 async def binding_claim(link: Link, terms: Terms) -> AsyncGenerator[Keeper]:
     """Compete for the binding's claim while the block runs, and release it afterwards."""
     path = BUSES / link.path[1:]
-    keeper = Keeper(link.kv, path, f"{link.path[1]}/{link.path[2]}", terms, wall=link.wall)
+    keeper = Keeper(link.kv, path, f"{link.path[1]}/{link.path[2]}", terms, wall=link.wall, metering=link.metering)
     with running(keeper.session):
         try:
             async with anyio.create_task_group() as tasks:

@@ -28,6 +28,7 @@ from kvagents.framework.tree.silence import overdue_by_device
 from kvagents.framework.tree.source_writes import load_sources, source_writes
 from kvagents.framework.tree.writer import write_all
 from kvnode.client import ABSENT, Client, KvError, Reading, Refused
+from kvnode.client.metering import METERED_REPORT_S, Metering
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
@@ -62,6 +63,8 @@ class Reporter(Report):
         super().__init__(Path((kind, name) if instance is None else (kind, name, instance)), root, wall)
         self._kv = kv
         self._status_path = STATUS / self.agent
+        self.metering: Final = Metering()
+        self._every_s = STATUS_EVERY_S
         self._since = wall()
         self._reported: dict[str, Any] | None = None
         """The last status that was written, without its time."""
@@ -86,6 +89,7 @@ class Reporter(Report):
         async with self._kv.tree(self.book.top) as rows:
             async for row in rows:
                 self.book.adopt(row.path, row.value)
+        await self._choose_interval()
         await load_sources(self._kv, self.book.subsystem, self.points)
         for source in self.points.sources.values():
             if isinstance(source, Computed):
@@ -103,6 +107,10 @@ class Reporter(Report):
             has_taken_over = False  # the instance before this one has never got to work since then
         self.liveness.begin(claim, status, self._wall(), has_taken_over=has_taken_over)
 
+    async def _choose_interval(self) -> None:
+        await self.metering.refresh(self._kv)
+        self._every_s = METERED_REPORT_S if self.metering.covers(self._status_path) else STATUS_EVERY_S
+
     async def _has_its_node_restarted(self, write: Reading) -> bool:
         """Compare a write with its node's record, which is the first write of each run."""
         record = await visible(self._kv, NODES / (write.node,))
@@ -110,14 +118,16 @@ class Reporter(Report):
 
     async def run(self) -> None:
         """Write until cancelled."""
-        check_at = loop_time() + STATUS_EVERY_S
+        check_at = loop_time() + self._every_s
         while True:
             if loop_time() >= check_at:
                 self._report_silence()
                 for path, outage in list(self._outages.duplicates.items()):  # their owner may be gone
                     self.offline(path, *outage)
+                with suppress(KvError):
+                    await self._choose_interval()
                 await self.restate()
-                check_at = loop_time() + STATUS_EVERY_S
+                check_at = loop_time() + self._every_s
             self._pace.clear()
             self._filled.clear()
             if not await self._write():
@@ -136,7 +146,7 @@ class Reporter(Report):
         stepped_s = SYSTEM.stepped()
         # After a step of the clock, the last status looks old, and the agent's points look lost.
         while SYSTEM.stepped() == stepped_s and not self._has_unmarked_value():
-            left_s = written_at + min(self._pace.pause_s, STATUS_EVERY_S) - SYSTEM.steady()
+            left_s = written_at + min(self._pace.pause_s, self._every_s) - SYSTEM.steady()
             if left_s <= 0:
                 return
             self._pace.noted.clear()
@@ -258,7 +268,7 @@ class Reporter(Report):
             "state": state,
             "since": self._since,
             "seen": self._wall(),
-            "every": STATUS_EVERY_S,
+            "every": self._every_s,
             "errors": len(self.book.open()),
             "down": down_value(down),
             **({"remembered": [row.value() for row in remembered]} if remembered else {}),

@@ -115,6 +115,8 @@ def test_peers_are_told_once_each() -> None:
     assert [line for line in lines if "_peer_" in line] == [
         'kvnode_peer_linked{peer="b"} 1',
         'kvnode_peer_linked{peer="c"} 0',
+        'kvnode_peer_relayed{peer="b"} 0',
+        'kvnode_peer_relayed{peer="c"} 0',
         'kvnode_peer_lag_changes{peer="b"} 5',
         'kvnode_peer_equal_timestamp_seconds{peer="b"} 1.5',
         'kvnode_peer_diverged{peer="b"} 1',

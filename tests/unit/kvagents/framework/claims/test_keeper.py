@@ -16,6 +16,7 @@ import pytest
 from kvagents.framework.claims.claim import Claim, Terms
 from kvagents.framework.claims.process import Process
 from kvnode.client import ABSENT
+from kvnode.client.metering import Metering
 from kvnode.client.session import Session
 from tests.support.virtual_node import T0, RunningAgent, VirtualNode, on_trio
 from tests.unit.kvagents.toy import Toy, running
@@ -56,6 +57,45 @@ async def two(kv: VirtualNode, **options: Any) -> AsyncIterator[tuple[Instance, 
         assert (one.drives, other.drives) == (True, False)
         yield one, other
         tasks.cancel_scope.cancel()
+
+
+@pytest.fixture
+def metered(monkeypatch):
+    monkeypatch.setattr(Metering, "covers", lambda self, path: True)
+
+
+@pytest.mark.usefixtures("metered")
+@pytest.mark.parametrize("is_holder_alive", [True, False])
+async def test_a_metered_claim_is_renewed_on_request_or_taken_after_the_usual_lease(is_holder_alive):
+    kv = tree()
+    holder, rival = Instance(kv, HERE, terms=UNSAFE), Instance(kv, THERE, terms=UNSAFE)
+    async with anyio.create_task_group() as tasks:
+        await tasks.start(holder.run)
+        await anyio.sleep(200)
+        assert len(kv.written(CLAIM)) == len(holder.toy.starts("a")) == 1
+        if not is_holder_alive:
+            await holder.kill()
+        await tasks.start(rival.run)
+        await anyio.sleep(29)
+        assert not rival.drives
+        await anyio.sleep(700 if is_holder_alive else 2)
+        assert (holder.drives, rival.drives) == (is_holder_alive, not is_holder_alive)
+        assert len(holder.toy.starts("a")) == 1
+        tasks.cancel_scope.cancel()
+
+
+@pytest.mark.usefixtures("metered")
+async def test_an_unsafe_metered_claim_ends_after_the_usual_lease_without_a_node():
+    kv = tree()
+    async with running(kv, Toy(), terms=UNSAFE) as agent:
+        await anyio.sleep(100)
+        assert agent.drives
+        kv.away = True
+        await anyio.sleep(31)
+        assert not agent.drives
+        kv.away = False
+        await anyio.sleep(10)
+        assert agent.drives
 
 
 async def test_the_claim_is_renewed_and_released():
