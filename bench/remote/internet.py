@@ -152,6 +152,7 @@ class Host(Namespace):
         """Start the first node of a secured cluster."""
         self.start_node("--insecure")
         self.kv("cluster", "secure", "--yes")
+        self.kv("cluster", "lock")
 
     def join(self, hubs: list[Host], *options: str) -> None:
         """Start a node that dials the `hubs`, with an invitation from the first."""

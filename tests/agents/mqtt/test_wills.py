@@ -63,6 +63,19 @@ class Host:
         return self.watcher.payloads()
 
 
+def test_a_metered_broker_sends_frequent_heartbeats_only_while_it_has_clients():
+    host = Host()
+    host.upstream.is_metered = lambda path: True
+    heartbeats = []
+    host.upstream.presence.host_seen = lambda name, now: heartbeats.append(now)
+    host.watcher.connection.end("gone", will=False)
+    host.wait(200)
+    assert len(heartbeats) == 1
+    host.client("device", will=will(retain=True))
+    host.wait(30)
+    assert len(heartbeats) == 4
+
+
 def will(retain: bool, delay_s: int = 0) -> Will:
     return Will("status", b"offline", 0, retain, {Property.WILL_DELAY: delay_s} if delay_s else {})
 

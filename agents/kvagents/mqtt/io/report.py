@@ -79,6 +79,10 @@ class BrokerReporter:
         else:
             self._reporter.failed(self._root / ("client", client), code, message, severity)
 
+    def is_metered(self, path: Path) -> bool:
+        """Return True if writes to a path are known to cross a metered link."""
+        return self._reporter is not None and self._reporter.metering.covers(path)
+
     def unexpected_tls(self, peer: str) -> None:
         """Warn of a client that speaks TLS to a plain port. It has not logged in, so all such share one record."""
         self._tls_host = host_in(peer)

@@ -93,6 +93,7 @@ class Parts:
         self.server.next_due = upstream.presence.next_due
         self.link: Final = NodeLink(kv, upstream, clock, self.server.flush)
         self.report: Final = BrokerReporter(self.broker, self.server.flush, self.server.clients_changed)
+        upstream.is_metered = self.report.is_metered
         self.server.on_login = self.report.on_login
         upstream.mended = self.report.mended
         self.broker.on_unexpected_tls = self.report.unexpected_tls

@@ -111,6 +111,10 @@ class Presence:
             self._lost[client] = _Loss(present, now, due, message, now <= self._paused_until)
         return present
 
+    def has_clients(self) -> bool:
+        """Return True if a client is connected here, or the tree still says so."""
+        return bool(self.clients) or any(entry.host == self._host() for entry in self.entries.values())
+
     def is_elsewhere(self, client: str) -> bool:
         """Return True if the tree names another host for a client."""
         entry = self.entries.get(client)

@@ -9,6 +9,7 @@ from typing import Any, Final, Protocol
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Broker, Connection, Message
 from kvnode.client import ABSENT, Change, Del, EventItem, Put, Uptodate
+from kvnode.client.metering import METERED_REPORT_S
 from kvnode.core.path import Path
 
 from .demand import EVERYTHING, Demand
@@ -94,7 +95,10 @@ class TreeUpstream:
         self._in_flight = self._in_flight_bytes = self._written_count = 0
         self._since = self._last_active = now
         self._reading_until = now
-        self._last_heartbeat = -BEAT_S
+        self._last_heartbeat = -METERED_REPORT_S
+        self._points_judged_at = -BEAT_S
+        self.is_metered: Callable[[Path], bool] = lambda path: False
+        """Returns True if writes to a path cross a metered link."""
 
     # -- clients -----------------------------------------------------------------------------------------------
 
@@ -483,10 +487,12 @@ class TreeUpstream:
             self._is_judged = True
             for client in {*self.presence.clients, *self.broker.sessions}:
                 self._judged(client, self.presence.judge(client))
-        if now - self._last_heartbeat >= BEAT_S:
-            self._last_heartbeat = now
+        if now - self._points_judged_at >= BEAT_S:
+            self._points_judged_at = now
             self._view.typed.judge_all()
             self._report_points()
+        if now - self._last_heartbeat >= self._heartbeat_interval_s():
+            self._last_heartbeat = now
             beat = Put(BROKERS / self.host, {"run": self._run, "beat": int(now)})
             self._node.write(LazyWrites([beat]), EXACT, _ignore)
         if (self._waiting or self._goodbyes) and now - self._since > GRACE_S:
@@ -495,6 +501,11 @@ class TreeUpstream:
         self._wills.of_dead_brokers(self._node, now)
         if unused := self._view.large.unused(now):
             self._node.write(unused, EXACT, _ignore)
+
+    def _heartbeat_interval_s(self) -> float:
+        """Other brokers need heartbeats only to decide on the wills of this one's clients."""
+        is_needed = self.presence.has_clients() or self._last_heartbeat < self._since
+        return BEAT_S if is_needed or not self.is_metered(BROKERS / self.host) else METERED_REPORT_S
 
     def was_stopped(self, now: float) -> bool:
         """Return True if the process was paused so long that client input is too old (R9). Call before reading it."""
