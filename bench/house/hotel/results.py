@@ -89,6 +89,9 @@ def tables(folder: Path) -> str:
                 figures[title, result.case].append(value)
     rows = [_row(rounds) for _, rounds in sorted(recoveries.items())]
     parts = [table(list(rows[0]), [list(row.values()) for row in rows])] if rows else []
+    for (event, _), rounds in sorted(recoveries.items()):
+        if event == "boot":
+            parts.append(_by_process(rounds))
     others = [
         (title, str(case), str(len(values)), _spread(values)) for (title, case), values in sorted(figures.items())
     ]
@@ -120,6 +123,15 @@ def _row(rounds: Sequence[Recovery]) -> dict[str, str]:
         "telegrams a second": _spread(result.telegrams_per_s for result in rounds),
         "connections": _spread(result.connections for result in rounds),
     }
+
+
+def _by_process(rounds: Sequence[Recovery]) -> str:
+    rows = []
+    for name in sorted(rounds[0].cpu_s):
+        cpu_s = _spread(result.cpu_s.get(name) for result in rounds)
+        memory_mb = _spread(result.memory_mb.get(name) for result in rounds)
+        rows.append((name, cpu_s, memory_mb))
+    return table((f"process of {rounds[0].case}", "CPU, s", "memory, MB"), rows)
 
 
 def _wait(visits: Sequence[Visit], percent: int) -> str:

@@ -29,7 +29,7 @@ OUTAGE_S: Final = 15.0
 TAIL_S: Final = 5.0
 """Both systems put off some writes for this long, so the CPU time of these seconds counts too."""
 DOWN_S: Final = 90.0
-"""A house has been off for at least this long. A restart within 75 seconds is no outage, and costs less."""
+"""kvnode has been off for at least this long. A restart within 75 seconds is no outage, and costs less."""
 WARM_UP_S: Final = 300.0
 """The limit for a start that is not measured."""
 
@@ -54,7 +54,8 @@ def carry_out(order: Order) -> None:
         _in_own_network(_Run.set_up, order, original)
         (original / "ready").touch()
     if order.events:
-        time.sleep(max(0.0, (original / "ready").stat().st_mtime + DOWN_S - time.time()))
+        if order.python is not None:
+            time.sleep(max(0.0, (original / "ready").stat().st_mtime + DOWN_S - time.time()))
         copy = Path(tempfile.mkdtemp(prefix=f"{order.case}-", dir=order.folder))
         shutil.copytree(original, copy, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.sock", "*.log"))
         _in_own_network(_Run.go_through_events, order, copy)
