@@ -71,6 +71,16 @@ class Knx(AgentKind[Binding]):
         assert isinstance(bus, Bus)
         return connected(bus, secrets_of(bus, machine))
 
+    def while_waiting(self, path: Path, spec: Binding, shared: Any, start_now: Callable[[], None]) -> None:
+        """Keep the telegrams of a point, and those that become events."""
+        if isinstance(spec, TelegramExchange):
+            shared.keep_backlog(path, [None], start_now)
+        elif isinstance(spec, KnxPoint):
+            addresses = {spec.address, spec.state_address, *spec.further_states, *spec.listens_to}
+            if spec.travel is not None:
+                addresses.update(spec.travel.stops, spec.travel.further_stops)
+            shared.keep_backlog(path, addresses, start_now)
+
     def is_passive(self, spec: Binding) -> bool:
         """A point that sends nothing but read requests, and has no timer."""
         return isinstance(spec, KnxPoint) and not (spec.output or spec.respond or spec.reset_after_s or spec.travel)

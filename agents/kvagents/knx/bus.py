@@ -10,7 +10,7 @@ import heapq
 import logging
 import math
 from collections import defaultdict
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -37,19 +37,23 @@ from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWri
 
 from kvagents.framework import Failed, Lost
 from kvagents.framework.toolbox.tcp import discard_late_data
+from kvagents.knx.backlog import Backlog
 from kvagents.knx.config import Bus
 from kvagents.knx.datapoints import Payload
 from kvagents.knx.gateways import explain
+from kvagents.knx.heard import Hear
+from kvagents.knx.heard import Heard as Heard
 from kvagents.knx.keys import load_keys, sender_address
 from kvagents.knx.read_schedule import LineBudget, NextRead, ReadSchedule
 from kvagents.knx.secure_sender import SenderLinks, advance_sequence, routing_sender
 from kvagents.knx.unreadable import Unreadable
+from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.model.hosts import SILENCE_S
 from kvnode.model.needs import Need
 
 LATE_PRESS_S: Final = 5.0
-"""A telegram waits this long for its point to start. A person would not expect an older press to act."""
+"""A telegram waits this long for its point to be configured. A person would not expect an older press to act."""
 START_S: Final = 10.0
 STOP_S: Final = 3.0
 LOOK_EVERY_S: Final = 5.0
@@ -78,20 +82,6 @@ class Urgency(IntEnum):
     READ = 2
 
 
-@dataclass(frozen=True, slots=True)
-class Heard:
-    """A telegram from the bus. `payload` is None for a read request."""
-
-    source: str
-    address: int
-    payload: Payload | None
-    is_answer: bool
-    is_own: bool = False
-
-
-Hear = Callable[[Heard], None]
-
-
 @dataclass(order=True, slots=True)
 class _Job:
     urgency: Urgency
@@ -115,7 +105,8 @@ class KnxConnection:
         self._budget: Final = LineBudget(bus.rate)
         self._polls: Final = ReadSchedule()
         self._missed: Final[dict[int, tuple[Heard, float]]] = {}
-        """The last value at each address where no point listened, as happens while the points start, and its time."""
+        """The last value at each address where no point listened, as happens during an edit, and its time."""
+        self._backlogs: Final[dict[Path, Backlog]] = {}
         self._polls_changed = anyio.Event()
         self._awake_at = math.inf
         self._is_outdated = False
@@ -165,6 +156,18 @@ class KnxConnection:
         """
         self._listeners[address].append(hear)
         return partial(self._listeners[address].remove, hear)
+
+    def keep_backlog(self, entry: Path, addresses: Collection[int | None], start_now: Callable[[], None]) -> None:
+        """Keep the telegrams for a binding that waits for its turn. The first one calls `start_now`."""
+        self.take_backlog(entry)
+        self._backlogs[entry] = Backlog(self.on, addresses, start_now)
+        if not self._missed.keys().isdisjoint(addresses):
+            start_now()
+
+    def take_backlog(self, entry: Path) -> list[Heard]:
+        """Return the telegrams that were kept for a binding, which listens itself from now on."""
+        backlog = self._backlogs.pop(entry, None)
+        return [] if backlog is None else backlog.take()
 
     def take_missed(self, address: int) -> Heard | None:
         """Return a telegram that has only just come, before any point listened at its address."""

@@ -93,6 +93,8 @@ class Exchange:
         try:
             async with report, reports, request, requests, anyio.create_task_group() as tasks:
                 tasks.start_soon(self._report_all, reports)
+                for heard in self._bus.take_backlog(self._link.path):
+                    hear_bus(heard)
                 self._link.up()
                 async for one in requests:
                     await self._send(one)

@@ -77,7 +77,19 @@ class ServedPoint:
             answers = None if point.input.is_event else running.answers
             self._reader = StateReader(point, self._link, self._bus, point.state_address, answers, need=self._need)
             ends.append(self._reader.end)
+        for heard in self._bus.take_backlog(self._link.path):
+            self._catch_up(heard)
         return self._end
+
+    def _catch_up(self, heard: Heard) -> None:
+        """Handle a telegram that has come while the point waited for its turn."""
+        point = self._point
+        if heard.address in (point.state_address, *point.further_states):
+            self._hear_state(heard)
+        if heard.address == point.address and (point.output is not None or point.siblings):
+            self._hear_command(heard)
+        if heard.address in point.listens_to and not heard.is_answer:
+            self.overhear(heard, Effect.COMMAND, is_manual=True)
 
     def _end(self) -> None:
         for end in self._ends:

@@ -130,6 +130,9 @@ class TimedBlind:
                 self._position = stored.value
         end = self._bus.on(None, self._hear)  # also what the blind's other parts send
         leave = points_on(self._bus, self._point.bus).add(self, self._link, self._bus)
+        if any(not heard.is_answer for heard in self._bus.take_backlog(self._link.path)):
+            self._rest_at(None)  # it has moved, and nothing has timed that
+            self._link.outputs.operated(self._point.path)
         try:
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._arrive)

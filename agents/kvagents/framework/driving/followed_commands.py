@@ -38,7 +38,8 @@ class FollowedCommands:
         if self._turns is not None:
             stack.callback(self._turns.on_end(partial(self._driver.dispatch, DeviceMachine.turn, None)))
         holds = self._link.outputs.holds
-        stack.callback(holds.listen(self._output.src, partial(self._on_hold, stack), self._follow_holds))
+        on_hold = partial(self._on_hold, stack)
+        stack.callback(holds.listen(self._output.path, self._output.src, on_hold, self._follow_holds))
 
     def _on_hold(self, stack: ExitStack, hold: SafetyHold | None) -> None:
         """Pass on the safety hold. Subscribe to commands only now, so that none can slip past it."""

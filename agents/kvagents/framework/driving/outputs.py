@@ -6,8 +6,8 @@ so that no command is carried out twice, and none that was given meanwhile is ov
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Container, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final, Protocol
@@ -24,6 +24,7 @@ from kvagents.framework.driving.followed_trial import FollowedTrial
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.habits import MAIN, place_of
+from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
 from kvagents.framework.supervision.retry import RetryPolicy
 from kvagents.framework.tree.declarations import is_below_any
 from kvagents.framework.tree.volatile import Volatile
@@ -116,6 +117,19 @@ class Outputs:
         self.trial: Final = FollowedTrial()
         self.holds: Final = FollowedHolds()
         self.devices: Final = FollowedDevices()
+        self._is_gathering = False
+        self._operated_at: Final[dict[Path, float]] = {}
+        """When wall switches have spoken to the devices of outputs that had yet to start."""
+
+    @contextmanager
+    def gathering(self) -> Iterator[None]:
+        """While bindings start in slices, keep the news of wall switches for them. Afterwards, none is held."""
+        self._is_gathering = True
+        try:
+            yield
+        finally:
+            self._is_gathering = False
+        self.holds.withhold(None)
 
     # -- records ---------------------------------------------------------------------------------------------------
 
@@ -182,6 +196,11 @@ class Outputs:
             except KvError:
                 await anyio.sleep(AGAIN_S)
         return None
+
+    def has_handled(self, src: Path, dot: str) -> bool:
+        """Return True if the record for `src` names this write."""
+        record = self._records.get(src, Record())
+        return dot == record.dot or (record.last is not None and dot == record.last.dot)
 
     def note_address(self, output: Output) -> bool:
         """Record the address at which an output starts. Return True if it had another one."""
@@ -330,6 +349,14 @@ class Outputs:
         """Note that a wall switch has spoken to the device of an output."""
         if entry in self.drivers:
             self.drivers[entry].dispatch(DeviceMachine.operated)
+        elif self._is_gathering:
+            self._operated_at[entry] = anyio.current_time()
+
+    def pass_on_operation(self, entry: Path) -> None:
+        """Show a starting output that a wall switch has just spoken to its device."""
+        operated_at = self._operated_at.pop(entry, None)
+        if operated_at is not None and anyio.current_time() - operated_at <= DEFAULT_COMMAND_AGE_S:
+            self.operated(entry)
 
     def away(self, entry: Path, reason: str | None) -> None:
         """Note why the device of an output is known to be out of reach; or, with None, that it is back."""

@@ -8,13 +8,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import Final, Generic
+from functools import partial
+from typing import Any, Final, Generic, NamedTuple
 
 import anyio
-import anyio.lowlevel
 
 from kvagents.framework.kind import AgentKind, Spec
 from kvagents.framework.link import Link
+from kvagents.framework.running.starter import Starter
 from kvagents.framework.supervision.connection import Connection
 from kvagents.framework.supervision.slices import SLICE
 from kvagents.framework.supervision.supervise import describe
@@ -30,16 +31,23 @@ class PassiveGroup:
     bus: Path | None
 
 
+class _Session(NamedTuple):
+    """A group's open connection, and the maker of its bindings' links."""
+
+    shared: Any
+    link_for: Callable[[Path], Link]
+
+
 class PassiveBindings(Generic[Spec]):
     """The passive bindings of an agent. Each starts and stops without disturbing the others of its group."""
 
-    def __init__(self, kind: AgentKind[Spec], reporter: Reporter) -> None:
+    def __init__(self, kind: AgentKind[Spec], reporter: Reporter, starter: Starter[Spec]) -> None:
+        self._starter: Final = starter
         self._kind: Final = kind
         self._reporter: Final = reporter
         self._members: Final[dict[PassiveGroup, dict[Path, Spec]]] = {}
         self._driven: Final[set[PassiveGroup]] = set()
-        self._linkers: Final[dict[PassiveGroup, Callable[[Path], Link]]] = {}
-        """For each group whose connection is open, the maker of its bindings' links."""
+        self._sessions: Final[dict[PassiveGroup, _Session]] = {}
         self._ends: Final[dict[Path, Callable[[], None]]] = {}
 
     def split(self, bindings: Mapping[Path, Spec]) -> tuple[dict[Path, Spec], dict[PassiveGroup, dict[Path, Spec]]]:
@@ -66,7 +74,7 @@ class PassiveBindings(Generic[Spec]):
             if not members:
                 del self._members[group]
 
-    async def add(self, wanted: Mapping[PassiveGroup, Mapping[Path, Spec]]) -> None:
+    def add(self, wanted: Mapping[PassiveGroup, Mapping[Path, Spec]]) -> None:
         """Start the new bindings, as far as their groups are running."""
         for group, specs in wanted.items():
             members = self._members.setdefault(group, {})
@@ -75,7 +83,8 @@ class PassiveBindings(Generic[Spec]):
             if group in self._driven:
                 for path in new:
                     self._reporter.activate(path, is_new=True)
-            await self._begin_in_slices(group, new)
+            if group in self._sessions:
+                self._begin_in_slices(group, new)
 
     @contextmanager
     def driving(self, group: PassiveGroup) -> Iterator[None]:
@@ -93,30 +102,31 @@ class PassiveBindings(Generic[Spec]):
         for path in self._members.get(group, ()):
             self._reporter.points.deactivate(path)
 
-    async def listen(self, group: PassiveGroup, link_for: Callable[[Path], Link]) -> None:
+    async def listen(self, group: PassiveGroup, shared: Any, link_for: Callable[[Path], Link]) -> None:
         """Run a group's bindings on its open connection, until cancelled."""
-        self._linkers[group] = link_for
+        self._sessions[group] = _Session(shared, link_for)
         try:
-            await self._begin_in_slices(group, list(self._members.get(group, ())))
+            self._begin_in_slices(group, list(self._members.get(group, ())))
             await anyio.sleep_forever()
         finally:
-            del self._linkers[group]
+            del self._sessions[group]
             for path in self._members.get(group, ()):
                 self._end(path)
 
-    async def _begin_in_slices(self, group: PassiveGroup, paths: list[Path]) -> None:
-        """Start these bindings. Between two slices, their connection and their configuration may change."""
-        for count, path in enumerate(paths, 1):
-            if group not in self._linkers:
-                return
-            if path in self._members.get(group, ()) and path not in self._ends:
-                self._begin(group, path)
-            if count % SLICE == 0:
-                await anyio.lowlevel.checkpoint()
+    def _begin_in_slices(self, group: PassiveGroup, paths: list[Path]) -> None:
+        for path in paths[:SLICE]:
+            self._begin(group, path)
+        shared = self._sessions[group].shared
+        for path in paths[SLICE:]:
+            self._starter.queue(path, self._members[group][path], shared, partial(self._begin, group, path))
 
     def _begin(self, group: PassiveGroup, path: Path) -> None:
+        """Start a binding, unless its connection or its configuration has ended while it waited."""
+        is_wanted = group in self._sessions and path in self._members.get(group, ())
+        if not is_wanted or path in self._ends:
+            return
         try:
-            self._ends[path] = self._kind.listen(path, self._members[group][path], self._linkers[group](path))
+            self._ends[path] = self._kind.listen(path, self._members[group][path], self._sessions[group].link_for(path))
         except Exception as error:  # it must not take the others with it
             self._reporter.failed(path, *describe(error))
 

@@ -185,9 +185,13 @@ class Report(Watcher):
             yield
         finally:
             self._is_gathering = False
-            self._pace.end_start()
-            if self._are_points_due:
-                self._pace.note(News.URGENT)
+            self.write_gathered()
+
+    def write_gathered(self) -> None:
+        """Write the news of the bindings that have started, because their values may arrive now."""
+        self._pace.end_start()
+        if self.points.has_changed:
+            self._pace.note(News.URGENT)
 
     @property
     def _are_points_due(self) -> bool:

@@ -11,7 +11,7 @@ from kvnode.core.path import Path
 from kvnode.data.system.bounded_queue import BoundedQueue, value_bytes
 
 STARTING_S: Final = 10.0
-"""Bindings that subscribe within this time get the missed events."""
+"""Bindings that subscribe within this time, which counts from the end of a slow start, get the missed events."""
 MOST_MISSED: Final = 2000
 
 
@@ -30,6 +30,18 @@ class MissedEvents:
         self._given: Final[dict[tuple[Path, int, int], set[Hashable]]] = {}
         """For each configuration entry and event, the subscribers that have got it."""
         self._ended: Final[set[Hashable]] = set()
+        self._kept_at: Final[dict[tuple[int, int], float]] = {}
+
+    def keep(self, event: EventItem, now: float) -> None:
+        """Add an event that has arrived `now`."""
+        self.events.append(event)
+        self._kept_at[event.session, event.seq] = now
+        if len(self._kept_at) > MOST_MISSED:
+            del self._kept_at[next(iter(self._kept_at))]
+
+    def kept_s(self, event: EventItem, now: float) -> float:
+        """Return for how long an event has been kept."""
+        return now - self._kept_at.get((event.session, event.seq), now)
 
     def is_new_to(self, subscriber: Hashable, config: Path, event: EventItem) -> bool:
         """Return True the first time that this is asked, unless the entry's binding got it before a restart."""
