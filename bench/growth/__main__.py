@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import bench.growth
 
-from . import filtered, keys, measure, thousand, values, watchers
+from . import filtered, hosts, hubs, keys, measure, thousand, values, watchers
 from .figures import PICTURES, RESULTS, charts, load
 from .plot import draw
 from .shapes import SHAPES
@@ -48,6 +48,16 @@ def _filtered(sizes: Sequence[int]) -> Iterator[Row]:
         yield asdict(filtered.measure(size))
 
 
+def _hosts(sizes: Sequence[int]) -> Iterator[Row]:
+    for size in sizes:
+        yield asdict(hosts.measure(size))
+
+
+def _hubs(sizes: Sequence[int]) -> Iterator[Row]:
+    for size in sizes:
+        yield asdict(hubs.measure(size))
+
+
 def _each(one: Callable[[int], Row]) -> Callable[[Sequence[int]], Iterator[Row]]:
     return lambda sizes: (one(size) for size in sizes)
 
@@ -57,6 +67,8 @@ DIMENSIONS: Final[dict[str, tuple[Callable[[Sequence[int]], Iterator[Row]], Sequ
     "heal": (_heal, HEALED),
     "confirmed": (_confirmed, (3, 30)),
     "filtered": (_filtered, FILTERED),
+    "hosts": (_hosts, hosts.COUNTS),
+    "hubs": (_hubs, hubs.COUNTS),
     "keys": (_each(keys.measure), keys.COUNTS),
     "watchers": (_each(watchers.measure), watchers.COUNTS),
     "values": (_each(values.measure), values.SIZES),

@@ -20,7 +20,8 @@ SETTLE_MS: Final = 3_000
 """After this time a cluster in which all know the same has nothing left to say about it."""
 MOST_MS: Final = 120_000
 """All that is waited for comes within this time."""
-REST_MS: Final = 60_000
+REST_MS: Final = 120_000
+"""This includes one round of full reports, which are the rarest messages at rest."""
 MISSED: Final = 200
 """Updates on each side of a cut; twice as many are there when a node joins."""
 

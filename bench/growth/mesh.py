@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from kvnode.codec import peer as codec
 from kvnode.codec.framing import HEADER_BYTES
-from kvnode.core.effects import Change, Close, LinkId, Now, Persist, Send, Wrote
+from kvnode.core.effects import Change, Close, LinkId, Loaded, Now, Persist, Send, Wrote
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Event, PeerMessage, Versions
 from kvnode.core.path import Pattern
@@ -57,7 +57,9 @@ class Counted:
 class Node:
     """One replica with its links: what the driver does, in virtual time. Inputs of one moment share a turn."""
 
-    def __init__(self, mesh: Mesh, name: str, limits: Limits, view: Sequence[Pattern] | None) -> None:
+    def __init__(
+        self, mesh: Mesh, name: str, limits: Limits, view: Sequence[Pattern] | None, loaded: Loaded | None = None
+    ) -> None:
         self.mesh: Final = mesh
         self.name: Final = name
         self.ends: Final[dict[LinkId, tuple[Node, LinkId]]] = {}
@@ -65,6 +67,7 @@ class Node:
         self._turn_at = -1
         self._wake_at: int | None = None
         self._links = 0
+        self.longest_turn_ns = 0
         self._rng = Random(f"kvnode growth {name}")
         self.liveness: Final = Liveness()
         self.replica: Final = Replica(
@@ -74,6 +77,7 @@ class Node:
             now=mesh.now(),
             limits=limits,
             view=view,
+            loaded=loaded,
         )
 
     # -- inputs ----------------------------------------------------------------------------------------------
@@ -157,7 +161,9 @@ class Node:
             elif isinstance(effect, Close):
                 self.mesh.cut(self, effect.link)
         self._plan_wake()
-        self.mesh.counted.cpu_ns += time.process_time_ns() - began
+        spent_ns = time.process_time_ns() - began
+        self.mesh.counted.cpu_ns += spent_ns
+        self.longest_turn_ns = max(self.longest_turn_ns, spent_ns)
 
     def _obey(self, verdicts: Iterable[Verdict]) -> None:
         for verdict in verdicts:
@@ -226,9 +232,9 @@ class Mesh:
 
     # -- building --------------------------------------------------------------------------------------------
 
-    def add(self, name: str, view: Sequence[Pattern] | None = None) -> Node:
+    def add(self, name: str, view: Sequence[Pattern] | None = None, loaded: Loaded | None = None) -> Node:
         """A node that runs from now on, without links; a member unless it has a view."""
-        node = Node(self, name, self.limits, view)
+        node = Node(self, name, self.limits, view, loaded)
         self.nodes.append(node)
         if view is None:
             node.announce()

@@ -30,7 +30,7 @@ def behind_by(state: State, links: Iterable[PeerState]) -> int | None:
 def _count_lacking(known: Known, others: Iterable[Known]) -> int:
     offered = Known()
     for other in others:
-        for inc, ticks in other.map.items():
-            offered.union(inc, ticks)
+        for inc in other.ahead_of(known):
+            offered.union(inc, other[inc])
     lacking = [ticks - known[inc] for inc, ticks in offered.map.items()]
     return min(sum(map(len, lacking)), MAX_TICK)

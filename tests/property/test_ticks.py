@@ -181,3 +181,17 @@ def test_known_inclusion(a: dict[str, frozenset[int]], b: dict[str, frozenset[in
 def test_ticks_backwards_and_spans_outside_them(ticks: set[int], first: int, more: int) -> None:
     assert list(reversed(Ticks.of(*ticks))) == sorted(ticks, reverse=True)
     assert Ticks.of(*ticks).excludes(first, first + more) == ticks.isdisjoint(range(first, first + more + 1))
+
+
+_maps = st.dictionaries(st.sampled_from("abcd"), _sets.map(_ticks))
+
+
+@given(_maps, _maps)
+def test_whole_maps_compare_and_unite_as_their_incarnations_do(a: dict[str, Ticks], b: dict[str, Ticks]) -> None:
+    own, other = Known(a), Known(b)
+    assert own.differing(other) == [inc for inc in "abcd" if own[inc] != other[inc]]
+    ahead = {inc for inc in "abcd" if other[inc] - own[inc]}
+    assert set(other.ahead_of(own)) == ahead
+    united = Known({inc: own[inc] | other[inc] for inc in "abcd"})
+    assert own.union_all(b) == ahead
+    assert (own, own.hash()) == (united, united.hash())

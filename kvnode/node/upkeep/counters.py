@@ -150,7 +150,7 @@ def has_all_that_members_have(replica: Replica) -> bool:
 
 
 def _has_more(theirs: Known, ours: Known) -> bool:
-    return any(ticks - ours[incarnation] for incarnation, ticks in theirs.map.items() if not is_volatile(incarnation))
+    return not all(map(is_volatile, theirs.ahead_of(ours)))
 
 
 def _is_linked_to_earlier_run(replica: Replica, name: str) -> bool:
