@@ -20,8 +20,12 @@ def reports(net: Net, source: str, target: str, name: str) -> list[AckState]:
 
 
 def mesh_at_rest() -> Net:
+    """Return a mesh in which the link between E and F came last, so that the others have relayed for them before."""
     net = linked(*"ABCDEF", mesh=True)
-    net.run(REST_MS + SETTLE_MS)
+    net.cut("E", "F")
+    net.run(net.limits.beat_ms)
+    net.link("E", "F")
+    net.run(SETTLE_MS)
     net.log.clear()
     return net
 
