@@ -125,6 +125,8 @@ class TwoControllers:
 
     def _move_in(self, token: str) -> None:
         hass, house = self.hass, self.house
+        entities = {"light.desk", *(f"binary_sensor.key_{n}" for n in range(1, 20))}
+        hass.until(lambda: entities <= {state["entity_id"] for state in hass.get("/api/states")})
         hass.until(lambda: all(shown(hass, f"binary_sensor.key_{n}", "state") == "off" for n in range(1, 20)))
         self.rest()
         house.kv("init", house.folder, "--from", hass.folder)
