@@ -13,7 +13,7 @@ from typing import Final
 from kvnode.core.effects import Change
 from kvnode.core.path import Path, pattern
 
-from .measure import REST_MS, SETTLE_MS, VALUE
+from .measure import QUIET_MS, SETTLE_MS, VALUE
 from .mesh import Mesh, Node
 from .shapes import full
 
@@ -44,17 +44,18 @@ def measure(nodes: int) -> Row:
     mesh.run_for(2 * SETTLE_MS)
     leaves = mesh.nodes[relays:]
     before = mesh.counted.copy()
-    mesh.run_for(REST_MS)
+    mesh.run_for(QUIET_MS)
     rest = mesh.counted.since(before)
     before = mesh.counted.copy()
     for number in range(UPDATES):
         _update(mesh, leaves[number * 7 % len(leaves)], relays, number)
     mesh.run_for(SETTLE_MS)
-    update, rested = mesh.counted.since(before), rest.all_bytes / REST_MS * (UPDATES * 1_000 + SETTLE_MS)
+    update = mesh.counted.since(before)
+    rested = rest.all_bytes / QUIET_MS * (UPDATES * 1_000 + SETTLE_MS)
     return Row(
         nodes=nodes,
         relays=relays,
-        rest_bytes_per_node_s=rest.all_bytes / nodes / (REST_MS / 1_000),
+        rest_bytes_per_node_s=rest.all_bytes / nodes / (QUIET_MS / 1_000),
         update_bytes=(update.all_bytes - rested) / UPDATES,
     )
 

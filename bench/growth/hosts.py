@@ -24,7 +24,7 @@ from kvnode.model.hosts import HOSTS
 from .measure import REST_MS
 from .mesh import Counted
 
-COUNTS: Final = (3, 10, 20, 40)
+COUNTS: Final = (3, 10, 40)
 SETTLE_S: Final = 15
 DOWN_S: Final = 2
 AGENT_START_S: Final = 1

@@ -22,6 +22,8 @@ MOST_MS: Final = 120_000
 """All that is waited for comes within this time."""
 REST_MS: Final = 120_000
 """This includes one round of full reports, which are the rarest messages at rest."""
+QUIET_MS: Final = 60_000
+"""The start of that time has no full reports. Nor have the updates, from whose cost its traffic is subtracted."""
 MISSED: Final = 200
 """Updates on each side of a cut; twice as many are there when a node joins."""
 
@@ -83,11 +85,12 @@ def heal(shape_name: str, shape: Shape, nodes: int) -> Healed:
 def measure(shape_name: str, shape: Shape, nodes: int, *, updates: int = 6, busy: int = 50) -> Row:
     """All of it, for one shape and one number of nodes."""
     mesh, began = _started(shape, nodes)
-    rest = _over(mesh, REST_MS)
+    quiet = _over(mesh, QUIET_MS)
+    rest_bytes = quiet.all_bytes + _over(mesh, REST_MS - QUIET_MS).all_bytes
     alone = _updates(mesh, updates, gap_ms=1_000)
-    rested = rest.all_bytes / REST_MS * (updates * 1_000 + SETTLE_MS)
+    rested = quiet.all_bytes / QUIET_MS * (updates * 1_000 + SETTLE_MS)
     crowd = _updates(mesh, busy, gap_ms=10)
-    crowd_rested = rest.all_bytes / REST_MS * (busy * 10 + SETTLE_MS)
+    crowd_rested = quiet.all_bytes / QUIET_MS * (busy * 10 + SETTLE_MS)
     for number in range(MISSED):
         _both_write(mesh, number)
     mesh.run_for(SETTLE_MS)
@@ -96,7 +99,7 @@ def measure(shape_name: str, shape: Shape, nodes: int, *, updates: int = 6, busy
         shape=shape_name,
         nodes=nodes,
         links=began,
-        rest_bytes_per_node_s=rest.all_bytes / nodes / (REST_MS / 1_000),
+        rest_bytes_per_node_s=rest_bytes / nodes / (REST_MS / 1_000),
         update_bytes=(alone.all_bytes - rested) / updates,
         update_bytes_values=alone.bytes["Versions"] / updates,
         update_cpu_us_per_node=alone.cpu_ns / 1e3 / updates / nodes,

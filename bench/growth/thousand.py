@@ -25,25 +25,17 @@ def _spread(shape: str, nodes: int) -> Spread:
     return spread(SHAPES[shape], nodes)
 
 
-def _degree(shape: str, nodes: int) -> float:
-    return 2 * _spread(shape, nodes).links / nodes
-
-
-def basis(shape: str, what: str) -> Basis:
-    """The two functions of the number of nodes that make up a quantity.
+def basis(shape: str) -> Basis:
+    """The two functions of the number of nodes that make up each quantity.
 
     An update: its value crosses links until all have it, then so does the acknowledgement of each node. At rest: each
-    link is probed, and each node's sign of life reaches all.
+    node's sign of life reaches all, and so does its full report, which grows with the nodes.
     """
 
     def crossings(n: int) -> float:
         return _spread(shape, n).crossings
 
-    bases: dict[str, Basis] = {
-        "update_bytes": (crossings, lambda n: n * crossings(n)),
-        "rest_bytes_per_node_s": (lambda n: _degree(shape, n), crossings),
-    }
-    return bases[what]
+    return crossings, lambda n: n * crossings(n)
 
 
 def _power(exponent: float) -> Callable[[int], float]:
@@ -62,7 +54,7 @@ def expect(nodes: Sequence[Row], filtered: Sequence[Row]) -> list[dict[str, obje
     rows: list[dict[str, object]] = []
     for shape in SHAPES_FITTED:
         of_shape = [row for row in nodes if row["shape"] == shape and row["nodes"] >= 5]
-        rows += (_expected(shape, what, basis(shape, what), of_shape) for what in FITTED)
+        rows += (_expected(shape, what, basis(shape), of_shape) for what in FITTED)
     rows += (_expected("partial replicas", what, functions, filtered) for what, functions in FILTERED_BASES.items())
     return rows
 

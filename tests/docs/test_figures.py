@@ -37,6 +37,15 @@ def test_the_traffic_of_a_mesh_is_that_of_the_results() -> None:
         assert f"| {' | '.join(cells)} |" in PERFORMANCE
 
 
+def test_the_figures_of_hosts_and_hubs_are_those_of_the_results() -> None:
+    for row in load("hosts")["rows"]:
+        figures = (row["hosts"], row["rest_bytes_per_node_s"], row["restart_bytes"] / 1_000)
+        cells = [f"{figure:,.0f}".replace(",", " ") for figure in figures]
+        assert f"| {' | '.join(cells)} |" in PERFORMANCE
+    (hubs,) = load("hubs")["rows"]
+    assert "| {start_turn_ms:.0f} ms | {rest_turn_ms:.0f} ms | {write_turn_ms:.0f} ms |".format(**hubs) in PERFORMANCE
+
+
 def test_the_summary_in_the_readme_holds() -> None:
     summary = " ".join(README.split())
     store = rows(PERFORMANCE, "measure")
