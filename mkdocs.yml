@@ -47,6 +47,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Secure a cluster: how-to/secure.md
           - Link nodes over a serial line: how-to/serial.md
           - Hold only part of the tree: how-to/partial-replica.md
+          - Connect a cabin or a boat: how-to/remote-sites.md
           - Move from moat-kv: how-to/move-from-moat.md
       - Use:
           - Write shell scripts: how-to/scripts.md
