@@ -24,7 +24,7 @@ BUGS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [22, *(pytest.param(seed, marks=pytest.mark.proof) for seed in (2, *range(100, 160)))])
+@pytest.mark.parametrize("seed", [2, 22, *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(100, 160))])
 def test_the_laws_hold(seed: int) -> None:
     assert play(generate(seed), seed=seed).versions
 

@@ -124,7 +124,7 @@ def test_each_law_has_a_bug() -> None:
     assert {bug.law for bug in BUGS.values()} >= {law.__name__ for law in (*LAWS, *cause_laws.LAWS)}
 
 
-@pytest.mark.proof
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS.values(), ids=BUGS)
 def test_a_law_catches_the_bug(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
     plant(bug, monkeypatch)

@@ -31,8 +31,7 @@ def install(folder: Path, *packages: str | Path) -> partial[str]:
     return partial(run, folder / "venv/bin/kv", cwd=folder, PYTHONPATH="")
 
 
-@pytest.mark.proof
-@pytest.mark.parametrize("source", ["wheel", "git"])
+@pytest.mark.parametrize("source", ["wheel", pytest.param("git", marks=pytest.mark.proof)])
 def test_two_installed_nodes_replicate(source: str, tmp_path: Path) -> None:
     kv = install(tmp_path, build_python(ROOT, tmp_path)[1] if source == "wheel" else f"git+{ROOT.as_uri()}")
     a = InstalledNode("a", tmp_path, env={"PYTHONPATH": ""})

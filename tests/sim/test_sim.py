@@ -47,7 +47,8 @@ def _part(number: int) -> range:
     return range(1 + number * size, 1 + (number + 1) * size)
 
 
-@pytest.mark.proof
+@pytest.mark.slow
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize("number", range(1, PARTS))
 def test_the_laws_hold_on_many_seeds(number: int) -> None:
     for seed in _part(number):
