@@ -7,9 +7,11 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
-from kvagents.framework.tree.writer import MOST_QUEUED
 from kvagents.knx.heard import Hear, Heard
 from kvnode.data.clock import SYSTEM
+
+MOST_KEPT: Final = 200
+"""The number of telegrams for one binding. The framework queues no more presses than that."""
 
 Listen = Callable[[int | None, Hear], Callable[[], None]]
 
@@ -28,7 +30,7 @@ class Backlog:
         if heard.payload is None:
             return
         if self._telegrams is None:
-            self._telegrams = deque(maxlen=MOST_QUEUED)
+            self._telegrams = deque(maxlen=MOST_KEPT)
             self._start_now()
         self._telegrams.append((heard, SYSTEM.steady()))
 

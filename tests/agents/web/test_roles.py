@@ -246,7 +246,7 @@ def test_a_visit_ends_by_itself_and_its_link_never_works_again(people):
         ({"user": "a:b"}, "not a name"),
         ({"user": "Dr. Who"}, "dot"),
         ({"user": "node attic"}, "another name"),
-        ({"entrances": True}, "only for a child"),
+        ({"entrances": True}, "can only be set for a child"),
     ],
 )
 def test_a_mistaken_invitation_names_its_mistake(people, change, message):
