@@ -79,8 +79,20 @@ async def is_seven(kv: Client) -> bool:
     return await values(kv, "is.l7") == [7]
 
 
-async def test_all_obey_with_few_writes_and_a_lost_connection_is_one_record(tmp_path: FilePath) -> None:
-    kind = Lamps()
+async def all_are_eight(kv: Client) -> bool:
+    return await values(kv, "is") == [8] * MANY
+
+
+class DeclaredLamps(Lamps):
+    """Its plan names its points, so the ones with commands may start first."""
+
+    def flows(self, spec):
+        return [spec[1]]
+
+
+@pytest.mark.parametrize("driver", [Lamps, DeclaredLamps])
+async def test_all_obey_with_few_writes_and_a_lost_connection_is_one_record(driver, tmp_path: FilePath) -> None:
+    kind = driver()
     async with house(tmp_path) as (kv, own):
         agent: Agent[Any] = Agent(kind, "t", own)  # type: ignore[arg-type]  # it has all that a client has
         async with anyio.create_task_group() as tasks:
@@ -99,6 +111,8 @@ async def test_all_obey_with_few_writes_and_a_lost_connection_is_one_record(tmp_
             await kv.set("set.l7", 7)
             await until(lambda: is_seven(kv))
             assert kind.lit["l7"] == 7
+            await kv.batch([Put(f"set.l{n}", 8) for n in range(MANY)])
+            await until(lambda: all_are_eight(kv))
             writes = own.writes
             tasks.cancel_scope.cancel()
         await agent.farewell(own)  # type: ignore[arg-type]

@@ -92,8 +92,11 @@ class Starter(Generic[Spec]):
                 await anyio.lowlevel.checkpoint()
 
     def _has_devices(self) -> bool:
-        """Return True if bindings may act one by one. Rules overrule one another, so they have to begin together."""
-        return self._kind.role is not Role.CONTROLLER and bool(self._services.reporter.points.sources)
+        """Return True if bindings may act one by one.
+
+        Rules overrule one another, so they have to begin together. So must bindings whose plan names no points.
+        """
+        return self._kind.role is not Role.CONTROLLER and any(self._points.values())
 
     async def _start_by_need(self) -> None:
         triage = Triage(self._slices, self._services, {path: self._footprint(path) for path in self._specs})

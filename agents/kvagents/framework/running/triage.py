@@ -46,6 +46,8 @@ class Triage:
         self._families: Families | None = None
         """None until the annotations have arrived."""
         self._urgent: Final[set[Path]] = set()
+        self._preferred: Final[set[Path]] = set()
+        """The buttons and the points of rules. No wave is spent on the others."""
         self._wave_size: Final = len(bindings) / WAVES
         self._left_over = 0
         """The number of bindings that the last wave could not release."""
@@ -92,6 +94,7 @@ class Triage:
         for path, footprint in self._bindings.items():
             ranked[_priority(footprint, needs)].append(path)
         for priority in (Priority.ALERT, Priority.RULE):
+            self._preferred.update(ranked[priority])
             self._advance(ranked[priority], priority)
 
     def _advance(self, bindings: Iterable[Path], priority: Priority) -> None:
@@ -111,8 +114,10 @@ class Triage:
         self._advance(slices.urgent, Priority.RELATIVE)
         self._urgent.update(slices.urgent)
         slices.urgent.clear()
-        self._release(self._urgent & slices.held)
-        if len(slices.held) >= self._left_over + self._wave_size:
+        if slices.waiting.isdisjoint(self._urgent):  # together, so that many commands cost few writes
+            self._release(self._urgent & slices.held)
+        is_wave_full = len(slices.held) >= self._left_over + self._wave_size
+        if is_wave_full and not self._preferred.isdisjoint(slices.held):
             self._release(slices.held)
             self._left_over = len(slices.held)
 
