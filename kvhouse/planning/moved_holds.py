@@ -18,7 +18,7 @@ from kvnode.model.holds import HOLDS
 
 
 class Handover(NamedTuple):
-    """What moves with the rules of one batch."""
+    """The holds and states to transfer when a batch moves rules between agents."""
 
     writes: list[Put]
     """The new holds and states, which belong into that batch."""

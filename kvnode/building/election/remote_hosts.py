@@ -5,8 +5,8 @@ and does not cross such a link. Instead, a remote host's last heartbeat stays va
 it. So the links alone decide whether it is alive, and the election's rules are the same for all hosts.
 
 Heartbeats are lost when a link breaks. Therefore, after any change of the routes, a host *asks* each remote host for a
-heartbeat until one arrives. It also asks a host whose heartbeat is no longer valid, as after a stall. Heartbeats that
-ask or answer always cross.
+heartbeat until one arrives. It also asks a host whose heartbeat has expired, for example after a stall. Heartbeats
+that ask or answer always cross.
 
 Release 0.8 expects every heartbeat. While a remote host runs it, none is marked.
 """
