@@ -8,12 +8,33 @@ from kvhouse.testing import play
 
 pytestmark = pytest.mark.slow
 
+WATERING = "do: [home.valve: true, 3 min, home.valve: false]"
+LIMITED = "{fail_safe: false, renew_within: 185}"
+
 
 def cut(seconds: int, places: str = "bus") -> str:
     return f"power off {places}\nrun {seconds} s\npower on {places}"
 
 
+def count_starts(bus: str, valve: str, rule: str, steps: str) -> int:
+    journal = play(f"""
+        hosts pi
+        device bus {bus} on pi
+        relay home.valve on bus {valve}
+        set home.go false
+        entry agent.rules.house.water {{{rule}}}
+        agent rules house on pi
+        run 20 s
+        set home.go true
+        run 20 s
+        {steps}
+    """)
+    return [write.value for write in journal.channels["home.valve"].writes].count(True)
+
+
 @pytest.mark.parametrize("bus", ["mqtt", "modbus"])
+@pytest.mark.parametrize("valve", ["", LIMITED], ids=["plain", "renew_within"])
+@pytest.mark.parametrize("trigger", ["when", "while"])
 @pytest.mark.parametrize(
     ("steps", "starts"),
     [
@@ -28,20 +49,13 @@ def cut(seconds: int, places: str = "bus") -> str:
     ],
     ids=["1 s", "5 s", "40 s", "blackout", "new plug", "stopped by hand", "past its end", "long blackout"],
 )
-def test_a_watering_goes_on_until_its_end(bus: str, steps: str, starts: int) -> None:
-    journal = play(f"""
-        hosts pi
-        device bus {bus} on pi
-        relay home.valve on bus
-        entry agent.rules.house.water {{when: home.go, do: [home.valve: true, 3 min, home.valve: false]}}
-        agent rules house on pi
-        run 20 s
-        send home.go 1
-        run 20 s
-        {steps}
-        run until 205 s
-        expect real home.valve = false
-        run until 290 s
-        expect no errors
-    """)
-    assert [write.value for write in journal.channels["home.valve"].writes].count(True) == starts
+def test_a_watering_goes_on_until_its_end(bus: str, valve: str, trigger: str, steps: str, starts: int) -> None:
+    ending = "run until 205 s\nexpect real home.valve = false\nrun until 290 s\nexpect no errors"
+    assert count_starts(bus, valve, f"{trigger}: home.go, {WATERING}", f"{steps}\n{ending}") == starts
+
+
+@pytest.mark.parametrize("loss", [cut(5), "replace home.valve"], ids=["power cut", "new plug"])
+@pytest.mark.parametrize(("after_s", "starts"), [(10, 2), (200, 1)], ids=["in time", "after the limit"])
+def test_an_active_rule_sets_a_limited_valve_again(loss: str, after_s: int, starts: int) -> None:
+    steps = f"run {after_s} s\n{loss}\nrun 230 s\nexpect real home.valve = false"
+    assert count_starts("mqtt", LIMITED, "while: home.go, do: {home.valve: true}", steps) == starts

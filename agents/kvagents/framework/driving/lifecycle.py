@@ -87,7 +87,9 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
         decision = replace(decision, choice=None, by=None, goal=None)
     is_held = decision.hold or decision.safety or decision.safety_due
     goal = decision.goal if is_held or traits.is_set_at_start else None
-    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=record.dot or None))
+    has_run_out = traits.rules.renew_within_s is not None and decision.sent == traits.rules.fail_safe
+    lost = None if has_run_out else record.dot or None
+    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=lost))
 
 
 def _link_parts(device: DeviceState) -> None:

@@ -176,12 +176,15 @@ class DeviceAgents:
         decided_at = self.decided_at(command)
         return decided_at is None or decided_at < present.time
 
+    def take_wishes(self, command: Path) -> bool:
+        """Return False if an output takes a wish as an ordinary command, as one with ``renew_within`` does."""
+        return all(record.decision.command_age is not None for record in self._of(command))
+
     def keeps_wish(self, command: Path) -> bool:
         """Return True if the wish at `command` may still be granted, by agents that all understand its end."""
-        decisions = [record.decision for record in self._of(command)]
-        if any(decision.command_age is None for decision in decisions):
+        if not self.take_wishes(command):
             return False
-        return any(decision.outdated != self._facts[command].dot for decision in decisions)
+        return any(record.decision.outdated != self._facts[command].dot for record in self._of(command))
 
     def final_result(self, command: Path) -> Result | None:
         """Return the result of the write at `command`, unless it is still being tried."""
