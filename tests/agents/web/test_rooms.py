@@ -155,6 +155,22 @@ def test_helpers_have_controls_before_they_have_values(tab, web):
     expect(tab.page.get_by_text("Flag")).to_have_count(0)
 
 
+def test_a_group_of_dimmers_is_made_listed_and_deleted(tab):
+    page = tab.open("#/setup")
+    dialog = page.get_by_role("dialog")
+    button(page, "New group").click()
+    dialog.get_by_label("Name").fill("Both")
+    for lamp in ("Sofa lamp", "Desk lamp"):
+        dialog.get_by_label(lamp).click()
+    button(dialog, "Create").click()
+    page.get_by_role("link", name="Both").click()
+    expect(page.get_by_role("slider").first).to_be_visible()
+    button(page, "Delete").click()
+    button(dialog, "Delete").click()
+    expect(page.get_by_role("switch", name="Desk lamp")).to_be_visible()
+    expect(page.get_by_role("link", name="Both")).to_have_count(0)
+
+
 def test_the_knob_of_a_dial_is_dragged(tab, web):
     web.write({"home.study.target": 10})
     page = tab.open("#/value/home.study.target")

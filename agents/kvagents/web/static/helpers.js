@@ -130,6 +130,9 @@ async function addHelper(devices) {
   }
 }
 
+/** A helper has no agent. It is a single value, or a group with the parts of its members. @param {Device} device */
+export const isHelper = ({ parts, main, members }) => !main.source && (parts.length === 1 || members.length > 0);
+
 /** Delete a helper, with the rules that only it starts, such as that of a scene. @param {Device} helper */
 export async function removeHelper({ name, main: { path } }) {
   const rules = (await rowsBelow("agent.rules").catch(() => [])).filter(({ value }) => plain(value?.when) === path && !value.at);
@@ -142,8 +145,8 @@ export async function removeHelper({ name, main: { path } }) {
 
 /** The scenes and helpers of the house, and the button for a new helper. @param {Device[]} devices */
 export function helpersCard(devices) {
-  const isHelper = (/** @type {Device} */ { parts, main, isEveryday }) => parts.length === 1 && !main.source && (isEveryday || main.kind === "week");
-  const helpers = roomsOf(devices.filter(isHelper)).flatMap((room) => room.devices);
+  const isListed = (/** @type {Device} */ device) => isHelper(device) && (device.isEveryday || device.main.kind === "week");
+  const helpers = roomsOf(devices.filter(isListed)).flatMap((room) => room.devices);
   const item = (/** @type {Device} */ { main, name, room }) => html`<li><a href=${href(main.path)}>${icon(lookOf(main.kind).icon)}<span class="fill">${name} <span class="quiet">${room}</span></span></a></li>`;
   return html`<section class="card">
     <h2>${t("Scenes and helpers")}<span class="fill"></span><button @click=${() => addHelper(devices)}>${icon("add")}${t("New helper")}</button></h2>

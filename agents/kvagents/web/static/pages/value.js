@@ -3,7 +3,7 @@
 import { deviceOf, partOf } from "../devices.js";
 import { largeControl, levelsOf } from "../dial.js";
 import { deletion, edit as editHouse } from "../edits.js";
-import { removeHelper, tieRemote } from "../helpers.js";
+import { isHelper, removeHelper, tieRemote } from "../helpers.js";
 import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { mayMakeRules } from "../session.js";
@@ -429,8 +429,8 @@ export default function value(kv) {
       const [name, place] = !device ? [what.title, what.subtitle] : isMain || !part ? [device.name, device.room] : [part.label, device.name];
       // Deleting a device's value would not remove the device, and is for those who may configure it.
       const mayDelete = kv.may("write", path) && kv.may("write", what.source?.config ?? "agent.kind.name");
-      const isHelper = device?.parts.length === 1 && device.main.path === path && !what.source && (!!what.kindName || what.step !== undefined);
-      const remover = mayDelete ? html`<button class="danger" @click=${isHelper ? () => removeHelper(device) : remove}>${parts.icon("trash")}${t("Delete")}</button>` : nothing;
+      const showsHelper = device?.main.path === path && isHelper(device) && (!!what.kindName || what.step !== undefined);
+      const remover = mayDelete ? html`<button class="danger" @click=${showsHelper ? () => removeHelper(device) : remove}>${parts.icon("trash")}${t("Delete")}</button>` : nothing;
       return html`<div class="stack">
         <div class="page-head">
           <h1>${name || t("All values")}</h1>
