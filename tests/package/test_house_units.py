@@ -322,6 +322,6 @@ def test_a_users_services_follow_the_package(new_host: Callable[[str], Host], di
 
     attic("apt-get install -y /mnt/later.deb")
     check_rule_of(eva)
-    assert running() == units
-    assert eva("kv get home.note") == "kept"
-    assert eva("kv get home.pulses") == "7"
+    wait_for(lambda: running() == units, "all services")  # after each installation, the steward restarts them
+    assert eventually(eva, "kv get home.note") == "kept"
+    assert eventually(eva, "kv get home.pulses") == "7"
