@@ -126,7 +126,7 @@ class Story(NamedTuple):
                     lacks_time_server=fault.has_step("time server"),
                     is_edit=fault.is_edit,
                     has_new_plugs=fault.has_step("replace all plugs"),
-                    has_two_leads=fault.has_step("sharing router"),
+                    has_two_leads=self._has_two_leads(fault),
                 )
             )
         return Trial(
@@ -142,6 +142,11 @@ class Story(NamedTuple):
         if fault.has_step("controllers") and not any(map(_CONTROLLER.match, self.building)):
             return False
         return fault.bus in (None, kind) and not (kind == "gpio" and fault.has_step("cut {"))
+
+    def _has_two_leads(self, fault: Fault) -> bool:
+        """Return True if each side of a split has a witness: the router, or a device that an agent connects to."""
+        _, kind = self._first_device()
+        return fault.has_step("sharing router") or (fault.has_step("split off") and kind not in ("mqtt", "gpio"))
 
     def _building_for(self, fault: Fault) -> list[str]:
         if fault.has_standby:
