@@ -524,6 +524,7 @@ class Model:
         output, fail_safe = self.output, self.setup.device.fail_safe
         if fail_safe is not None and output.is_reachable and not output.has_danger:
             output.send(fail_safe)
+            output.has_lost_step = output.step is not None
         output.has_agent = not output.has_agent
         output.is_owed_rest |= output.has_danger
         if self.is_unseen and not output.has_danger and not output.is_owed_rest:

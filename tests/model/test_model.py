@@ -27,6 +27,8 @@ IN_THE_GATE = [
     ("door:bare", 4, PEOPLE),
     ("door:else", 4, DANGERS),
     ("valve:bare", 4, OUTAGES),
+    ("valve:run", 4, OUTAGES),
+    ("valve:run", 4, ("input", "agent", "hold", "release", "danger")),
     ("setpoint:at", 4, OUTAGES),
 ]
 AS_A_PROOF = [

@@ -132,6 +132,8 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
         target.is_due = False
         part.slots.request = target
         part.lost_to = Loss.RESTART
+    elif was_executed and part.slots.last_value.value == rules.fail_safe:  # as a stop of the agent leaves it
+        fail_safe.note_lost_command(device, part)
     elif not was_executed and contest(part, command, device.sender):
         if not part.traits.is_ageless(command.value):
             target.expires = device.now + rules.command_age_s - max(age_s, 0.0)

@@ -47,7 +47,18 @@ def is_outage_over(device: DeviceState, part: PartState) -> bool:
 def abandon(part: PartState) -> None:
     """Drop the request, because its writer is gone."""
     part.slots.request = None
+    part.lost_command = None
     fall_back(part)
+
+
+def note_lost_command(device: DeviceState, part: PartState) -> None:
+    """Record that an outage has cost the last command its effect, so that its rule can send it again."""
+    command = part.taken
+    rules = part.traits.rules
+    if command is None or command.lease_s is not None or rules.restore or command.value == rules.fail_safe:
+        return
+    if not part.traits.has_run_out(command.written, device.wall):
+        part.lost_command = command.dot
 
 
 def fall_back(part: PartState) -> None:

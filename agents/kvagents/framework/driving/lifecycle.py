@@ -87,8 +87,7 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
         decision = replace(decision, choice=None, by=None, goal=None)
     is_held = decision.hold or decision.safety or decision.safety_due
     goal = decision.goal if is_held or traits.is_set_at_start else None
-    has_run_out = traits.rules.renew_within_s is not None and decision.sent == traits.rules.fail_safe
-    lost = None if has_run_out else record.dot or None
+    lost = None if traits.has_run_out(record.time, device.wall) else record.dot or None
     return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=lost))
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
@@ -42,6 +43,11 @@ class Traits:
     def takes_wishes(self) -> bool:
         """False if a wish counts as an ordinary command, because commands must not outlast their writer."""
         return not self.rules.is_action and self.turn is None and self.rules.renew_within_s is None
+
+    def has_run_out(self, written: datetime | None, wall: datetime) -> bool:
+        """Return True if ``renew_within`` has ended a command of this date."""
+        within_s = self.rules.renew_within_s
+        return within_s is not None and (written is None or (wall - written).total_seconds() >= within_s)
 
     def is_ageless(self, value: Any) -> bool:
         """Return True if a command with this value is carried out however old it is."""

@@ -27,6 +27,8 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
     if part.delivery is not None:
         device.sender.check_timers(part)
     if part.disconnected_since is not None and now >= fail_safe.disconnect_deadline(part):
+        if part.taken is not None and part.taken.value == part.slots.last_value.value:
+            fail_safe.note_lost_command(device, part)
         fail_safe.fall_back(part)
     elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
         part.slots.fail_safe = None
