@@ -15,7 +15,7 @@ BUGS = {
         3, "edits_take_effect", {f"{RULES}.arbitration.outputs.Outputs.release": returns(None)}
     ),
     "an edit undoes the run": Bug(
-        2, "edits_change_nothing_else", {f"{RULES}.runtime.runner._can_take_run": returns(False)}
+        115, "edits_change_nothing_else", {f"{RULES}.runtime.runner._can_take_run": returns(False)}
     ),
     "a door that never moved is said to stay": Bug(
         123, "edits_blame_only_unmoved_doors", {f"{RULES}.engine.state.State.has_withheld": returns(False)}

@@ -9,6 +9,8 @@ from kvhouse.testing.search import breaches
 from tests.houses.test_planted_bugs import Bug, plant, returns
 
 ELECTION = "kvnode.building.election.election.Election"
+SEEDS = range(6)
+"""They decide which packets are lost. Only some losses lead a standby astray."""
 HOUSE = """
 hosts attic cellar
 router
@@ -46,6 +48,6 @@ def test_each_law_has_a_bug() -> None:
 @pytest.mark.parametrize(("story", "bug"), BUGS.values(), ids=BUGS)
 def test_a_law_catches_the_bug(story: str, bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
     text = f"{HOUSE}{story}\ncheck laws"
-    assert breaches(text) == []
+    assert not any(breaches(text, seed) for seed in SEEDS)
     plant(bug, monkeypatch)
-    assert bug.law in [broken.law for broken in breaches(text)]
+    assert bug.law in (broken.law for seed in SEEDS for broken in breaches(text, seed))
