@@ -367,8 +367,9 @@ class Sender:
             if part.result(delivery.command) is None and self.now >= part.tried_at + habits.answer_s:
                 part.answer(delivery.command, ON_ITS_WAY if habits.answer_s else SENT)
         elif part.has(delivery.value) and (delivery.overtakes is NOTHING or delivery.attempts > 1):
-            self.finish(part, delivery, DONE)
+            self.finish(part, delivery, UNANSWERED if part.reports.is_silent else DONE)
         elif not delivery.has_reported or habits.is_close(delivery.value, reported):
+            part.reports.is_silent |= not delivery.has_reported and not part.has(delivery.value)
             self._miss(part, delivery, UNANSWERED, is_final=False)
         else:
             result = difference(delivery.value, reported)

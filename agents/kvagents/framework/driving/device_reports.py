@@ -68,6 +68,7 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
         reconcile.end_first_reading(device, part)
     for affected in device.parts.values():
         if affected is part or (part is part.main and affected.traits.habits.surely_switches):
+            affected.reports.is_silent = False
             _confirm(device, affected)
     if device.safety.ruling is not None and (is_first or not is_same):
         device.safety.correct(part, before)

@@ -150,6 +150,8 @@ class Reports:
     group_effect: ExpectedChange = field(default_factory=ExpectedChange)
     is_unread: bool = True
     """True if it has not reported since the binding started, or since it went away."""
+    is_silent: bool = False
+    """True if it has left a write unanswered since its last report, which may therefore be out of date."""
     blackout_until: float = -math.inf
     """The house may have lost its power. Until then, or until the device has spoken, a difference is due to that."""
     may_be_outdated: bool = False
