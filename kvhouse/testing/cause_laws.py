@@ -130,7 +130,7 @@ def _is_harmless(output: Demands, write: Move) -> bool:
 def _ignored_requests(output: Demands) -> Iterator[str]:
     channel = output.channel
     for command in output.commands:
-        values = channel.between(command.time, command.time + ANSWER_S)
+        values = _sensed(output, command.time, command.time + ANSWER_S)
         is_reached = command.value in values or _had_it_until_power_cut(output, command)
         if is_confirmed(output, command) and channel.role != "blind" and not is_reached:
             yield f"{channel.path} was not set to {command.value} at {command.time:.1f} s, although that was done"
@@ -141,11 +141,19 @@ def _ignored_requests(output: Demands) -> Iterator[str]:
         if is_locked or is_held_back or not _is_allowed(channel, value):
             continue
         is_written = any(time <= write.time <= end and write.value == value for write in channel.writes)
-        has_it = channel.role not in ("action", "pulse") and value in channel.between(time, end)
+        has_it = channel.role not in ("action", "pulse") and value in _sensed(output, time, end)
         if (members := output.free_members(time)) is not None:
             has_it = all(value in member.between(time, end) for member in members)
         if not (is_written or has_it or _is_reported(output, end)):
             yield f"{channel.path} was not set to {value} at {time:.1f} s, and no error names it"
+
+
+def _sensed(output: Demands, begin: float, end: float) -> list[object]:
+    """Return the values of an output in a span. A door with one contact counts as open once it has left the floor."""
+    values = output.channel.between(begin, end)
+    if output.channel.attributes.get("contacts") == 1:
+        return [100 if value else 0 for value in values]
+    return list(values)
 
 
 def _had_it_until_power_cut(output: Demands, command: Command) -> bool:

@@ -69,12 +69,13 @@ def own_effects_end_no_hold(journal: Journal) -> Iterator[str]:
 
 
 def stopped_doors_stay(journal: Journal) -> Iterator[str]:
-    """A door that has met an obstacle has an error."""
+    """A door that has met an obstacle has an error. One contact shows that only when the travel time is up."""
     for door in _channels(journal, "door"):
+        notice_s = CLOSING_S if door.attributes.get("contacts") == 1 else REACTION_S
         for stop in (move for move in door.moves if move.cause == "obstacle"):
             causes = [*_requests(journal, door), *(move.time for move in door.moves if move.cause == "hand")]
             for look in journal.looks:
-                is_due = look.time > stop.time + REACTION_S and _is_only_jammed(journal, look.time)
+                is_due = look.time > stop.time + notice_s and _is_only_jammed(journal, look.time)
                 is_unattended = sum(stop.time - CLOSING_S <= time <= look.time for time in causes) == 1
                 was_sent = [move for move in door.moves if move.cause in ("agent", "hand") and move.time < stop.time]
                 is_reported = any(door.path in text for text in look.errors.values())

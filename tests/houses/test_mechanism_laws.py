@@ -23,7 +23,7 @@ BUGS = {
         0, "own_effects_end_no_hold", {f"{CLASSIFICATION}._on_its_travel": returns(None)}
     ),
     "a group has no members": Bug(68, "own_effects_end_no_hold", {f"{DEVICES}.relatives": returns(None)}),
-    "a door is a blind": Bug(6, "stopped_doors_stay", {OPENS_A_WAY: returns(False)}),
+    "a door is a blind": Bug(31, "stopped_doors_stay", {OPENS_A_WAY: returns(False)}),
     "a silent gate has lost its command": Bug(18, "writes_have_causes", {OPENS_A_WAY: returns(False)}),
     "a tilt goes out at once": Bug(1, "tilts_wait", {f"{DRIVING}.delivery._travel_ends": returns(0.0)}),
 }
@@ -31,6 +31,13 @@ BUGS = {
 
 def test_each_law_has_a_bug() -> None:
     assert {bug.law for bug in BUGS.values()} >= {law.__name__ for law in mechanism_laws.LAWS}
+
+
+@pytest.mark.slow
+def test_the_laws_ask_no_more_than_one_contact_can_tell() -> None:
+    house = generate(6)
+    assert "{contacts: 1}" in house
+    assert breaches(house, 6) == []
 
 
 @pytest.mark.proof
