@@ -55,9 +55,10 @@ def note_lost_command(device: DeviceState, part: PartState) -> None:
     """Record that an outage has cost the last command its effect, so that its rule can send it again."""
     command = part.taken
     rules = part.traits.rules
-    if command is None or command.lease_s is not None or rules.restore or command.value == rules.fail_safe:
+    if command is None or command.value == rules.fail_safe:
         return
-    if not part.traits.has_run_out(command.written, device.wall):
+    returns_anyway = command.lease_s is not None or rules.restore
+    if not returns_anyway and not part.traits.has_run_out(command.written, device.wall):
         part.lost_command = command.dot
 
 
