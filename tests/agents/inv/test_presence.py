@@ -22,7 +22,7 @@ from kvnode.model.points import Points
 from tests.support.virtual_node import VirtualNode, anyio_backend, running, wall
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 ROOT, ENTRY, EVA = "agent.inv.house", "agent.inv.house.eva", "home.people.eva"
 MAC, ROUTER = "02:00:00:00:00:07", "192.0.2.1"

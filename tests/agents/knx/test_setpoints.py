@@ -18,7 +18,7 @@ from tests.agents.knx.test_points import Wire, point, running, wire
 from tests.support.virtual_node import anyio_backend
 
 __all__ = ["anyio_backend", "wire"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 SCHEDULE = "rules/house.week"
 SHIFTS = [("1.007", False), ("6.010", True), ("6.010", False), ("9.002", True), ("9.002", False)]
 every_shift = pytest.mark.parametrize(("dpt", "has_status"), SHIFTS)

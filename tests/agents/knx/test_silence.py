@@ -19,7 +19,7 @@ from tests.agents.knx.test_points import ERROR, Wire, command, running, wire, wr
 from tests.support.virtual_node import VirtualNode, anyio_backend, wall
 
 __all__ = ["anyio_backend", "wire"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 READ_S = 100
 BOUND_S = READ_S * 1.1 + 10
 point = partial(test_points.point, read=READ_S)

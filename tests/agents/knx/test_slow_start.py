@@ -13,7 +13,7 @@ from tests.support.slow_host import slow_host
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend", "slow_host", "wire"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 SIZE = 60
 ON = write("1.001", True)
 

@@ -27,6 +27,8 @@ from tests.agents.knx.counterparts import Simulated
 from tests.support.cables import PulledCable
 from tests.support.commands import Result
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def anyio_backend() -> str:

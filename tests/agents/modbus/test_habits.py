@@ -11,7 +11,7 @@ from tests.agents.energy.conftest import anyio_backend
 from tests.agents.modbus.in_memory import device, running
 
 __all__ = ["anyio_backend", "device"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 PV = {"device": "sunspec-inverter", "dest": "pv"}
 
@@ -20,7 +20,6 @@ def has(world, path):
     return Path.parse(path) in world.kv.entries
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("base", [40000, 0, 50000])
 @pytest.mark.parametrize(
     ("model", "length", "values"),
@@ -121,7 +120,6 @@ async def test_entries_at_one_address_share_a_connection_and_each_reports_a_sile
         assert (device.connections, len(world.kv.errors())) == (1, 2)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("src", "times"), [({"src": True}, 2), ({}, 0)])
 async def test_a_commanded_heidelberg_is_kept_awake_after_each_restart(device, src, times):
     async with running(box={"device": "heidelberg-energy-control", "dest": "box", **src}):
@@ -144,7 +142,6 @@ async def test_a_lambda_gets_function_16_at_once(device):
         assert device.writes == [(16, 102, [1500])]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("units", [1, 4])
 async def test_silent_units_leave_the_line_free_and_are_soon_found_again(device, units):
     async with running(**{f"u{n}": {"register": 0, "unit_id": n + 1, "dest": f"u{n}"} for n in range(units)}) as world:

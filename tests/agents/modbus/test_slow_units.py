@@ -18,7 +18,7 @@ from tests.agents.energy.conftest import anyio_backend
 from tests.agents.modbus.in_memory import running
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 
 class Gateway(Master):

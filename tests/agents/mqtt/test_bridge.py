@@ -41,7 +41,7 @@ from kvnode.core.path import Path
 from kvnode.transport.base import Connection, running
 from kvnode.transport.stream import StreamConnection
 
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 ENTRY = Path.parse("agent.mqtt.house")
 LONG_S = 10 * KEEP_ALIVE_S
 
@@ -216,7 +216,6 @@ async def test_a_live_message_that_keeps_ending_the_connection_is_dropped(remote
     assert "message to bad" in link.failed.call_args.args[2]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("topics", ["# both 0", "# both 1", "# out 0"])
 async def test_a_retained_message_that_keeps_ending_the_connection_is_dropped(remote: Remote, topics: str) -> None:
     remote.fatal.add("bad")
@@ -232,7 +231,6 @@ async def test_a_retained_message_that_keeps_ending_the_connection_is_dropped(re
     assert "bad" in remote.retained
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("topics", ["# both 0", "# both 1", "# out 1"])
 async def test_a_queued_change_survives_a_dropped_connection(remote: Remote, topics: str, restarts: bool) -> None:
@@ -285,7 +283,6 @@ async def test_a_broker_that_is_never_quiet_is_bridged(remote: Remote, retain: b
     link.kv.batch.assert_called()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("count", "size"), [(10_001, 1), (20, 500_000)])
 async def test_many_retained_messages_are_written_within_the_nodes_limits(
     remote: Remote, count: int, size: int

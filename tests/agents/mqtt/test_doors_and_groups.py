@@ -17,7 +17,7 @@ from tests.agents.mqtt.test_lifecycle import entries_for
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 WISH, HOLD = "rules/house.x [wish]", "eva [hold 7200]"
 

@@ -17,7 +17,7 @@ from tests.agents.mqtt.test_lifecycle import entries_for
 from tests.support.virtual_node import VirtualNode, anyio_backend, running, wall
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 BRIDGE, STATUS = "z/bridge/state", "@.status.agent.mqtt.house"
 DOWN = "Zigbee2MQTT is offline, according to z/bridge/state"

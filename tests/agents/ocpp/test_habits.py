@@ -19,6 +19,8 @@ from kvhouse.testing.observe import open_errors
 from kvnode.cli.ports import free_port
 from kvnode.data.clock import SYSTEM
 
+pytestmark = pytest.mark.slow
+
 OPTIONAL = ("GetConfiguration", "ChangeConfiguration", "ClearChargingProfile", "TriggerMessage")
 
 
@@ -106,7 +108,6 @@ def power(watts, age_s):
     return {"timestamp": time_text(SYSTEM.now() - timedelta(seconds=age_s)), "sampled_value": [sample]}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "habits",
     [
@@ -133,7 +134,6 @@ async def test_the_limit_holds(house, habits):
         assert box.current == (10 if is_lasting else 6)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("how", [{}, {"ignores": ["ClearChargingProfile"]}, {"refuses": ["GetConfiguration"]}])
 @in_a_house
 async def test_an_old_profile_gives_way_without_any_reading(house, how):
@@ -176,7 +176,6 @@ async def test_a_profile_that_appears_later_is_cleared(house):
         assert (box.current, await garage.errors()) == (6, {})
 
 
-@pytest.mark.slow
 @in_a_house
 async def test_a_box_that_disobeys_is_stopped_until_the_car_is_unplugged(house):
     box = Box("disobeys")
@@ -199,7 +198,6 @@ async def test_a_box_that_disobeys_is_stopped_until_the_car_is_unplugged(house):
         assert box.state == "Charging"
 
 
-@pytest.mark.slow
 @in_a_house
 async def test_a_box_that_does_not_even_stop_is_an_error(house):
     box = Box("disobeys", refuses=["RemoteStopTransaction"])
@@ -242,7 +240,6 @@ async def test_watts_are_converted_anew_for_a_car_with_one_phase(house):
         assert (box.current, await garage.errors()) == (6, {})
 
 
-@pytest.mark.slow
 @in_a_house
 async def test_a_phase_switch_without_effect_is_an_error(house):
     class Fixed(Box):
@@ -254,7 +251,6 @@ async def test_a_phase_switch_without_effect_is_an_error(house):
         assert set(await garage.errors()) == {"phase_switch"}
 
 
-@pytest.mark.slow
 @in_a_house
 async def test_a_start_needs_a_limit_and_is_repeated(house):
     box = Box("needs-start", refuses=["SetChargingProfile", "RemoteStartTransaction"])
@@ -381,7 +377,6 @@ async def test_a_clock_that_is_ahead_does_not_hold_the_car_at_the_safe_current(h
         assert "has a wrong clock" in (await garage.errors())["safe_current"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sign", "words"),
     [("queue", "gave 16 A"), ("total", "charged 1.8 kWh"), ("status", "charged"), ("none", None)],

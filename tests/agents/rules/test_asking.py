@@ -21,7 +21,7 @@ from kvnode.data.text.value_text import parse_json
 from tests.support.virtual_node import VirtualNode, anyio_backend, running, wall
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 RULE, STATE = "agent.rules.house.garage", "@.rules.house.garage"
 FIXTURE = FilePath(__file__).parents[2] / "fixtures/house-entries/questions.jsonl"

@@ -17,6 +17,8 @@ from kvnode.data.text.value_text import parse_json
 from tests.agents.rules.house import ROOT, House, at, plan, problems
 from tests.agents.rules.test_examples import RULES
 
+pytestmark = pytest.mark.slow
+
 IT = ROOT / ("it",)
 FIXTURE = FilePath(__file__).parents[2] / "fixtures/house-entries/rule-past.jsonl"
 BOTH = {"it": {"in": "home", "compute": {"quiet": "since(door)", "result": "mean_over(temp, 1 h)"}}}

@@ -18,7 +18,7 @@ from tests.agents.rules.test_examples import RULES
 from tests.support.virtual_node import VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 TRIGGER = {"type": "action", "topic": "z/knob/action", "device": {"identifiers": ["knob"], "name": "Knob"}}
 KNOB = {

@@ -15,7 +15,7 @@ from kvnode.data.text.value_text import parse_json
 from tests.support.virtual_node import T0, VirtualNode, anyio_backend, running
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 RULE, STATE = "agent.rules.house.chime", "@.rules.house.chime"
 FIXTURE = Path(__file__).parents[2] / "fixtures/house-entries/rule-seen.jsonl"

@@ -16,7 +16,7 @@ from tests.support.virtual_node import VirtualNode, anyio_backend, running
 from tests.unit.kvagents.framework.driving.test_outcomes import Planned
 
 __all__ = ["anyio_backend"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 SRC, RECORD = "home.blind.set", "@.commands.pump.house.home.blind.set"
 HOLD = "@.holds.home.blind.set.rules/house:.storm"
@@ -84,7 +84,6 @@ async def test_a_wish_is_reached_after_any_outage():
             assert blind.done == [80, 10], "it is not sent twice"
 
 
-@pytest.mark.slow
 async def test_a_wish_outlasts_a_device_that_fails():
     tree, blind = house(), Blind()
     async with all_running(tree, blind):
@@ -110,7 +109,6 @@ async def test_a_change_at_the_device_during_the_outage_beats_the_wish():
             assert blind.raw == 80
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("at_the_wall", [False, True])
 async def test_a_choice_lasts_until_the_next_edge_or_a_release(at_the_wall):
     tree, blind = house(), Blind()
@@ -234,7 +232,6 @@ async def test_after_a_safety_hold_the_output_goes_back(meanwhile, position):
         assert blind.done == [80, 55, 0, position]
 
 
-@pytest.mark.slow
 async def test_a_device_that_defies_a_safety_hold_is_tried_ever_more_rarely():
     tree, blind = house(), Blind()
     async with all_running(tree, blind):
@@ -281,7 +278,6 @@ async def test_a_command_by_a_clock_that_is_behind_is_not_taken_for_an_old_one()
     assert blind.done == [1, 2]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rules", "leads"),
     [

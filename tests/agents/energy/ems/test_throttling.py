@@ -8,6 +8,8 @@ import pytest
 from kvagents.energy.simulated.cars import SimulatedCar
 from tests.agents.energy.ems.sites import Loop, car
 
+pytestmark = pytest.mark.slow
+
 NO_EXPORT = {"feed_max": 0}
 WASHER = {"type": "load", "at": "home.washer", "profile": [2000], "by": "19:00"}
 
@@ -26,7 +28,6 @@ def test_a_car_starts_after_a_minute_of_throttling():
     assert (loop.offer() >= 6, loop.why()) == (True, "trying throttled PV")
 
 
-@pytest.mark.slow
 def test_a_dull_hour_costs_few_trials():
     log = with_car(2000).run(3600)
     assert 1 <= starts(log) <= 3
@@ -85,7 +86,6 @@ def test_a_battery_finds_the_sun_that_the_inverter_throttles_by_itself():
     assert loop.plant.pv == pytest.approx(4000)
 
 
-@pytest.mark.slow
 def test_a_battery_does_not_probe_at_night():
     loop = Loop(pv=0, grid=NO_EXPORT, battery={"control": "grid"})
     loop.run(2700)

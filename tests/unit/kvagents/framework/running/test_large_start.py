@@ -28,7 +28,7 @@ from kvnode.model.sources import Quality
 from tests.support.virtual_node import VirtualNode, on_trio, running
 
 __all__ = ["on_trio"]
-pytestmark = pytest.mark.anyio
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 
 STATUS = "@.status.agent.bus.house"
 TELEGRAM_S = 0.025
@@ -151,7 +151,6 @@ async def costs_of_start(size: int) -> dict[str, int]:
     return {**costs, "bytes": len(pack(node.written(STATUS)))}
 
 
-@pytest.mark.slow
 @pytest.mark.smoke
 async def test_a_start_grows_no_faster_than_the_building():
     """Four times the points cost about four times as much, and not sixteen."""
