@@ -250,7 +250,7 @@ def fifty_boards(folder: Path) -> None:
     for board in boards:
         board.pull_plug()
         board.start("mains")
-    report(50, "shed_temperature", 92)
+    report(50, "shed_temperature", 94)
 
 
 def main(tour: Callable[[Path], None]) -> None:
