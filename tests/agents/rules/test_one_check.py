@@ -97,6 +97,22 @@ def test_what_a_house_lacks_is_reported_but_without_files_anything_may_exist(rul
     assert warnings(VALUES, rule) == []
 
 
+@pytest.mark.anyio
+@pytest.mark.parametrize("cause", [{"when": "home.door", "if": "home.guests"}, {"while": "home.guests"}])
+async def test_a_missing_value_is_one_error(cause: dict[str, str]) -> None:
+    tree = VirtualNode(FROM_FILES | {"home.door": False, f"{ROOT}.hall": cause | {"do": {"home.lamp": True}}})
+    async with running(Rules(), tree):
+        await anyio.sleep(1)
+        tree.put("home.door", True)
+        await anyio.sleep(120)
+        (error,) = tree.errors()
+        assert "nothing provides home.guests" in error
+
+        tree.put("@.about.home.guests", {"kind": "switch"})
+        await anyio.sleep(120)
+        assert tree.errors() == ["home.guests is missing"]
+
+
 def test_listed_values_and_those_between_rules_exist() -> None:
     first = {"when": "home.scene.film", "if": "home.energy.surplus > 1", "do": {"home.flag": True}}
     second = {"when": ["home.flag", "home.notify.own"], "do": {"mqtt.some.topic": 1}}

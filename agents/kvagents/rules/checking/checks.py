@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from kvagents.framework import Config, Plan, Problem, checker_for, plan_bindings
@@ -30,7 +31,9 @@ def read_plan(config: Config) -> Plan[Rule]:
     problems = [*plan.problems, *_ignored(config, {problem.path for problem in plan.problems})]
     references = References(config, plan.bindings.values())
     rules = {path: references.without_missing_parts(rule) for path, rule in plan.bindings.items()}
-    for rule in plan.bindings.values():
+    for path, rule in plan.bindings.items():
+        if unprovided := references.unprovided(rule):
+            rules[path] = replace(rules[path], unprovided=unprovided)
         problems += [*rule.problems, *references.problems(rule), *unused_attributes(rule, config.own(rule.path))]
         problems += [*misfitting_weeks(rule, config), *rule.warnings]
     for path, message in loops(rules, config.oldest_first):

@@ -46,15 +46,22 @@ class References:
             return rule
         return replace(rule, do=_without(rule.do, missing), otherwise=_without(rule.otherwise, missing))
 
+    def unprovided(self, rule: Rule) -> frozenset[Path]:
+        """Return the values of a rule that nothing provides, unless their attribute has another problem."""
+        if not self._catalogue.is_complete:
+            return frozenset()
+        reported = {problem.path for problem in rule.problems}
+        return frozenset(path for path in self._missing(rule) if rule.path / rule.undeclared[path] not in reported)
+
     def problems(self, rule: Rule) -> Iterator[Problem]:
         """Yield a problem for each thing that a rule names in vain."""
-        reported = {problem.path for problem in rule.problems}
+        unprovided = self.unprovided(rule)
         written = {write.path for write in rule.writes}
         for path in self._missing(rule):
             place = rule.path / rule.undeclared[path]
             if mistake := self._catalogue.unknown_part(path):
                 yield Problem(place, mistake, code=UNMATCHED, is_warning=path not in written)
-            elif self._catalogue.is_complete and place not in reported:
+            elif path in unprovided:
                 yield Problem(place, f"nothing provides {path}{self._hint(path)}", code=UNPROVIDED, is_warning=True)
         for key, steps in (("do", rule.do), ("else", rule.otherwise)):
             for send in (act for step in steps for act in step.acts if isinstance(act, Send)):

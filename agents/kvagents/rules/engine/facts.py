@@ -335,9 +335,15 @@ class Facts:
         decided = {name: fact for name, fact in bad.items() if fact.trouble != Quality.UNKNOWN}
         if not decided:
             return Undecided(message)
-        if all(fact.is_explained or rule.inputs[name] in self.explained for name, fact in decided.items()):
+        if all(fact.is_explained or self.is_reported(rule, rule.inputs[name]) for name, fact in decided.items()):
             return Explained(message)
         return Unknown(message)
+
+    def is_reported(self, rule: Rule, source: Path | Aggregate) -> bool:
+        """Return True if another error already says why a rule's input has no value."""
+        if source in self.explained:
+            return True
+        return isinstance(source, Path) and source in rule.unprovided and self[source].trouble == MISSING.trouble
 
 
 def time_values(place: Place, names: Set[str], now: datetime) -> dict[str, Any]:

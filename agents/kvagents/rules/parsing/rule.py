@@ -315,6 +315,8 @@ class Rule:
     found: frozenset[Found] = frozenset()
     helpers: tuple[Path, ...] = ()
     """Those of its inputs that no agent provides, and without which it cannot decide."""
+    unprovided: frozenset[Path] = frozenset()
+    """The values whose absence the check reports, so that the running rule need not."""
     plain_values: tuple[Path, ...] = ()
     """Those of its inputs that no device provides, except for weeks."""
     left_out: tuple[str, ...] = ()
