@@ -374,7 +374,8 @@ def test_an_announced_lamp_is_adopted_and_gets_one_card(tab, node, web, tmp_path
             expect(study.get_by_role("switch")).to_be_checked()
             study.get_by_role("link").click()
             expect(page.get_by_role("slider", name="Brightness")).to_have_value("100")
-            expect(page.locator(".card", has_text="Settings and diagnostics")).to_contain_text("87")
+            page.get_by_text("Settings and diagnostics").click()
+            expect(page.locator("details", has_text="Settings and diagnostics").get_by_text("87")).to_be_visible()
             tab.check("adopted")
         finally:
             agent.terminate()

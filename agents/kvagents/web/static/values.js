@@ -160,7 +160,7 @@ export function title(parts) {
  */
 export function text(row, what) {
   if (!row) return "–";
-  if (row.cut) return "…";
+  if (row.cut || row.value === undefined) return "…";
   const value = plain(row.value);
   if (typeof value === "boolean") return t(what?.kind?.states?.[Number(value)] ?? (value ? "on" : "off"));
   if (typeof value === "number") return number(value, what?.digits ?? null);
