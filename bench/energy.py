@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import multiprocessing
 import time
 from collections.abc import Iterator
 from statistics import median
@@ -50,16 +51,20 @@ def total(months: list[Month]) -> Month:
     return Month(*map(sum, zip(*months, strict=True)))
 
 
+def month_of(scenario: Scenario) -> Month:
+    return Month(*map(Backtest.of(scenario).cost, (NONE, SELF, WEATHER, OFFLINE, PERFECT)))
+
+
 def savings() -> list[Month]:
     months = []
     print(" " * 10 + "".join(f"{name:>11}" for name in Month._fields))
-    for tariff in TARIFFS:
-        for seed in SEEDS:
-            months.append(
-                Month(*map(Backtest.of(Scenario(seed, 30, tariff)).cost, (NONE, SELF, WEATHER, OFFLINE, PERFECT)))
-            )
-            print(f"{tariff:7}{seed:3}{months[-1]}", flush=True)
-        print(f"{tariff:7}all{total(months[-len(SEEDS) :])}")
+    with multiprocessing.get_context("spawn").Pool() as pool:
+        for tariff in TARIFFS:
+            scenarios = [Scenario(seed, 30, tariff) for seed in SEEDS]
+            for seed, month in zip(SEEDS, pool.imap(month_of, scenarios), strict=True):
+                months.append(month)
+                print(f"{tariff:7}{seed:3}{month}", flush=True)
+            print(f"{tariff:7}all{total(months[-len(SEEDS) :])}")
     print(f"{'all':10}{total(months)}")
     return months
 
