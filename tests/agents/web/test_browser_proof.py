@@ -102,7 +102,7 @@ def test_the_demo_house_works_on_every_page(chromium):
         english = set()
         with new_tab(chromium, url, locale="de-DE") as german:
             for address, selector in (
-                {"": ".line"} | shows | plug_ins | {"agents": ".log li", "setup": ".tag"}
+                {"": ".tile"} | shows | plug_ins | {"agents": ".log li", "setup": ".tag"}
             ).items():
                 expect(german.open(f"#/{address}").locator(selector).first).to_be_visible()
                 shown = set(german.page.evaluate(TEXTS))
@@ -193,7 +193,7 @@ def test_the_page_outlives_its_node(tab, web, node):
     page.reload()
     expect(page.get_by_role("alert")).to_contain_text("No connection since")
     node.start()
-    expect(page.get_by_text("21.5°C")).to_be_visible()
+    expect(page.get_by_text("21.5 °C")).to_be_visible()
     expect(page.get_by_role("alert")).to_have_count(0)
     assert "web/n" in node.kv("agent", "status", check=False).stdout
 
@@ -304,7 +304,7 @@ def test_the_pages_work_below_a_sub_path(chromium, web):
         threading.Thread(target=proxy.serve_forever).start()
         try:
             with new_tab(chromium, f"http://127.0.0.1:{proxy.server_address[1]}/house/") as tab:
-                expect(tab.open().get_by_text("21.5°C")).to_be_visible()
+                expect(tab.open().get_by_text("21.5 °C")).to_be_visible()
         finally:
             proxy.shutdown()
 
