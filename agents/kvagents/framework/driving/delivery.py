@@ -30,7 +30,7 @@ from kvagents.framework.errors import Failed, shown
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import STOP, TILT, TRAVEL_S, difference, is_rounded_or_limited
 from kvagents.framework.planning.output_rules import NOTHING
-from kvagents.framework.supervision.retry import RetryPolicy
+from kvagents.framework.supervision.retry import OUT_OF_REACH, RetryPolicy
 from kvnode.data.errors import Severity
 from kvnode.data.system.backoff import backoff_s
 from kvnode.model.holds import LAPSE
@@ -55,6 +55,8 @@ BAD_VALUES: Final = frozenset({"bad_value", "conversion", "out_of_range", "value
 """Errors for which the command is to blame, so that another attempt would fail in the same way."""
 NOT_SENT: Final = frozenset({"offline", "no_node", "unavailable"})
 """Errors after which a write has certainly had no effect."""
+_UNREACHED: Final = NOT_SENT | OUT_OF_REACH | {"not_found"}
+"""Errors of a device that has not refused the write, and may take it when it returns."""
 
 
 class Sender:
@@ -310,7 +312,7 @@ class Sender:
         is_overtaken = delivery.cause is Cause.COMMAND and delivery.before not in (None, part.reports.value)
         if is_overtaken or error.code in BAD_VALUES or _fails_for_good(part, delivery):
             self.give_up(part)
-        elif is_explained or error.code in ("no_answer", *NOT_SENT):
+        elif is_explained or error.code in _UNREACHED:
             part.answer(delivery.command, Result(Outcome.FAILED, error.message, is_retried=True, is_unsent=is_unsent))
 
     def progressed(self, part: PartState) -> None:

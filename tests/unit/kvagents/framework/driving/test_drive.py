@@ -39,6 +39,7 @@ class Pump(AgentKind[tuple[Input | None, Output | None]]):
     kind: ClassVar[str] = "pump"
     done: list[Any] = field(default_factory=list)
     broken: bool = False
+    fault: str = field(default="stuck", kw_only=True)
     sticks: bool = False
     is_readable: bool = False
     raw: Any = 0
@@ -75,7 +76,7 @@ class Pump(AgentKind[tuple[Input | None, Output | None]]):
 
     async def set(self, raw: Any) -> Any:
         if self.broken:
-            raise Failed("stuck", "the pump does not answer")
+            raise Failed(self.fault, "the pump does not answer")
         self.done.append(raw)
         if not self.sticks:
             self.raw = raw

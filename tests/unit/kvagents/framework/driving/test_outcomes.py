@@ -153,6 +153,16 @@ async def test_a_level_is_retried_but_not_over_a_change_at_the_device(at_the_wal
         assert pump.done == done
 
 
+@pytest.mark.parametrize("fault", ["not_found", "timeout", "unreachable", "no_answer"])
+async def test_a_command_to_an_absent_device_says_that_it_may_still_act(fault):
+    kv, pump = agents_tree(POINT), Planned(broken=True, fault=fault)
+    async with running(kv, pump):
+        last = await command(kv, 100)
+        pump.broken = False
+        await anyio.sleep(10)
+        assert (last["outcome"], last.get("retried"), pump.done) == ("failed", True, [100])
+
+
 async def test_a_late_answer_fulfils_a_failed_command():
     kv, pump = agents_tree(POINT), Planned(broken=True)
     async with running(kv, pump):
