@@ -31,8 +31,22 @@ TEXTS = """() => {
   while (walker.nextNode()) texts.push(walker.currentNode.data.trim());
   return texts;
 }"""
-NAMES = {"Heating", "Heater", "Mode", "Away", "Energy", "Battery", "Rules", "target", "outside", "room", "supply"}
-"""The demo's own names for its rooms and values, which are not translated."""
+NAMES = {
+    "Blind",
+    "Week",
+    "Heating",
+    "Heater",
+    "Mode",
+    "Away",
+    "Energy",
+    "Battery",
+    "Rules",
+    "target",
+    "outside",
+    "room",
+    "supply",
+}
+"""The demo's own names for its rooms, values and rules, which are not translated."""
 
 
 @pytest.fixture
