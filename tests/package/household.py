@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -34,6 +35,7 @@ class Household:
         self._registered: dict[str, tuple[str, str]] = {}
         self._readings: dict[str, str] = {}
         self._lamp = "OFF"
+        self._lamp_client = Client(CallbackAPIVersion.VERSION2, "lamp")
 
     def _retain(self, user: str, topic: str, payload: str) -> None:
         publish.single(topic, payload, qos=1, retain=True, hostname=self._broker, auth=login(user))
@@ -51,7 +53,7 @@ class Household:
 
         self._retain("lamp", "homeassistant/switch/lamp/config", json.dumps(LAMP))
         self._retain("lamp", "lamp/state", self._lamp)
-        lamp = Client(CallbackAPIVersion.VERSION2, "lamp")
+        lamp = self._lamp_client
         lamp.on_connect, lamp.on_message = on_connect, on_command
         lamp.username_pw_set(**login("lamp"))
         lamp.will_set("lamp/status", "offline", retain=True)
@@ -96,8 +98,16 @@ class Household:
 
         self.hass.until(has_state)
 
+    def _until_lamp_is_connected(self) -> None:
+        """After the broker's power cut, the lamp notices its dead connection only when it sends something."""
+        answered = threading.Event()
+        self._lamp_client.on_subscribe = lambda *_: answered.set()
+        self._lamp_client.subscribe("lamp/unused")
+        assert answered.wait(60), "the lamp has not reconnected"
+
     def check(self) -> None:
         """The entities have their old ids and their last states, and the lamp obeys."""
+        self._until_lamp_is_connected()
         for name, reading in self._readings.items():
             self._shows(f"sensor.chosen_{name}", reading)
         self._shows("switch.chosen_lamp", self._lamp.lower())
