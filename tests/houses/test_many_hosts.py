@@ -17,6 +17,7 @@ from bench.growth import hosts
 from kvhouse.testing import House, run_house
 from kvnode.building.election.candidate import Candidate
 from kvnode.core.ticks import name_of
+from kvnode.store.memory import MemoryDisk
 from kvnode.testing.processes import environment
 from tests.houses import elections
 from tests.support.releases import environment_of, unpacked
@@ -103,5 +104,30 @@ def test_a_write_from_a_host_that_was_cut_off_does_not_pass_for_a_reading() -> N
             await house.mend()
             await anyio.sleep(15)
             assert (await kv.get("home.door")).value is False
+
+    run_house(story)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_backup", [True, False])
+def test_a_host_with_a_new_disk_leaves_no_conflict_with_its_former_entry(has_backup: bool) -> None:
+    async def story(house: House) -> None:
+        await house.add_host("attic")
+        await house.add_host("cellar")
+        await house.load({"agent.rules.house": {"zone": "UTC"}}, "cellar")
+        await house.add_agent("rules", "house", "cellar")
+        await anyio.sleep(30)
+        node = house.nodes["cellar"]
+        backup = node.disk.snapshot() if has_backup else None
+        await hosts.restart(house, "cellar")
+        house.power_off("cellar")
+        node.disk = MemoryDisk(backup)
+        house.cut("cellar")
+        await house.power_on("cellar")
+        await anyio.sleep(30)
+        await house.mend()
+        await anyio.sleep(90)
+        async with house.client("attic") as kv:
+            assert [conflict.path for conflict in await kv.conflicts()] == []
 
     run_house(story)

@@ -49,6 +49,7 @@ from .entries import (
     devices_in,
     failing_programs_in,
     has_conflict_in,
+    has_former_entry_in,
     is_house_in,
     is_overtaken_in,
     is_preferred_in,
@@ -302,7 +303,7 @@ class Candidate:
 
         self._apply_standing(self._new_standing(now, catching_up), now)
         entry = self._relevant.entry_for(self._standing, self._election.rivals())
-        if entry != self._entry:
+        if entry != self._entry or has_former_entry_in(self._driver.replica):
             self._entry = entry
             self._driver.post(self._write_standing, entry)
         self._send_heartbeat_if_due(now_s)

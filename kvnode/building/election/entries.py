@@ -125,6 +125,12 @@ def has_conflict_in(replica: Replica, agents: Set[str]) -> bool:
     return any(agent_of(version.details.author) in agents for version in versions)
 
 
+def has_former_entry_in(replica: Replica) -> bool:
+    """Return True if this host's entry conflicts with one that it wrote before its store was restored or lost."""
+    undecided = replica.state.undecided
+    return bool(undecided) and (HOSTS / (replica.name,)).key in undecided
+
+
 def _entries(replica: Replica, top: Path) -> Iterator[tuple[Path, Any]]:
     for key, siblings in replica.tree.scan(top):
         if (reading := read(siblings, NEWEST, 0, value_of)) is not None:
