@@ -7,7 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -81,7 +81,8 @@ class Podman:
                 try:
                     yield compose
                 finally:
-                    sys.stdout.write(compose("--profile=*", "logs", "--tail=15"))
+                    with suppress(BuildError):
+                        sys.stdout.write(compose("--profile=*", "logs", "--tail=15"))
                     compose("--profile=*", "down", "--volumes", "--timeout=1")
             finally:
                 service.terminate()

@@ -60,6 +60,7 @@ def test_compose_runs_open_and_then_secured(podman: Podman, tmp_path: Path) -> N
         script = [sys.executable, "compose/secure.py", "docker-compose.override.yml"]
         subprocess.run(script, input=compose("config", "--format=json"), text=True, cwd=tmp_path, check=True)
         compose("up", "--detach", "--no-build")
+        compose("rm", "--stop", "--force", "admin")  # the profile * includes it, but it keeps no log to read
         for name in (name for name, s in services.items() if s.get("build", {}).get("target", "agent") == "agent"):
             if name == "knx-entries":  # it has ended
                 continue
