@@ -242,12 +242,11 @@ def test_a_will_outlives_its_host(tmp_path: Path) -> None:
         BrokerProcess(cellar, tmp_path) as there,
         Client(there) as reader,
     ):
+        reader.subscribe("lamp/#")
         lamp = Client(lost, name="lamp")
         lamp.paho.will_set("lamp/available", "offline", 1, retain=True)
         with lamp:
             lamp.publish("lamp/available", "online", retain=True)
-            wait_for_retained(there, "lamp/available")
-            reader.subscribe("lamp/#")
             assert reader.next()[1] == b"online"
             lost.kill()
             attic.kill()

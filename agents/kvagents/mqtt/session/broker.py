@@ -300,7 +300,7 @@ class Broker:
     # -- retained messages for new subscribers -----------------------------------------------------------------
 
     def _replay_later(self, connection: Connection, parsed: Filter, granted: Granted) -> None:
-        connection.replays.append((self.upstream.retained(parsed.levels), granted.qos, granted.ids))
+        connection.replay.add(self.upstream.retained(parsed.levels), granted.qos, granted.ids)
         self.replaying[connection] = None
 
     def replay_all(self, connection: Connection) -> None:
@@ -328,23 +328,30 @@ class Broker:
         """Continue one connection's replay, move it to the back, and return the remaining budget."""
         session = connection.session
         assert session is not None
-        while connection.replays and not connection.congested and len(session.queue) < connection.window:
+        while connection.replay.due and not connection.congested and len(session.queue) < connection.window:
             if 2 * session.queued_bytes > self.limits.queued_bytes:
                 break  # acknowledgements resume the replay
             if not left:
                 self.replaying[connection] = None
                 return 0
             left -= 1
-            messages, qos, ids = connection.replays[0]
-            try:
-                message = next(messages)
-            except StopIteration:
-                connection.replays.popleft()
+            if (found := connection.replay.step()) is None:
                 continue
-            if message is not None and self._is_deliverable(session, message, now):
-                session.deliver(message, min(qos, message.qos), ids, True, now)
+            message, qos, ids = found
+            if self._is_deliverable(session, message, now):
+                session.deliver(message, qos, ids, True, now)
                 message.sent()
         return left
+
+    def _skip_in_replays(self, route: _Route, message: Message) -> None:
+        """Keep unfinished replays from repeating a message that is about to be delivered. A command would act twice."""
+        for session, qos, _, _, _ in route.plain:
+            connection = session.connection
+            if connection is None or not connection.replay.due:
+                continue
+            is_dropped = connection.congested and not min(qos, message.qos)
+            if not is_dropped and self._may_read(session, message.topic):
+                connection.replay.note_live(message)
 
     def _is_deliverable(self, session: Session, message: Message, now: float) -> bool:
         """Return True if a retained message is still valid and this user may read it."""
@@ -360,6 +367,8 @@ class Broker:
         if route is None:
             route = self._route(message.topic)
         now, most, retain = self.now, message.qos, message.retain
+        if retain:
+            self._skip_in_replays(route, message)
         if route.has_no_local and message.source:
             self._deliver_no_local(message)
         else:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterator
 from typing import Final, Protocol
 
 from kvagents.mqtt.codec import (
@@ -17,6 +15,7 @@ from kvagents.mqtt.codec import (
 
 from .limits import Limits
 from .message import Message
+from .replay import Replay
 from .session import Outgoing, Session
 
 GRACE: Final = 1.5
@@ -64,8 +63,7 @@ class Connection:
         self.level = 0
         self.keep_alive_s = 0
         self.window = 0
-        self.replays: deque[tuple[Iterator[Message | None], int, bytes]] = deque()
-        """Retained messages still due to new subscriptions, with their QoS and identifiers."""
+        self.replay = Replay()
         self._max_packet = 0
 
     def fail(self, reason: Reason, why: str) -> None:
@@ -83,7 +81,7 @@ class Connection:
         """End the connection. Data in `out` may still be sent."""
         if not self.over:
             self.over = why
-            self.replays.clear()
+            self.replay.clear()
             self._owner.mark(self)
             self._owner.connection_ended(self, will)
 
@@ -144,7 +142,7 @@ class Connection:
         """Resume sending to the client."""
         assert self.session is not None
         self.session.pump(now)
-        if self.replays:
+        if self.replay.due:
             self._owner.replaying[self] = None
 
     def drained(self, now: float) -> None:

@@ -9,6 +9,7 @@ from kvagents.mqtt.codec import Reason
 
 from .limits import Limits
 from .message import Message
+from .replay import Replay
 
 PUBACK: Final = b"\x40\x02"
 PUBREC: Final = b"\x50\x02"
@@ -44,6 +45,7 @@ class Sender(Protocol):
 
     window: int
     congested: bool
+    replay: Replay
 
     def send_message(self, message: Message, ids: bytes, retain: bool, now: float) -> None:
         """Send a QoS 0 message."""
