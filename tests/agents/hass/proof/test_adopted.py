@@ -58,6 +58,12 @@ class Demo:
     def has_quality(self, entity: str, quality: Quality) -> None:
         self.hass.until(lambda: self.kv.point(self.paths[entity]).verdict.quality == quality)
 
+    def hears_calls(self) -> bool:
+        """Try a harmless call. A starting agent publishes its first values before it listens for events."""
+        player = "media_player.kitchen"
+        self.kv.send("home.hass.call.media_player.volume_mute", {"entity_id": player, "is_volume_muted": True})
+        return self.state(player)["attributes"]["is_volume_muted"]
+
 
 @pytest.fixture(scope="module", params=RELEASES)
 def demo(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
@@ -80,6 +86,7 @@ def demo(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
         allowed = ("--allow", "media_player.*", "--allow", "script.note")
         made.start("agent", "run", "hass", "house", "--data", str(folder), *common[:2], *allowed)
         made.has_quality("sensor.outside_temperature", Quality.FRESH)
+        hass.until(made.hears_calls)
         yield made
 
 
