@@ -335,9 +335,10 @@ class Broker:
                 self.replaying[connection] = None
                 return 0
             left -= 1
-            if (found := connection.replay.step()) is None:
+            delivery = connection.replay.step()
+            if delivery is None:
                 continue
-            message, qos, ids = found
+            message, qos, ids = delivery
             if self._is_deliverable(session, message, now):
                 session.deliver(message, qos, ids, True, now)
                 message.sent()
