@@ -849,6 +849,7 @@ components:
       required: [user]
       properties:
         user: {type: string}
+        remains: {type: array, items: {type: string}, description: "After a removal, what kv user remove says remains."}
     Role:
       type: object
       properties:
@@ -860,6 +861,7 @@ components:
       type: object
       required: [rows]
       properties:
+        others: {type: array, items: {type: object, required: [kind, name, allows, remedy, people, last_used]}, description: The ways in that need no user.}
         can_invite: {type: boolean, description: The server was started with --admin-key.}
         phones: {type: [string, "null"], description: "The address of the listener for phones. Absent if the server cannot have one."}
         rows:
@@ -868,6 +870,11 @@ components:
             type: object
             required: [user, operator, groups, logins]
             properties:
+              kind: {const: user}
+              key: {type: boolean}
+              host: {type: [string, "null"]}
+              used: {type: object, description: "The day of each login's last use, in UTC."}
+              rights: {type: array, items: {type: object, required: [to, mode, patterns, except]}}
               user: {type: string}
               operator: {type: boolean}
               groups: {type: array, items: {type: string}}

@@ -133,14 +133,32 @@ async def restore(console: Console, file: FilePath, user: bool | None, data: Fil
     """Restore a host from FILE, a backup of kv backup, or with - from standard input.
 
     The host must not have a store. The whole file is checked first, and no existing file is overwritten. The command
-    then prints those that start the host as it was.
+    then names the logins and pairings that are back, and prints the commands that start the host as it was.
     """
     data = data or _configured_data()
     layout, header = _restore_from_pipe(user, data) if file == _PIPE else _restore(file, user, data)
     data = data or layout.data
+    _report_access(data)
     steps = _next_steps(layout, header, data)
     text = "\n".join([printable(f"{layout.name} is restored to {data}"), *(f"next: {step}" for step in steps)])
     console.answer({"restored": layout.name, "data": str(data), "next": steps}, text)
+
+
+def _report_access(data: FilePath) -> None:
+    from kvnode.building.access.access_list import SUBTREES, access_list
+    from kvnode.building.access.device_index import unpacked
+    from kvnode.cli.access import restored_access
+    from kvnode.security.identity import TRUST, set_of
+    from kvnode.security.statements import decode_all
+    from kvnode.store.peek import newest_values
+    from kvnode.store.sqlite import FILE_NAME
+
+    if not (data / TRUST).exists():
+        return
+    trust = set_of(decode_all((data / TRUST).read_bytes()))
+    stored = newest_values(str(data.absolute() / FILE_NAME), SUBTREES)
+    for line in restored_access(access_list(trust, {path: unpacked(value) for path, value in stored.items()})):
+        complain(line)
 
 
 def _next_steps(layout: Layout, header: Header, data: FilePath) -> list[str]:

@@ -13,7 +13,7 @@ from typing import Any, Final
 from kvagents.framework.cli.into import flow_text
 from kvagents.framework.planning.expression import with_names
 from kvagents.rules.parsing.values import PLACEHOLDER
-from kvnode.core.path import Path, PathError, Pattern
+from kvnode.core.path import Path
 from kvnode.data.text.scalars import plain_scalar
 from kvnode.data.text.yaml_text import Node, located_nodes
 from kvnode.model.about import ABOUT
@@ -119,19 +119,6 @@ class Rename:
                 yield at, at + len(node.value), new
             else:  # a scalar of several lines ends after its line break
                 yield start, start + len(text[start:end].rstrip()), flow_text(f"! {new}" if text[start] == "!" else new)
-
-    def patterns(self, texts: Sequence[str], paths: Sequence[Path]) -> list[str]:
-        """Rewrite the patterns of a grant, so that they cover the new place of each of `paths` that they covered."""
-        found = [self.text(text) for text in texts]
-        try:
-            before, after = ([Pattern(text) for text in some] for some in (texts, found))
-        except PathError:
-            return found
-        for path in paths:
-            new = self.path(path)
-            if any(one.matches(path) for one in before) and not any(one.matches(new) for one in after):
-                found.append(Pattern.exact(new).text)
-        return found
 
 
 def _has_names(text: str, keys: Keys) -> bool:

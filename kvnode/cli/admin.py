@@ -280,7 +280,8 @@ class Admin:
         from kvnode.security.statements import GRANT
 
         old = self.trust.value(GRANT, name) or {}
-        joined = [*(rule for rule in old.get("rules", ()) if rule not in rules), *rules]
+        replaced = [rule[:3] for rule in rules]
+        joined = [*(rule for rule in old.get("rules", ()) if rule[:3] not in replaced), *rules]
         await self.sign(GRANT, name, {**old, "rules": joined})
         return joined
 

@@ -62,6 +62,7 @@ _OTHERS: Final = [
     "trial",
     "tried",
     "types",
+    "used",
 ]
 
 

@@ -148,6 +148,14 @@ def checked_user_name(typed: str) -> str:
         return user_name(typed)
 
 
+def checked_group_name(typed: str) -> str:
+    """Return the name for a group, which may have any characters, or raise a usage error."""
+    from kvnode.security.user_names import limited_name
+
+    with reported(ValueError):
+        return limited_name(typed)
+
+
 async def value_of(text: str, as_text: bool) -> Any:
     """Parse a value argument. ``-`` reads standard input; --string strips one trailing newline."""
     if text == "-":

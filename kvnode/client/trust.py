@@ -106,6 +106,11 @@ class Trust:
         request = t.May(self._session.next_id(), user, tuple(map(tuple, paths)), write)
         return [found is True for found in await self._ask(request, read=True)]
 
+    async def may_answer(self, user: str, question: Path, action: str) -> bool:
+        """Check whether `user` may give this answer to a question. An older node judges the worst of all answers."""
+        request = t.May(self._session.next_id(), user, (tuple(question),), write=True, answer=action)
+        return list(await self._ask(request, read=True)) == [True]
+
     async def newcomers(self) -> list[tuple[int, Knock]]:
         """Wait for newcomers that present a code. May return none; after the first call, none are missed."""
         async with while_node_answers(self._session):

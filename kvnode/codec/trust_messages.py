@@ -54,6 +54,8 @@ class May(Message, frozen=True, array_like=True, tag=113):
     user: str
     paths: tuple[tuple[str | int, ...], ...]
     write: bool = False
+    answer: str | None = None
+    """With this, the paths are questions, and the user has pressed the button with this action."""
 
 
 class Secure(Message, frozen=True, array_like=True, tag=114):

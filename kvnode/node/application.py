@@ -29,7 +29,10 @@ class AccessPolicy(Protocol):
         """Return the rights that a user with these grants has now."""
 
     def update(self, changes: Sequence[Notify]) -> bool:
-        """Follow changes below ``@``. Return True if the effective rights of a visitor may have changed."""
+        """Follow changes below ``@``. Return True if effective rights may have changed."""
+
+    def changes_view(self, rights: Rights, changes: Sequence[Notify]) -> bool:
+        """Return True if a user who had these effective rights before the changes may now read other entries."""
 
     def reveals(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
         """Return True if streams show this entry below ``@`` to a user, even without a grant on it."""
@@ -42,6 +45,9 @@ class AccessPolicy(Protocol):
 
     def may_write(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
         """Return whether a user may write a path that their grants cover, when the value is not known yet."""
+
+    def may_answer(self, rights: Rights, question: tuple[str | int, ...], action: str) -> bool:
+        """Return whether an agent may store this answer of a user in the entry of a question."""
 
     def signed(self, author: str, user: str, rights: Rights, trust: TrustSet) -> str:
         """Return the author to record for a write of `user` that claims to be by `author`."""

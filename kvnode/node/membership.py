@@ -18,12 +18,15 @@ import msgspec
 from kvnode.codec import greeting as g
 from kvnode.codec.client_messages import Auth
 from kvnode.codec.framing import HEADER_BYTES
+from kvnode.core.path import Path as TreePath
 from kvnode.data.clock import SYSTEM
 from kvnode.security.certificates import acceptor, dialler
 from kvnode.security.greeting import Other, Stranger, accept, dial, raw_statements, read_statements
 from kvnode.security.identity import Identity
 from kvnode.security.keys import PrivateKey, id_of
+from kvnode.security.last_use import place_of
 from kvnode.security.logins import logins_of
+from kvnode.security.people import is_service
 from kvnode.security.rights import Rights, rights_of, visit_of
 from kvnode.security.statements import GRANT, NODE, SETTING, USER, Statement, StatementError
 from kvnode.security.trustset import Taken, TrustSet
@@ -187,8 +190,7 @@ class Membership:
         if value is None:
             return Caller(user=name, operator=False, is_known=False)
         visit = visit_of(value)
-        has_left = visit is not None and visit.until_s <= SYSTEM.now().timestamp()
-        if has_left:
+        if visit is not None and visit.is_over(SYSTEM.now().timestamp()):
             return STRANGER._replace(user=name, refusal=f"the visit of the guest {name} has ended")
         return Caller(user=name, operator=value.get("operator") is True)
 
@@ -234,6 +236,16 @@ class Membership:
         if self.identity is None or caller.user is None or caller.node:
             return ALL
         return rights_of(self.identity.trust, caller.user)
+
+    def login_place(self, caller: Caller, rights: Rights) -> TreePath | None:
+        """Return the place for the last use of a caller's password, token or key. An agent has its status instead."""
+        if self.identity is None or caller.user is None or caller.proxy is not None:
+            return None
+        if caller.login is not None:
+            return place_of(caller.user, caller.login)
+        user = self.identity.trust.value(USER, caller.user) or {}
+        is_personal = "key" in user and "host" not in user and not is_service(caller.user, rights)
+        return place_of(caller.user, user) if is_personal else None
 
     def _tls(self, identity: Identity) -> tuple[ssl.SSLContext, ssl.SSLContext]:
         if self._contexts is None:

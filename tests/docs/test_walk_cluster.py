@@ -123,7 +123,7 @@ def test_the_admins_host_is_stolen(unsecured: House) -> None:
     house.actual |= {"root@garage": f"garage@{platform.node()}"}
 
     attic.type("kv cluster admin add", stdin=house.recovery)
-    assert "eva phone" in attic.type("kv cluster remove garage --stolen")
+    assert "secrets.yaml" in attic.type("kv cluster remove garage --stolen")
     assert "guest" in attic.type("kv cluster admin remove root@garage", "--dry-run")
     attic.type("kv cluster admin remove root@garage", "--drop guest", house.recovery)
     attic.type("kv user token eva phone")

@@ -137,7 +137,8 @@ def test_an_installed_agent_has_a_key_and_only_its_own_rights(kv, attic, tmp_pat
     with cellar:
         said = kv("cluster remove attic --stolen --node", cellar.address)
     assert "removed the user onewire-house-attic" in said
-    assert "to renew: eva phone" in said
+    assert "secrets.yaml" in said
+    assert "eva phone" not in said, "the hash of a token is of no use"
 
 
 def test_users_with_a_key_on_a_host_are_removed_with_it(kv, attic, tmp_path):

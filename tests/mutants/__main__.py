@@ -17,7 +17,7 @@ from pathlib import Path
 from tests.mutants import forks, sampling, tracing
 from tests.mutants.judging import Judge
 from tests.mutants.sampling import Mutant
-from tests.mutants.scope import DECIDING, ROOT, files
+from tests.mutants.scope import DECIDING, ROOT, WORK, files
 from tests.mutants.selection import covering_tests, statement_at
 
 CAUGHT = "caught"
@@ -31,7 +31,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--size", type=int, default=100, help="the number of mutants (default: %(default)s)")
     parser.add_argument("--cap", type=float, default=20, help="CPU seconds for each mutant (default: %(default)s)")
     parser.add_argument("--survivors", type=int, nargs="*", metavar="N", help="run the survivors again, or these")
-    parser.add_argument("--work", type=Path, default=ROOT / "build/mutants", help="the folder for traces and verdicts")
+    parser.add_argument("--work", type=Path, default=WORK, help="the folder for traces and verdicts")
     return parser.parse_args()
 
 

@@ -1,28 +1,39 @@
-"""The code that decides, and the tests that are searched for those which cover it."""
+"""The code that decides, and the tests that are searched for those which cover it.
+
+With ``MUTANTS=access`` in the environment, that is only the code that decides on access.
+"""
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 
+ACCESS = (
+    "kvnode/building/access/agent_rights.py",
+    "kvnode/building/access/authors.py",
+    "kvnode/building/access/child_guard.py",
+    "kvnode/building/access/device_guard.py",
+    "kvnode/building/access/device_rights.py",
+    "kvnode/building/access/guests.py",
+    "kvnode/building/access/household.py",
+    "kvnode/building/access/policy.py",
+    "kvnode/building/access/renamed_grants.py",
+    "kvnode/node/clients/counter_rights.py",
+    "kvnode/node/clients/gate.py",
+    "kvnode/security/people.py",
+    "kvnode/security/rights.py",
+)
+
 DECIDING = (
     # The core and the store
     "kvnode/core/*.py",
     "kvnode/store/*.py",
-    # Rights
-    "kvnode/building/access/agent_rights.py",
-    "kvnode/building/access/authors.py",
-    "kvnode/building/access/household.py",
-    "kvnode/security/rights.py",
+    *ACCESS,
     "kvnode/security/statements.py",
     "kvnode/security/trustset.py",
-    "kvnode/building/access/child_guard.py",
-    "kvnode/building/access/device_guard.py",
-    "kvnode/building/access/policy.py",
-    "kvnode/node/clients/gate.py",
-    "kvnode/building/access/guests.py",
     # The election. Not the code that sends its probes: a mutant must not choose where a packet goes.
     "kvnode/building/election/absences.py",
     "kvnode/building/election/candidate.py",
@@ -68,6 +79,24 @@ TESTS = (
     "tests/sim/test_*.py",
     "tests/houses/test_*.py",
 )
+
+WORK = ROOT / "build/mutants"
+
+if os.environ.get("MUTANTS") == "access":
+    WORK /= "access"
+    DECIDING = ACCESS
+    TESTS = (
+        "tests/unit/security/test_rights.py",
+        "tests/unit/building/access/test_*.py",
+        "tests/unit/node/clients/test_gate*.py",
+        "tests/unit/node/clients/test_totals.py",
+        "tests/agents/test_grants.py",
+        "tests/agents/web/test_children.py",
+        "tests/agents/web/test_rights.py",
+        "tests/agents/web/test_roles.py",
+        "tests/integration/points/test_device_guard.py",
+        "tests/integration/test_*rights.py",
+    )
 
 TESTS_OF_THE_LAWS = ("tests/sim/test_mutants.py", "tests/houses/test_planted_bugs.py")
 """These plant a bug themselves, and fail if a mutant hides it. That says nothing about the mutant."""

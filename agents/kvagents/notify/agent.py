@@ -42,7 +42,7 @@ from kvagents.framework.toolbox.inbox_writes import open_question
 from kvagents.notify.access import Access
 from kvagents.notify.answers import Answers
 from kvagents.notify.config import SUBMISSION_PORT, TLS_PORT, Channel, Mail, Ntfy, PushService, read_channel
-from kvagents.notify.delivery import check_reachable, deliver
+from kvagents.notify.delivery import check_reachable, deliver, secret_names
 from kvagents.notify.inbox_only import fill_inbox
 from kvagents.notify.language import read_language
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
@@ -133,7 +133,8 @@ class Notify(AgentKind[Channel]):
                     await fill_inbox(spec, link)
                 access = Access(spec.target, link)
                 items = memory(link.taken_over or link.wall())
-                async with binding_state(link, STATES / path[2:], items) as state, HttpClient(access.machine) as http:
+                http = HttpClient(access.machine, hidden=secret_names(spec.target))
+                async with binding_state(link, STATES / path[2:], items) as state, http:
                     await _Sender(spec, link, state, http, access).run()
 
 

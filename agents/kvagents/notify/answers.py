@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection
 from typing import Any, Final
 
 import anyio
@@ -22,6 +21,7 @@ from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.security.people import people_called
 
 LINGER_S: Final = 60.0
 """Listening goes on this long after the last question, to tell those who press too late."""
@@ -32,6 +32,7 @@ QUOTED_CHARS: Final = 200
 MAX_CONFIRMED: Final = 100
 """The number of ntfy's buttons that are remembered, so that each is confirmed once."""
 FOR_ADULTS: Final = "Only an adult can answer this question."
+NOT_ALLOWED: Final = "You may not give this answer."
 
 
 class Answers:
@@ -161,19 +162,16 @@ class Answers:
     async def _store(self, entry: Path, button: Button, by: str, via: str) -> None:
         """Store an answer. ntfy does not say who has pressed, so the channel's name does. Raises Closed."""
         answer = Answer(button.action, by or str(self._link.path[-1]), via, self._link.wall())
-        await self._check_rights(entry, {answer.by, str(self._link.path[-1])})
+        await self._check_rights(entry, answer)
         await answer_question(self._link.kv, entry, answer)
         self._failures = 0
 
-    async def _check_rights(self, entry: Path, names: Collection[str]) -> None:
-        """Raise Closed if one of the names is that of a child, and the question is not for it."""
+    async def _check_rights(self, entry: Path, answer: Answer) -> None:
+        """Raise Closed if the channel or the account has the name of a person who may not give this answer."""
         calls = self._link.kv.trust
         trust = await calls.get()
         if trust is None:
             return
-        folded = {name.casefold() for name in names}
-        for user in trust.names("user"):
-            if user.casefold() not in folded or not (await calls.rights(user)).is_child:
-                continue
-            if await calls.may(user, [entry], write=True) != [True]:
-                raise Closed(None, FOR_ADULTS)
+        for user in people_called(trust, [answer.by, *map(str, self._link.path[3:])]):
+            if not await calls.may_answer(user, entry, answer.action):
+                raise Closed(None, FOR_ADULTS if (await calls.rights(user)).is_child else NOT_ALLOWED)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 import anyio.to_thread
 
@@ -21,6 +22,13 @@ _BAD_MESSAGE: Final = (400, 413, 422)
 def server_of(target: Target) -> Origin:
     """Return the server that takes a target's messages."""
     return target.server if isinstance(target, Mail) else Origin.of(target.url)
+
+
+def secret_names(target: Target) -> list[str]:
+    """Return the topic or key that is all it takes to use a channel."""
+    if isinstance(target, (Ntfy, Webhook)):
+        return urlsplit(target.url).path.rstrip("/").split("/")[-1:]
+    return [target.receiver] if isinstance(target, PushService) and target.name == "pushover" else []
 
 
 def check_allowed(target: Target, machine: Machine) -> None:

@@ -19,7 +19,7 @@ from kvnode.model.dialling import ADDRESS
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES, STATUS, state_of
 from kvnode.security.logins import new_token
-from kvnode.security.rights import CHILDREN, ENTRANCES, GUEST, Visit, rights_of
+from kvnode.security.rights import CHILDREN, DEVICES, ENTRANCES, GUEST, Visit, rights_of
 from kvnode.security.rights import FAMILY as FAMILY
 from kvnode.security.statements import GRANT, LOGIN, USER
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
     from kvnode.client import Client
 
-FAMILY_RULES: Final = ([["home.#", "web.rooms", "web.energy"], [], "read"], [["home.#"], [], "write"])
+FAMILY_RULES: Final = ([["home.#", "web.rooms", "web.energy"], [], "read", DEVICES], [["home.#"], [], "write", DEVICES])
 DEVICE: Final = "phone"
 MAX_ROOMS: Final = 50
 
@@ -116,7 +116,7 @@ async def invite(admin: Admin, user: str, url: str, fields: Mapping[str, Any] | 
     `fields` come from :func:`membership`. Without them, a new user is an adult, and any other stays as they are.
     """
     visit = rights_of(admin.trust, user).visit
-    if visit is not None and visit.until_s <= SYSTEM.now().timestamp():
+    if visit is not None and visit.is_over(SYSTEM.now().timestamp()):
         if fields is None:
             raise usage(f"the visit of {user} has ended; give it rooms and a new end")
         await admin.remove_user(user)  # the links of an earlier guest of this name must not work again

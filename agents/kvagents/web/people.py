@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
 
@@ -16,17 +16,15 @@ from kvagents.web.arguments import object_in
 from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
-from kvnode.data.text.times import rfc3339
 from kvnode.security.identity import KEY
-from kvnode.security.rights import FAMILY, Rights, rights_of
+from kvnode.security.logins import logins_of
+from kvnode.security.rights import rights_of
 
 if TYPE_CHECKING:
     from kvnode.cli.admin import Admin
 
 MAX_CODE_CHARACTERS: Final = 400
 MAX_URL_CHARACTERS: Final = 250
-BROKER: Final = "house-broker"
-ADDRESS: Final = "house-address"
 SIGNING_S: Final = 10.0
 ADMIN_KEY: Final = web.AppKey("admin_key", Path)
 """The folder of the admin key, if the server was given one."""
@@ -43,37 +41,18 @@ class _Role(msgspec.Struct):
 
 async def users(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET users``: the data behind ``kv user list``."""
+    from kvnode.cli.access import read_access
+
     await check_operator(visitor)
     trust = await visitor.kv.trust.get()
     if trust is None:
         return answer({"rows": [], "can_invite": False})
-    labels = [label.partition(".") for label in trust.names("login")]
-    rows = []
-    for name in trust.names("user"):
-        user = trust.value("user", name) or {}
-        logins = [label for owner, _, label in labels if owner == name]
-        groups = [str(group) for group in user.get("groups", ())]
-        row = {"user": name, "operator": user.get("operator") is True, "groups": groups, "logins": logins}
-        rights = rights_of(trust, name)
-        rows.append(row | {"service": _is_service(name, rights)} | _role_row(rights, groups))
+    access = await read_access(visitor.kv, trust)
+    rows = [user.row() for user in access.users]
+    others = [way.row() for way in access.others]
     can_invite = ADMIN_KEY in request.app and await anyio.Path(request.app[ADMIN_KEY], KEY).exists()
     phones = {"phones": request.app[PHONES].url} if PHONES in request.app else {}
-    return answer({"rows": rows, "can_invite": can_invite, **phones})
-
-
-def _role_row(rights: Rights, groups: list[str]) -> dict[str, Any]:
-    if rights.visit is not None:
-        until = datetime.fromtimestamp(rights.visit.until_s, UTC)
-        return {"role": "guest", "rooms": rights.visit.rooms, "until": rfc3339(until)}
-    if FAMILY in groups and not rights.operator:
-        return {"role": "adult"} if rights.is_adult else {"role": "child", "entrances": rights.opens_entrances}
-    return {}
-
-
-def _is_service(name: str, rights: Rights) -> bool:
-    """Recognise a house's own programs, agents, which report a status, and devices, which only use MQTT."""
-    is_device = bool(rights.rules) and all(rule.pattern.prefix[:1] == ("mqtt",) for rule in rights.rules)
-    return name in (BROKER, ADDRESS) or (not rights.operator and (rights.is_agent or is_device))
+    return answer({"rows": rows, "others": others, "can_invite": can_invite, **phones})
 
 
 async def qr_code(request: web.Request, visitor: Visitor) -> web.Response:
@@ -117,14 +96,18 @@ async def change_role(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def remove(request: web.Request, visitor: Visitor) -> web.Response:
     """``DELETE users/NAME``: remove a person, or with ``?login=`` one of their logins."""
+    from kvnode.cli.access import remains_of
+
     user = request.match_info["path"]
     login = request.query.get("login")
     async with administering(request, visitor, "kv user remove") as admin:
         rights = rights_of(admin.trust, user)
         if login is None and (rights.operator or rights.is_agent):
             raise Problem("bad_request", f"{user} is an operator or an agent; remove it with kv user remove")
+        if user == visitor.user and len(logins_of(admin.trust, user)) == 1:
+            raise Problem("bad_request", "this is your last login; invite another of your devices first")
         await admin.remove_user(user, login)
-    return answer({"user": user})
+    return answer({"user": user, "remains": await remains_of(visitor.kv, admin.trust, user, login)})
 
 
 async def _membership(visitor: Visitor, given: dict[str, Any]) -> dict[str, Any]:

@@ -64,8 +64,8 @@ def forbidden(index: DeviceIndex, rights: Rights, writes: Mapping[tuple[str | in
 def _refusal(index: DeviceIndex, rights: Rights, path: Path, value: Any) -> str | None:
     if path[:1] != ("@",):
         return refusal_of_value(index.household, rights, path, value, states=_rule_states(index.tree))
-    if path[:2] == INBOX and not rights.is_adult:
-        return _refusal_of_answer(index, rights, path, value)
+    if path[:2] == INBOX:
+        return refusal_of_answer(index, rights, path, value)
     return None
 
 
@@ -76,8 +76,8 @@ def _rule_states(tree: Tree) -> RuleStates:
         yield entry, value_at(tree, entry)
 
 
-def _refusal_of_answer(index: DeviceIndex, rights: Rights, entry: Path, value: Any) -> str | None:
-    """Say why a child or a guest may not answer a question.
+def refusal_of_answer(index: DeviceIndex, rights: Rights, entry: Path, value: Any) -> str | None:
+    """Say why a user may not answer a question.
 
     The text completes "you may not". A `value` of None is not known.
     """
@@ -111,12 +111,21 @@ def _lost_protection(index: DeviceIndex, rights: Rights, described: Mapping[Path
             return f"change the contacts or the travel time of {path}; an admin can"
         if (new.adults, new.confirm) != (old.adults, old.confirm):
             return f"change who may use {path}, or whether it asks first; an admin can"
+        for member in set(new.members) - set(old.members):
+            if _reaches_barred_device(index.household, rights, member):
+                return f"add {member} to a group; an admin can"
     kept = set(_facts(after, rights, index.household))
     for fact in _facts(before, rights, index.household):
         is_deleted_helper = not after.is_point(fact.path) and not is_reported(before.point(fact.path))
         if fact not in kept and (fact.path in before.sources or not is_deleted_helper):
             return f"{fact.change}; an admin can"
     return None
+
+
+def _reaches_barred_device(household: Household, rights: Rights, member: Path) -> bool:
+    """Rules set a group with their own rights."""
+    parts = [part for device in household.affected_by(member) for part in device.parts]
+    return any(rights.is_barred(part.point.command or part.path, WRITE) for part in parts)
 
 
 def _facts(points: Points, rights: Rights, household: Household) -> Iterator[_Fact]:
@@ -129,6 +138,9 @@ def _facts(points: Points, rights: Rights, household: Household) -> Iterator[_Fa
                 yield _Fact(path, f"declare that {path} is not an entrance")
             if device.is_for_adults:
                 yield _Fact(path, f"declare that {path} is not for adults only")
+            if rights.follows_devices and not rights.may(path, WRITE):
+                place = (device.path, device.whole, device.main and device.main.path)
+                yield _Fact(path, "change a device that has parts beyond your rights", place)
             if rights.is_for_everyday_use(path):
                 yield from _facts_for_the_family(device, part)
                 if device.path in by_room:

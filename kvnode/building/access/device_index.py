@@ -17,8 +17,8 @@ from kvnode.model.sources import SOURCES, STATUS
 from .household import Household
 
 DESCRIPTIONS: Final = (ABOUT, SOURCES)
-_INDEXED: Final = (*DESCRIPTIONS, STATUS / "rules")
-_INDEXED_KEYS: Final = tuple(top.key for top in _INDEXED)
+INDEXED: Final = (*DESCRIPTIONS, STATUS / "rules")
+_INDEXED_KEYS: Final = tuple(top.key for top in INDEXED)
 
 
 class DeviceIndex:
@@ -33,7 +33,7 @@ class DeviceIndex:
         """The devices as they are described now."""
         if self._household is None:
             points = Points()
-            for top in _INDEXED:
+            for top in INDEXED:
                 for key, _ in self.tree.scan(top):
                     self._take(points, key)
             self._household = Household(points)

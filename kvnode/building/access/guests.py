@@ -1,34 +1,43 @@
 """The paths that a guest's rooms stand for.
 
 A guest has no grant, so whatever does not know the devices, such as a broker or an older node, allows them nothing.
+The rooms give a guest nothing that the family may not read or write.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from kvnode.core.path import Path, PathError
 from kvnode.model.holds import HOLDS
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.sources import STATUS
-from kvnode.security.rights import READ, Rights, Visit
+from kvnode.security.rights import READ, Elements, Rights, Visit
 
-from .device_index import DESCRIPTIONS, DeviceIndex
-from .household import BRANCH_DEPTH, is_open_to
+from .device_index import DESCRIPTIONS
+from .device_rights import DeviceRights, with_devices
+from .household import BRANCH_DEPTH, Household, is_open_to
 
 _RECORDERS: Final = (("series",), ("akumuli",))
 """A client finds the agents that know the past by their statuses."""
 
 
-class GuestRights(Rights):
+class GuestRights(DeviceRights):
     """A guest's rights. They remember their answers, so replace them when the devices change."""
 
-    def __init__(self, rights: Rights, visit: Visit, index: DeviceIndex) -> None:
-        super().__init__(rights.rules, of_family=rights.of_family, visit=visit)
+    def __init__(self, rights: Rights, visit: Visit, household: Callable[[], Household]) -> None:
+        super().__init__(rights, household)
         self._visit: Final = visit
-        self._index: Final = index
+        self._family = Rights((), operator=True)
+        if rights.ceiling is not None:
+            self._family = DeviceRights(Rights(rule._replace(on_devices=True) for rule in rights.ceiling), household)
 
-    def _allows(self, path: tuple[str | int, ...], mode: str) -> bool:
+    def is_barred(self, path: Elements, mode: str) -> bool:
+        """The family's exceptions apply to its guests too."""
+        return super().is_barred(path, mode) or (self._family.is_barred(path, mode) and not self.may(path, mode))
+
+    def _allows(self, path: Elements, mode: str) -> bool:
         if super()._allows(path, mode):
             return True
         try:
@@ -36,12 +45,14 @@ class GuestRights(Rights):
         except PathError:
             return False
         if path[:1] != ("@",):
-            return self._is_in_rooms(checked)
+            return self._is_in_rooms(checked) and self._family.may(checked, mode)
         return mode == READ and self._concerns_rooms(checked)
 
     def _is_in_rooms(self, path: Path) -> bool:
         """Return True for a point of one of the guest's devices, and for the path of its commands."""
-        household = self._index.household
+        if not self._family.reads(path):
+            return False
+        household = self._household()
         points = household.commanded_at(path) or [path]
         devices = [household.devices_around(point).owner(point) for point in points]
         return all(device is not None and is_open_to(self._visit, device) for device in devices)
@@ -56,21 +67,21 @@ class GuestRights(Rights):
         if entry.is_below(STATUS) and entry[len(STATUS) :][:1] in _RECORDERS:
             return len(entry) >= len(STATUS) + 2
         if entry[:-2] == STATUS:
-            provided = self._index.household.configured_below(("agent", *entry[-2:]))
+            provided = self._household().configured_below(("agent", *entry[-2:]))
             return any(map(self._is_in_rooms, provided))
         return False
 
     def _leads_to_rooms(self, path: Path) -> bool:
         """Return True at and above the guest's points: a device takes its name and its room from there."""
-        household = self._index.household
+        household = self._household()
         if path in household.points.sources:
             return self._is_in_rooms(path)
         if len(path) < BRANCH_DEPTH and not household.points.is_point(path):
-            return True
-        devices = [device for device in household.devices_around(path).values() if is_open_to(self._visit, device)]
-        return any(part.path.is_below(path) for device in devices for part in device.parts)
+            return not self._family.is_barred(path, READ)
+        parts = [part.path for device in household.devices_around(path).values() for part in device.parts]
+        return any(part.is_below(path) and self._is_in_rooms(part) for part in parts)
 
 
-def with_rooms(rights: Rights, index: DeviceIndex) -> Rights:
-    """Add the devices of their rooms to the rights of a guest. Those of anyone else are returned as they are."""
-    return rights if rights.visit is None else GuestRights(rights, rights.visit, index)
+def with_rooms(rights: Rights, household: Callable[[], Household]) -> Rights:
+    """Apply a user's rules to the devices of a house, and add those in a guest's rooms."""
+    return with_devices(rights, household) if rights.visit is None else GuestRights(rights, rights.visit, household)

@@ -11,6 +11,9 @@ guest  sees only the devices of some rooms, without people and entrances, and us
 
 A command for a group counts as one for each member, and the edit of a week as one for each device that follows it.
 A scene or a helper counts as all that it makes the rules set; see :mod:`kvnode.model.effects`.
+
+Those indirect writes need no grant, since a scene may be all that someone is given. But they must not reach a device
+from which an exception bars the user, nor open an entrance by way of a wildcard. Closing an entrance is always allowed.
 """
 
 from __future__ import annotations
@@ -24,9 +27,9 @@ from kvnode.model.device_model import Device, Devices, PartRole
 from kvnode.model.device_model.finding import devices_among
 from kvnode.model.device_model.model import room_key
 from kvnode.model.device_model.roles import is_reported, role_of
-from kvnode.model.effects import Effect, effects_in
+from kvnode.model.effects import ANSWER, Effect, effects_in
 from kvnode.model.points import Points
-from kvnode.security.rights import Rights, Visit
+from kvnode.security.rights import WRITE, Rights, Visit
 
 BRANCH_DEPTH: Final = 2
 """Devices are found within one branch at a time, such as ``home.hall``, so that a large house stalls no node."""
@@ -50,6 +53,11 @@ class Household:
         self._by_branch: Final[dict[tuple[str | int, ...], list[Path]]] = {}
         self._by_entry: Final[dict[tuple[str | int, ...], list[Path]]] = {}
         self._devices: Final[dict[tuple[str | int, ...], Devices]] = {}
+
+    @property
+    def is_empty(self) -> bool:
+        """True for a plain store, which has never had a device or a rule."""
+        return not self.points.revision and not self.points.statuses
 
     def commanded_at(self, path: Path) -> list[Path]:
         """Return the points that take their commands at `path`."""
@@ -86,11 +94,8 @@ class Household:
 
     def consequences(self, path: Path, value: Any, more_effects: Iterable[Effect] = ()) -> list[Consequence]:
         """Return a write, followed by those that the rules may make because of it."""
-        effects = list(more_effects)
-        for status in self.points.statuses.values():
-            effects += effects_in(status.entry.get("effects"))
         by_path: dict[str, list[Effect]] = {}
-        for effect in effects:
+        for effect in (*more_effects, *self.effects()):
             by_path.setdefault(effect.path, []).append(effect)
         consequences = [Consequence(path, value)]
         for cause in consequences:  # the list grows meanwhile
@@ -100,6 +105,19 @@ class Household:
                 else:
                     by_path.setdefault(effect.path, []).append(effect)
         return consequences
+
+    def effects(self) -> Iterator[Effect]:
+        """Yield the effects of all scenes and helpers."""
+        for status in self.points.statuses.values():
+            yield from effects_in(status.entry.get("effects", ()))
+
+    def fanning_out(self) -> Iterator[Path]:
+        """Yield the weeks, and the command paths of the groups that a bus has."""
+        yield from (path for path, about in self.points.abouts.items() if about.kind == "week")
+        for path, source in self.points.sources.items():
+            device = self.device_at(path)
+            if source.set is not None and device is not None and device.members:
+                yield source.set
 
     def _with_members(self, points: Iterable[Path]) -> list[Device]:
         waiting = list(points)
@@ -172,8 +190,6 @@ def refusal(household: Household, rights: Rights, path: Path, value: Any = None)
     """
     if rights.is_for_everyday_use(path) and (reason := _beyond_everyday_use(household, path)):
         return reason
-    if rights.is_adult:
-        return None
     if reason := refusal_of(household, rights, household.consequences(path, value)):
         return reason
     if rights.visit is not None and household.points.point(path).about.role == PartRole.SETTING:
@@ -182,16 +198,63 @@ def refusal(household: Household, rights: Rights, path: Path, value: Any = None)
 
 
 def refusal_of(household: Household, rights: Rights, consequences: list[Consequence]) -> str | None:
-    """Say which of these writes is not for a child or a guest. The first is their own."""
+    """Say which of these writes is not for the user. The first is their own."""
+    cause = consequences[0].path
     for write in consequences:
         for device in household.affected_by(write.path):
-            if rights.visit is not None and _is_beyond_visit(rights.visit, device, write):
-                return f"write {consequences[0].path}, which also acts on devices that are not for guests"
-            if device.is_for_adults:
-                return f"use {device.name}, which is for adults only"
-            if device.is_entrance and not rights.opens_entrances and not _closes(household, write):
-                return f"open {device.name}, which is an entrance"
+            if not rights.is_adult and (reason := _beyond_role(household, rights, cause, write=write, device=device)):
+                return reason
+            if _is_beyond_grants(household, rights, cause, write=write, device=device):
+                name = device.name if any(rights.reads(part.path) for part in device.parts) else "a hidden device"
+                return f"write {cause}, which also sets {name}"
     return None
+
+
+def _beyond_role(
+    household: Household, rights: Rights, cause: Path, *, write: Consequence, device: Device
+) -> str | None:
+    """Say why a child or a guest may not act on a device."""
+    if rights.visit is not None and _is_beyond_visit(rights.visit, device, write):
+        commands = commands_reached(device, write.path)
+        if not all(any(rule.on_devices for rule in rights.covering(command, WRITE)) for command in commands):
+            return f"write {cause}, which also acts on devices that are not for guests"
+    if device.is_for_adults:
+        return f"use {device.name}, which is for adults only"
+    if device.is_entrance and not rights.opens_entrances and not closes(household, write):
+        return f"open {device.name}, which is an entrance"
+    return None
+
+
+def _is_beyond_grants(household: Household, rights: Rights, cause: Path, *, write: Consequence, device: Device) -> bool:
+    """Return True if a write at `cause` would get the user around their rights on a device."""
+    if write.path in household.points.computed or (device.is_entrance and closes(household, write)):
+        return False
+    commands = [command for command in commands_reached(device, write.path) if command != cause]
+    if device.is_entrance and not _delegates_entrances(household, rights, cause):
+        return not all(rights.may(command, WRITE) for command in commands)
+    return any(rights.is_barred(command, WRITE) for command in commands)
+
+
+def _delegates_entrances(household: Household, rights: Rights, cause: Path) -> bool:
+    """Return True if the right to write `cause` is enough for the entrances that this opens.
+
+    That is so if the owner has granted that very scene, for a script that reports a value, and for an older grant.
+    """
+    if cause[-1:] == (ANSWER,):
+        return any(not rule.on_devices for rule in rights.covering(cause.parent, WRITE))
+    points = household.points
+    is_control = points.is_point(cause) and not is_reported(points.point(cause))
+    if not is_control and not household.commanded_at(cause):
+        return True
+    return any(rule.pattern.is_exact or not rule.on_devices for rule in rights.covering(cause, WRITE))
+
+
+def commands_reached(device: Device, written: Path) -> list[Path]:
+    """Return the command paths of a device that a write stands for. For a group's member, these are all controls."""
+    if any(written in (part.path, part.point.command) for part in device.parts):
+        return [written]
+    controls = [part.point.command for part in device.parts if part.role is PartRole.CONTROL]
+    return [command for command in controls if command is not None] or [device.path]
 
 
 def refusal_to_delete(household: Household, helper: Path) -> str | None:
@@ -204,9 +267,9 @@ def _is_beyond_visit(visit: Visit, device: Device, write: Consequence) -> bool:
     return not is_open_to(visit, device) if write.rule is None else device.is_entrance
 
 
-def _closes(household: Household, write: Consequence) -> bool:
+def closes(household: Household, write: Consequence) -> bool:
     """Return True for a command that locks a lock, or shuts a door."""
-    kinds = {household.points.point(path).kind_name for path in household.commanded_at(write.path)}
+    kinds = {household.points.point(path).kind_name for path in household.commanded_at(write.path) or [write.path]}
     if kinds == {"lock"}:
         return write.value is True
     return kinds == {"cover"} and write.value == 0

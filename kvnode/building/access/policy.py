@@ -8,19 +8,22 @@ from typing import Final
 from kvnode.codec.client_messages import Batch, SendEvent
 from kvnode.core.effects import Notify
 from kvnode.core.path import Path
-from kvnode.model.effects import INBOX
+from kvnode.model.effects import ANSWER, INBOX
 from kvnode.model.hosts import HOSTS
 from kvnode.model.sources import SOURCES
 from kvnode.node.clients.gate import denied
 from kvnode.node.clients.rows import RowEncoder
+from kvnode.node.clients.validation import checked_path
 from kvnode.node.driver import Driver
 from kvnode.security.rights import WRITE, Rights
 from kvnode.security.trustset import TrustSet
 
 from .authors import signed
-from .device_guard import forbidden
-from .device_index import DeviceIndex, unpacked
+from .device_guard import forbidden, refusal_of_answer
+from .device_index import DESCRIPTIONS, DeviceIndex, unpacked
+from .device_rights import DeviceRights
 from .guests import with_rooms
+from .household import Household
 from .status_excerpts import ExcerptEncoder
 
 
@@ -32,12 +35,26 @@ class HouseholdPolicy:
         self._devices: Final = DeviceIndex(driver.replica.tree)
 
     def effective_rights(self, granted: Rights) -> Rights:
-        """Add the devices of their rooms to the rights of a guest."""
-        return with_rooms(granted, self._devices)
+        """Apply the rules to the devices, and add those in a guest's rooms."""
+        return with_rooms(granted, lambda: self._devices.household)
 
     def update(self, changes: Sequence[Notify]) -> bool:
-        """Follow the descriptions of the devices. Return True if one may have entered or left a room."""
+        """Follow the descriptions of the devices. Return True if one has changed."""
         return self._devices.update(changes)
+
+    def changes_view(self, rights: Rights, changes: Sequence[Notify]) -> bool:
+        """Return True for a guest, and if devices rather than paths decide on something that the user reads."""
+        if not isinstance(rights, DeviceRights):
+            return False
+        if rights.visit is not None or rights.has_read_by_device:
+            return True
+        household = self._devices.household
+        renewed = DeviceRights(rights, lambda: household)
+        for entry in (Path.from_key(change.key) for change in changes):
+            if entry[:2] in DESCRIPTIONS:
+                for path in (entry, *_described_by(household, entry, rights)):
+                    renewed.reads(path)
+        return renewed.has_read_by_device
 
     def reveals(self, rights: Rights, path: tuple[str | int, ...]) -> bool:
         """Show a host's view of the election to those who may read its node's record, as every agent may.
@@ -54,10 +71,11 @@ class HouseholdPolicy:
 
     def check(self, rights: Rights, request: Batch | SendEvent) -> None:
         """Raise RequestError for a write or an event that is beyond the user's role in the household."""
+        is_guarded = rights.depends_on_devices and not self._devices.household.is_empty
         if isinstance(request, SendEvent):
-            if rights.depends_on_devices and request.path[:1] != ("@",):
+            if is_guarded and request.path[:1] != ("@",):
                 self._check_devices(rights, {request.path: request.value})
-        elif rights.depends_on_devices or any(op.path[:1] == ("@",) for op in request.ops):
+        elif is_guarded or any(op.path[:1] == ("@",) for op in request.ops):
             for op in request.ops:
                 if op.path[:2] == SOURCES:
                     _check_source(rights, op.value)
@@ -68,6 +86,14 @@ class HouseholdPolicy:
         is_guarded = rights.depends_on_devices and (path[:1] != ("@",) or path[:2] == INBOX)
         return not is_guarded or forbidden(self._devices, rights, {path: None}) is None
 
+    def may_answer(self, rights: Rights, question: tuple[str | int, ...], action: str) -> bool:
+        """Judge an answer by what it sets. The owner has given an adult the channel, so they need no grant on it."""
+        if rights.operator:
+            return True
+        if rights.is_child and not rights.may(question, WRITE):
+            return False
+        return refusal_of_answer(self._devices, rights, checked_path(question), {ANSWER: action}) is None
+
     def signed(self, author: str, user: str, rights: Rights, trust: TrustSet) -> str:
         """Replace an author that poses as someone else, and mark those of programs and children."""
         return signed(author, user, rights, trust)
@@ -75,6 +101,15 @@ class HouseholdPolicy:
     def _check_devices(self, rights: Rights, writes: Mapping[tuple[str | int, ...], bytes | None]) -> None:
         if (what := forbidden(self._devices, rights, writes)) is not None:
             raise denied(what)
+
+
+def _described_by(household: Household, entry: Path, rights: Rights) -> list[Path]:
+    """Return the paths that a description may have made a part of a device."""
+    point = Path(entry[2:])
+    if (source := household.points.sources.get(point)) is not None:
+        return [point, source.set or point]
+    device = None if rights.reads_all_below(point) else household.device_at(point)
+    return [] if device is None else [part.path for part in device.parts]
 
 
 def _check_source(rights: Rights, value: bytes | None) -> None:

@@ -195,15 +195,17 @@ async def admit(console: Console, name: str, user: bool) -> None:
 
 @command("remove", examples=("kv cluster remove garage", "kv cluster remove garage --stolen"))
 @click.argument("name")
-@click.option("--stolen", is_flag=True, help="List the logins to renew.")
+@click.option("--stolen", is_flag=True, help="List the secrets to replace.")
 async def remove(console: Console, name: str, stolen: bool) -> None:
     """Remove the host NAME from the cluster. Each node disconnects from it as soon as it learns of the removal.
 
     The host keeps its copy of the data. It is also retired, as by kv node retire, and the users of the agents installed
-    on it are removed. --stolen lists the passwords and tokens that a thief may have learned from it. Replace them.
+    on it are removed. --stolen lists the secrets that a thief may have learned from it, and how to replace them.
     """
+    from kvnode.cli.access import unaware_hosts
+    from kvnode.cli.stolen_host import exposed_secrets, passwords_in
     from kvnode.client import KvError
-    from kvnode.security.statements import LOGIN, NODE, USER
+    from kvnode.security.statements import NODE, USER
 
     async with administering(console) as (link, admin):
         if admin.trust.value(NODE, name) is None:
@@ -222,15 +224,17 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
             except KvError as error:
                 if error.code != "not_found":  # a partial replica that has never written has no record
                     complain(f"{name} was removed but not retired ({error}); run kv node retire {name}")
-            reached = {link.client.node, *_reached(await link.client.status())}
-        unaware = [other for other in admin.trust.names(NODE) if other not in reached]
-        logins = [label.replace(".", " ", 1) for label in admin.trust.names(LOGIN)] if stolen else []
-    result = {"removed": name, "renew": logins, "not_linked": unaware}
+            unaware = await unaware_hosts(link.client, admin.trust)
+        secrets = await exposed_secrets(link.client, admin.trust, name) if stolen else []
+        logins = list(map(" ".join, passwords_in(admin.trust))) if stolen else []
+    result: dict[str, Any] = {"removed": name, "renew": logins, "not_linked": unaware}
+    if stolen:
+        result["secrets"] = [secret._asdict() for secret in secrets]
     console.output().one(result, lambda: f"{name} was removed from the cluster")
     for other in unaware:
         complain(f"{other} is not linked to this node, and accepts {name} until the removal reaches it")
-    for login in logins:
-        complain(f"to renew: {login}")
+    for secret in secrets:
+        complain(f"to renew: {secret.what}; {secret.remedy}")
     if suspects := [user for user in elsewhere if stolen or user.endswith(f"-{name}")]:
         complain(f"if one of these users kept a key on {name}, replace it with kv user invite: {', '.join(suspects)}")
 

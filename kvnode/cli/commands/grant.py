@@ -1,4 +1,4 @@
-"""``kv grant``, ``kv revoke`` and ``kv may``: manage the rights of users in a secured cluster."""
+"""``kv grant`` and ``kv revoke``: manage the rights of users in a secured cluster."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvnode.cli.admin import administering, held_by
+from kvnode.cli.admin import administering
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.rows import PATH, checked_user_name
-from kvnode.core.path import Path, PathError, Pattern, Wildcard, typed
+from kvnode.cli.rows import checked_group_name, checked_user_name
+from kvnode.core.path import PathError, Pattern, typed
 from kvnode.data.text.plural import counted
 from kvnode.data.text.wildcards import star_advice
 
@@ -27,7 +27,7 @@ _MODE = click.Choice(["read", "write", "as"])
 @command(
     "grant",
     examples=(
-        "kv grant eva read 'home.#' --except 'home.camera.#'",
+        "kv grant family read 'home.#' --except home.camera",
         "kv grant eva write home.lamp",
         "kv grant gateway as family",
     ),
@@ -39,12 +39,19 @@ _MODE = click.Choice(["read", "write", "as"])
 async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...], left_out: tuple[str, ...]) -> None:
     """Let the user or group NAME read or write the paths that match PATTERN.
 
-    Rights are cumulative. Write access does not include read access. A wildcard does not match the system tree below @;
+    A grant on a device lets a person switch it. An exception covers all below its path, with the commands and the past
+    of the devices there. Write access does not include read access. A wildcard does not match the system tree below @;
     name it explicitly, as in @.errors.#.
+
+    Rights add up, so an exception takes nothing from another grant. A warning names each person who still gets past it,
+    and the command that ends that.
 
     The mode "as" takes users or groups instead of patterns. NAME, typically a gateway, can then log in as any of them
     without their password, and has all their rights in that session.
     """
+    from kvnode.cli.access import read_access, read_household
+    from kvnode.cli.grant_effects import GrantEffects
+
     if mode == "as":
         if left_out:
             raise usage("--except applies only to read and write")
@@ -54,12 +61,29 @@ async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...
     _check(*patterns, *left_out)
     _warn_of_idle_exceptions(patterns, left_out)
     async with administering(console) as (link, admin):
-        _warn_if_unknown(admin.trust, name)
-        await _warn_of_leaks(link, left_out)
-        rules = await admin.grant(name, [[list(patterns), list(left_out), mode]])
-    _warn_of_wider_rules(name, mode, rules, left_out)
-    text = f"{name} may {mode} {', '.join(patterns)}" + (f", but not {', '.join(left_out)}" if left_out else "")
-    console.output().one({"name": name, "rules": rules}, lambda: text)
+        name = _grantee(admin.trust, name)
+        await _warn_of_misspelt_exceptions(link, left_out)
+        with link.limit():
+            effects = GrantEffects(admin.trust, await read_household(link.client), name)
+            access = await read_access(link.client, admin.trust)
+        rules = await admin.grant(name, [[list(patterns), list(left_out), mode, *_marks(admin.trust, name, patterns)]])
+    report = effects.of_grant(mode, [*map(Pattern, patterns)], [*map(Pattern, left_out)], access=access)
+    for warning in report.warnings:
+        complain(f"warning: {warning}")
+    text = f"{name} may {mode} {', '.join(patterns)}"
+    if report.holding:
+        text += f", but not {', '.join(report.holding)}"
+    if idle := [exception for exception in left_out if exception not in report.holding]:
+        text += f"; the exception for {', '.join(idle)} does not hold yet"
+    console.output().one({"name": name, "rules": [rule[:3] for rule in rules]}, lambda: text)
+
+
+def _marks(trust: TrustSet, name: str, patterns: tuple[str, ...]) -> list[str]:
+    """Mark a rule as one on devices, unless it is an agent's, or can match none."""
+    from kvnode.security.rights import DEVICES, rights_of
+
+    has_values = any(Pattern(text).prefix[:1] not in (("@",), ("agent",), ("mqtt",)) for text in patterns)
+    return [DEVICES] if has_values and not rights_of(trust, name).is_agent else []
 
 
 async def _grant_as(console: Console, name: str, others: tuple[str, ...]) -> None:
@@ -70,11 +94,11 @@ async def _grant_as(console: Console, name: str, others: tuple[str, ...]) -> Non
         if admin.trust.value(USER, name) is None:  # nodes ignore "as" in the grant of a group
             raise CliError(f"no user {name!r}; only a user can act as others", Exit.NOT_FOUND)
         for other in others:
-            _warn_if_unknown(admin.trust, other)
+            _grantee(admin.trust, other)
         old = admin.trust.value(GRANT, name) or {"rules": []}
         new = {**old, "as": list(dict.fromkeys([*old.get("as", ()), *others]))}
         await admin.sign(GRANT, name, new)
-    console.output().one({"name": name, **new}, lambda: f"{name} may act as {', '.join(new['as'])}")
+    console.output().one(_row(name, new), lambda: f"{name} may act as {', '.join(new['as'])}")
 
 
 @command("revoke", examples=("kv revoke eva write home.lamp", "kv revoke gateway as family", "kv revoke eva"))
@@ -95,14 +119,16 @@ async def revoke(console: Console, name: str, mode: str | None, patterns: tuple[
             raise CliError(f"{name} has no rights", Exit.NOT_FOUND)
         new = _without(old, mode, {*patterns, *map(typed, patterns)})
         if new == {"rules": [], **old}:
-            raise CliError(
-                f"{name} has no such right; kv may {name} read PATH shows which rule applies", Exit.NOT_FOUND
-            )
+            raise CliError(f"{name} has no such right; kv user list shows all rights", Exit.NOT_FOUND)
         await admin.change(GRANT, name, new)
     text = f"{name} has {counted(len(new['rules']), 'rule')} left"
     if new.get("as"):
         text += f", and may act as {', '.join(new['as'])}"
-    console.output().one({"name": name, **new}, lambda: text)
+    console.output().one(_row(name, new), lambda: text)
+
+
+def _row(name: str, stored: Mapping[str, Any]) -> dict[str, Any]:
+    return {"name": name, **stored, "rules": [rule[:3] for rule in stored.get("rules", ())]}
 
 
 def _without(old: Mapping[str, Any], mode: str | None, revoked: set[str]) -> dict[str, Any]:
@@ -111,48 +137,20 @@ def _without(old: Mapping[str, Any], mode: str | None, revoked: set[str]) -> dic
     def kept(items: list[str], their_mode: str) -> list[str]:
         return [item for item in items if revoked and item not in revoked] if mode in (None, their_mode) else items
 
-    rules = [[rest, left_out, what] for paths, left_out, what in old.get("rules", ()) if (rest := kept(paths, what))]
+    rules = [[paths, *rule[1:]] for rule in old.get("rules", ()) if (paths := kept(rule[0], rule[2]))]
     return {**old, "rules": rules} | ({"as": kept(old["as"], "as")} if "as" in old else {})
 
 
-@command("may", examples=("kv may eva write home.lamp",))
-@click.argument("name")
-@click.argument("mode", type=click.Choice(["read", "write"]))
-@click.argument("path", type=PATH)
-async def may(console: Console, name: str, mode: str, path: Path) -> int:
-    """Check whether the user NAME may read or write PATH, and show the rule that allows it.
+def _grantee(trust: TrustSet, typed_name: str) -> str:
+    """Return the name of a user or group, and warn if there is none yet. Raises CliError."""
+    from kvnode.building.access.detours import members_of
 
-    The exit code is 1 if access is denied.
-    """
-    from kvnode.security.rights import rights_of
-    from kvnode.security.statements import USER
-
-    async with console.session() as link:
-        trust = await held_by(link)
-        with link.limit():
-            (allowed,) = await link.client.trust.may(name, [path], write=mode == "write")
-    if trust.value(USER, name) is None:
-        raise CliError(f"no user {name!r}", Exit.NOT_FOUND)
-    rights = rights_of(trust, name)
-    rule = rights.rule_for(path, mode)
-    if rights.operator:
-        why = "operators have full access"
-    elif rule is not None and not allowed:
-        why = "only an excerpt of it" if mode == "read" else "it is a reading, a setting, or for adults only"
-    elif rule is not None:
-        why = f"by the rule {rule.mode} {rule.pattern.text}"
-    else:
-        why = "it is in one of the guest's rooms" if allowed else "no rule allows it"
-    row = {"user": name, "mode": mode, "path": str(path), "allowed": allowed, "why": why}
-    console.output().one(row, lambda: f"{'yes' if allowed else 'no'}: {why}")
-    return 0 if allowed else 1
-
-
-def _warn_if_unknown(trust: TrustSet, name: str) -> None:
-    from kvnode.security.statements import USER
-
-    if not any(name in (user, *(trust.value(USER, user) or {}).get("groups", ())) for user in trust.names(USER)):
+    if members_of(trust, typed_name):
+        return typed_name
+    name = checked_group_name(typed_name)
+    if not members_of(trust, name):
         complain(f"there is no user or group {name!r} yet; the grant applies once it exists (kv user add)")
+    return name
 
 
 def _check(*patterns: str) -> None:
@@ -171,8 +169,7 @@ def _warn_of_idle_exceptions(patterns: tuple[str, ...], left_out: tuple[str, ...
             complain(f"warning: --except {text} has no effect, since it is outside {', '.join(patterns)}")
 
 
-async def _warn_of_leaks(link: CommandSession, left_out: tuple[str, ...]) -> None:
-    """Warn of an exception that seems misspelt, or that leaves out the values below its path."""
+async def _warn_of_misspelt_exceptions(link: CommandSession, left_out: tuple[str, ...]) -> None:
     from kvnode.cli.hints import similar
     from kvnode.client import Refused
 
@@ -180,19 +177,3 @@ async def _warn_of_leaks(link: CommandSession, left_out: tuple[str, ...]) -> Non
         with link.limit(), suppress(Refused):
             if meant := await similar(link, pattern.prefix):
                 complain(f"warning: --except {pattern.text} matches nothing yet; did you mean {meant}?")
-            elif pattern.is_exact and await link.client.children(pattern.prefix, limit=1):
-                complain(f"warning: --except {pattern.text} does not cover the values below it; {pattern.text}.# does")
-
-
-def _warn_of_wider_rules(name: str, mode: str, rules: list[Any], left_out: tuple[str, ...]) -> None:
-    """Rights add up, so an exception takes nothing from an earlier grant."""
-    from kvnode.security.rights import Rights, rules_in
-
-    rights = Rights(rules_in({"rules": rules}))
-    for text in left_out:
-        example = Path(
-            element.value if isinstance(element, Wildcard) else element for element in Pattern(text).elements
-        )
-        if rule := rights.rule_for(example, mode):
-            advice = "revoke that, and repeat this grant"
-            complain(f"warning: {name} may still {mode} {text}, by an earlier grant of {rule.pattern.text}; {advice}")

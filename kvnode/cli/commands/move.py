@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -44,8 +45,9 @@ MAX_MIB: Final = 2
 @ack_option
 async def move(console: Console, source: Path, dest: Path, force: bool, ack: str) -> None:
     """Move a subtree in one batch."""
+    from kvnode.cli.access import warn_of_move
     from kvnode.cli.dependents import known_to_agents, warn_of_edit
-    from kvnode.client import AckTimeout, CasFailed, Put
+    from kvnode.client import AckTimeout, CasFailed, KvError, Put
 
     if not source or source == dest:
         raise usage("SOURCE and DEST are the same" if source else "the root cannot be moved")
@@ -74,6 +76,8 @@ async def move(console: Console, source: Path, dest: Path, force: bool, ack: str
             raise
         if any(reading.is_counter for reading in old.values()):
             await warn_of_partial_reset(link)
+        with link.limit(), suppress(KvError):
+            await warn_of_move(link.client, {path: _moved(path, source, dest) for path in old})
     row = {"source": str(source), "dest": str(dest), "moved": len(sources)}
     out.one(row, lambda: f"{counted(len(sources), 'value')} moved from {source} to {dest}")
 

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvnode.cli.admin import administering, held_by, read_secret
+from kvnode.cli.admin import administering, read_secret
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.rows import check_names, checked_user_name
-from kvnode.cli.table import print_rows
+from kvnode.cli.rows import check_names, checked_group_name, checked_user_name
 from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 user = KvGroup(
     "user",
     lazy={
-        "list": Lazy("user:list_", "List users with their groups and logins."),
+        "list": Lazy("user_list:list_", "List the users, their rights, and the other ways in."),
         "add": Lazy("user:add", "Add a user, or change one."),
         "password": Lazy("user:password", "Set a user's password."),
         "token": Lazy("user:token", "Create a token for a device."),
@@ -36,25 +35,6 @@ user = KvGroup(
     tokens are for clients that cannot hold a key, such as MQTT devices.""",
     examples=("kv user add eva", "kv grant eva read 'home.#'", "kv user token eva phone"),
 )
-
-
-@command("list", examples=("kv user list",))
-async def list_(console: Console) -> None:
-    """List users with their groups and logins."""
-    from kvnode.security.statements import LOGIN, USER
-
-    async with console.session() as link:
-        trust = await held_by(link)
-    rows: list[tuple[Sequence[str], dict[str, Any]]] = []
-    for name in trust.names(USER):
-        value = trust.value(USER, name) or {}
-        groups = [str(group) for group in value.get("groups", ())]
-        logins = [label.partition(".")[2] for label in trust.names(LOGIN) if label.partition(".")[0] == name]
-        kind = "operator" if value.get("operator") else ""
-        cells = (name, kind, ", ".join(groups) or "-", "yes" if "key" in value else "no", ", ".join(logins) or "-")
-        row = {"user": name, "operator": bool(kind), "groups": groups, "key": "key" in value, "logins": logins}
-        rows.append(((*cells, str(value.get("host", "-"))), row | {"host": value.get("host")}))
-    print_rows(console.output(), ("USER", "", "GROUPS", "KEY", "LOGINS", "HOST"), rows)
 
 
 @command(
@@ -78,35 +58,73 @@ async def add(
     An operator has full access, but cannot admit others. --agent grants the rights that an agent needs to read its
     configuration and report its status. Use kv grant for the other paths that it reads and writes.
 
+    A child stays a child, and a guest keeps their rooms and end, unless you give --operator, or --group family alone.
+
     --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
     """
     from kvnode.building.access.agent_rights import agent_rules
-    from kvnode.security.rights import ENTRANCES
+    from kvnode.cli.access import read_household
+    from kvnode.cli.grant_effects import GrantEffects
     from kvnode.security.statements import GRANT, NODE, USER
 
     name = checked_user_name(name)
+    groups = tuple(map(checked_group_name, groups))
     check_names([] if host is None else [host])
     kind, _, own = (agent or "").partition("/")
     if agent is not None and not (kind and own):
         raise usage("--agent: expected KIND/NAME, such as modbus/meters")
     if agent is not None:
         _warn_of_unknown_kind(kind)
-    async with administering(console) as (_, admin):
+    async with administering(console) as (link, admin):
         old = admin.trust.value(USER, name) or {}
-        value: dict[str, Any] = {key: old[key] for key in ("key", "host", ENTRANCES) if key in old}
+        value = _changed_user(old, groups, operator=operator)
         if host is not None:
             value["host"] = host
             if admin.trust.value(NODE, host) is None:
                 complain(f"there is no host {host!r} in the cluster yet; kv cluster members lists the hosts")
-        if operator:
-            value["operator"] = True
-        if groups:
-            value["groups"] = list(groups)
-            _warn_of_misspelt_groups(admin.trust.names(GRANT), groups)
+        _warn_of_misspelt_groups(admin.trust.names(GRANT), groups)
+        with link.limit():
+            effects = GrantEffects(admin.trust, await read_household(link.client), name)
         await admin.change(USER, name, value)
         if agent is not None:
             await admin.grant(name, agent_rules(kind, own))
+    for line in _role_changes(name, old, value):
+        complain(line)
+    for warning in effects.of_new_groups():
+        complain(f"warning: {warning}")
     console.output().one({"user": name}, lambda: f"{name} is a user; add rights with kv grant")
+
+
+def _changed_user(old: Mapping[str, Any], groups: tuple[str, ...], *, operator: bool) -> dict[str, Any]:
+    """Return a user's statement with other groups."""
+    from kvnode.security.rights import CHILDREN, ENTRANCES, FAMILY, GUEST
+
+    value = {key: old[key] for key in ("key", "host", ENTRANCES) if key in old}
+    if operator:
+        value["operator"] = True
+    elif groups != (FAMILY,):
+        if GUEST in old:
+            value[GUEST] = old[GUEST]
+        if CHILDREN in old.get("groups", ()):
+            groups = (*groups, CHILDREN)
+    if groups:
+        value["groups"] = list(dict.fromkeys(groups))
+    return value
+
+
+def _role_changes(name: str, old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[str]:
+    from kvnode.security.rights import CHILDREN, GUEST
+
+    if left := [group for group in old.get("groups", ()) if group not in new.get("groups", ())]:
+        yield f"{name} is no longer in {', '.join(left)}; repeat --group for each group to keep"
+    if old.get("operator") and not new.get("operator"):
+        yield f"{name} is no longer an operator"
+    if CHILDREN in old.get("groups", ()) and CHILDREN not in left:
+        yield f"{name} remains a child"
+    if GUEST in new:
+        yield f"{name} remains a guest, with the same rooms and end"
+    elif GUEST in old:
+        yield f"{name} is no longer a guest, so their rooms and their end no longer apply"
 
 
 def _warn_of_misspelt_groups(granted: Collection[str], groups: Collection[str]) -> None:
@@ -192,11 +210,19 @@ async def invite(console: Console, name: str, file: Path | None) -> None:
 @click.argument("name")
 @click.argument("login", required=False)
 async def remove(console: Console, name: str, login: str | None) -> None:
-    """Remove the user NAME, or only their password or token LOGIN. Affected connections are closed at once."""
-    async with administering(console) as (_, admin):
+    """Remove the user NAME, or only their password or token LOGIN. Affected connections are closed at once.
+
+    The command names what remains, such as their channels, holds and schedules, and the hosts that it could not reach.
+    """
+    from kvnode.cli.access import remains_of
+
+    async with administering(console) as (link, admin):
         await admin.remove_user(name, login)
-    gone = name if login is None else f"{name}'s login {login}"
-    console.output().one({"removed": name, "login": login}, lambda: f"{gone} is removed")
+        gone = name if login is None else f"{name}'s login {login}"
+        console.output().one({"removed": name, "login": login}, lambda: f"{gone} is removed")
+        with link.limit():
+            for line in await remains_of(link.client, admin.trust, name, login):
+                complain(line)
 
 
 def _check_label(name: str) -> None:

@@ -21,7 +21,9 @@ SECRET_NAME: Final = re.compile(
     re.IGNORECASE,
 )
 """Matches the names of settings, fields and variables that hold secrets."""
+URL: Final = re.compile(r"(?:https?|webcal|wss?)://[^\s\"']+")
 
+_KEY_IN_URL: Final = re.compile(r"(?=.*\d)(?=.*[a-z])[\w%:~+=.-]{16,}", re.IGNORECASE)
 _PEM: Final = re.compile(r"-----BEGIN [^-]*-----.*?(-----END [^-]*-----|\Z)", re.DOTALL)
 _USER_INFO: Final = re.compile(r"(?<=://)[^/\s@]+@|[^\s/@:\"']+:[^\s/@]+@(?=\w)")
 _ASSIGNED: Final = re.compile(
@@ -81,6 +83,17 @@ class Redactor:
 def is_secret_name(name: str) -> bool:
     """Return True if this (dotted) name denotes a secret."""
     return SECRET_NAME.search(name.rpartition(".")[2]) is not None
+
+
+def keys_in_url(url: str) -> Iterator[str]:
+    """Yield the parts of an address that seem to be keys: long ones with digits, and parameters with such a name."""
+    address, _, query = url.partition("?")
+    yield from filter(_KEY_IN_URL.fullmatch, address.split("/")[3:])
+    for parameter in query.split("&"):
+        name, _, value = parameter.partition("=")
+        is_named = is_secret_name(name) or name.lower() in ("appid", "sig")
+        if _KEY_IN_URL.fullmatch(value) or (is_named and value and not value.startswith("{")):
+            yield value
 
 
 def _unless_random(match: re.Match[str]) -> str:

@@ -95,7 +95,7 @@ class ClientServer(Shared):
     def _update_policy(self, changes: Sequence[Notify]) -> None:
         if self.access.update(changes):
             for session in list(self._sessions):
-                session.policy_changed()
+                session.policy_changed(changes)
 
     def _update_peers(self, changes: Sequence[Notify]) -> None:
         if has_peers(self.driver.replica) != self._has_peers:

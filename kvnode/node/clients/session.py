@@ -8,7 +8,7 @@ a client that stops reading altogether is disconnected.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from typing import Any, Final
 
@@ -20,6 +20,7 @@ from kvnode.codec import client_messages as p
 from kvnode.codec.admin_messages import History, Recalled
 from kvnode.codec.client import FEATURES, LAST_REQUEST, WireError, decode_request, encode_part, framed, id_of
 from kvnode.codec.framing import FrameError, frame
+from kvnode.core.effects import Notify
 from kvnode.core.path import path_key
 from kvnode.data.clock import SYSTEM
 from kvnode.node.driver import READ_BYTES
@@ -63,6 +64,7 @@ class ClientSession:
         self._caller: Final = caller
         self._author: Final = hello.author
         rights = shared.membership.rights(caller)
+        self._login_place: Final = shared.membership.login_place(caller, rights)
         self._signed = lru_cache(AUTHORS_KEPT)(partial(shared.signed, caller, rights))
         self._gate: Final = Gate(rights, caller.user, shared.access, shared.totals)
         wants_totals = p.TOTALS in hello.features
@@ -161,18 +163,19 @@ class ClientSession:
         if rights.operator != before.operator or rights.visit != before.visit:
             self._connection.close("the user's rights have changed")  # a session is set up for these when it begins
             return
-        self._gate.rights = self._shared.access.effective_rights(rights)
-        if rights.rules != before.rules:
+        if rights.terms != before.terms:
+            self._gate.rights = self._shared.access.effective_rights(rights)
             self._streams.begin_anew()
 
     def peers_changed(self) -> None:
         """See :meth:`OpenStreams.peers_changed`."""
         self._streams.peers_changed()
 
-    def policy_changed(self) -> None:
-        """Restart a visitor's streams, since the access policy may now allow other paths."""
-        if self._gate.rights.visit is not None:
-            self._gate.rights = self._shared.access.effective_rights(self._gate.rights)
+    def policy_changed(self, changes: Sequence[Notify]) -> None:
+        """Renew the rights that depend on the tree, and restart the streams if the user may now read other paths."""
+        before = self._gate.rights
+        self._gate.rights = self._shared.access.effective_rights(before)
+        if self._shared.access.changes_view(before, changes):
             self._streams.begin_anew()
 
     # -- tasks -----------------------------------------------------------------------------------------------
@@ -230,9 +233,10 @@ class ClientSession:
         self._connection.close("the visit has ended")
 
     async def _close_when_idle(self) -> None:
-        """Close the connection if the client has silently disappeared."""
+        """Close the connection if the client has silently disappeared. Until then, its login is in use."""
         while self._heard:
             self._heard = False
+            await self._shared.login_uses.note(self._login_place)
             await anyio.sleep(self._limits.idle_s)
         self._connection.close(f"nothing was heard for {self._limits.idle_s:g} s")
 

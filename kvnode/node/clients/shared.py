@@ -15,6 +15,7 @@ from .follow import Followers, Sender
 from .gate import Gate
 from .limits import ClientLimits
 from .lock_tokens import LockTokens
+from .login_uses import LoginUses
 from .memory_limit import MemoryLimit
 from .recent_events import RecentEvents
 from .resuming import ReadersAhead
@@ -54,6 +55,7 @@ class Shared(ABC):
         self.share_followers: Final = Followers()
         """These two hold the streams of the clients that get counters as they are stored."""
         self.lock_tokens: Final = LockTokens(driver.replica, driver.wall_ms)
+        self.login_uses: Final = LoginUses(driver)
         self.events: Final[dict[EventStream, None]] = {}
         self.readers_ahead: Final = ReadersAhead()
         self.recent: Final = RecentEvents()

@@ -116,7 +116,11 @@ class TrustCalls:
         identity = self._membership.identity
         if identity is None or _is_node(identity.trust, request.user):
             return [True] * len(request.paths)
+        if not self._membership.user(request.user).is_known:
+            return [False] * len(request.paths)
         rights = self._policy.effective_rights(rights_of(identity.trust, request.user))
+        if request.answer is not None:
+            return [self._policy.may_answer(rights, path, request.answer) for path in request.paths]
         if request.write:
             return [self._may_write(rights, path) for path in request.paths]
         return [rights.reads_whole(path) for path in request.paths]

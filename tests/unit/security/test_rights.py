@@ -55,7 +55,7 @@ def test_rights_are_what_the_rules_say(rules: list[tuple[list[str], list[str]]])
 def re_fits(pattern: str, path: Path) -> bool:
     from kvnode.core.path import Pattern
 
-    return Pattern(pattern).matches(path)
+    return Pattern(pattern if pattern[-1] in "+#" else f"{pattern}.#").matches(path)
 
 
 def test_rights_add_up_over_groups_and_hold_for_what_is_said_of_a_value():

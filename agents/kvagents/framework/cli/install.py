@@ -40,6 +40,7 @@ from kvagents.framework.cli.systemd import (
     plan_service,
     refuse_own_files,
     remove_service,
+    report_remaining_access,
     warn_of_host,
 )
 from kvagents.framework.planning.config import Config
@@ -222,9 +223,10 @@ def _run_words(kind: AgentKind[Any], name: str, addresses: Sequence[str], given:
 async def uninstall(console: Console, kind: str, name: str, user: bool | None) -> None:
     """Stop the service of agent NAME and remove its unit.
 
-    Its folder, and its configuration in the tree, are kept.
+    Its folder, and its configuration in the tree, are kept. So is its user, which the command names.
     """
     console.answer(*remove_service(Places.chosen(user), kind, name))
+    await report_remaining_access(console, kind, name)
 
 
 install: Final = Kinds(

@@ -192,6 +192,7 @@ class HostServer:
     async def uninstall(self, ctx: click.Context, user: bool | None) -> None:
         """Stop the service and remove its unit."""
         console_of(ctx).answer(*remove_service(Places.chosen(user), self.words[0], ""))
+        await report_remaining_access(console_of(ctx), self.words[0], "")
 
 
 def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
@@ -200,6 +201,15 @@ def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
     instead = "remove the agent from the house's files, and run kv apply" if name else "run kv up --uninstall"
     install.refuse_on_house(places, instead, unit)
     return install.remove(places, unit, f"{kind}/{name}".rstrip("/"), [folder_of(places, kind, name)])
+
+
+async def report_remaining_access(console: Console, kind: str, name: str) -> None:
+    """Name the users and pairings that outlast a service, if a node answers."""
+    from kvnode.cli.access import report_remains_of_agent
+
+    with suppress(KvError, OSError, click.ClickException):
+        async with console.client() as client:
+            await report_remains_of_agent(client, kind, name)
 
 
 async def is_secured(console: Console) -> bool:

@@ -13,7 +13,8 @@ Credentials come from the secrets file and are looked up again for each redirect
     http://plug.lan: {user: admin, password: s3cret, auth: digest}      # plain HTTP has to be spelled out
     api.example: {headers: {X-Api-Key: abc}, query: {appid: abc}, key: abc}     # {secret:key} in a URL becomes abc
 
-Error messages name the host only, because paths and queries often hold keys.
+Error messages name the host only, because paths and queries often hold keys. Where a server repeats them in
+its refusal, they are cut out.
 """
 
 from __future__ import annotations
@@ -21,13 +22,13 @@ from __future__ import annotations
 import logging
 import re
 import ssl
-from collections.abc import Awaitable, Callable, Container, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Container, Iterable, Iterator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Any, Final, Self
-from urllib.parse import quote, quote_plus
+from urllib.parse import quote, quote_plus, unquote, urlsplit
 
 import anyio
 import httpx2
@@ -43,6 +44,7 @@ from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
 from kvagents.framework.toolbox.text import one_line
 from kvagents.framework.toolbox.tls import context_from_secrets
 from kvnode.data.clock import SYSTEM
+from kvnode.data.system.redact import SHORTEST, keys_in_url
 from kvnode.data.system.versions import software
 
 TIMEOUT_S: Final = 30.0
@@ -53,6 +55,8 @@ MAX_REDIRECTS: Final = 5
 MAX_RETRY_AFTER_S: Final = 86_400.0
 MAX_EXCERPT: Final = 200
 """Characters of an error page that a message quotes."""
+SHORTEST_KEY: Final = 10
+"""A shorter element of a path, such as ``write``, is taken for a word of the message."""
 
 EachLine = Callable[[bytes], Awaitable[None]]
 
@@ -119,9 +123,13 @@ class HttpClient:
     """Sends requests to the hosts that ``--allow`` names. It keeps connections open, and uses no cookies or proxy.
 
     It never retries. After a Retry-After, requests to that server fail without being sent until the time is up.
+    `hidden` are further texts that no error may quote.
     """
 
-    def __init__(self, machine: Machine, *, clock: Callable[[], float] = anyio.current_time) -> None:
+    def __init__(
+        self, machine: Machine, *, clock: Callable[[], float] = anyio.current_time, hidden: Iterable[str] = ()
+    ) -> None:
+        self._hidden = list(hidden)
         self._machine = machine
         self._clock = clock
         self._pools: dict[tuple[str, str], httpx2.AsyncClient] = {}
@@ -165,12 +173,16 @@ class HttpClient:
             for hop in range(MAX_REDIRECTS + 1):
                 secret = self.secret(origin)
                 request = _build(method, target if hop else _fill(target, secret), sent, content, secret)
-                status, received, body = await self._send(origin, request, secret, user, max_bytes, each_line)
+                try:
+                    status, received, body = await self._send(origin, request, secret, user, max_bytes, each_line)
+                except (httpx2.HTTPError, httpx2.InvalidURL, OSError, UnicodeError) as error:
+                    reason = self.quoted(str(error), url, origin) or "the connection was closed"
+                    raise HttpError("unreachable", f"the request to {origin} failed: {reason}") from None
                 reply = Reply(status, str(target), received, body)
                 if 200 <= status < 300 or status in accept:
                     return reply
                 if status not in (301, 302, 303, 307, 308) or "location" not in received:
-                    raise self._refusal(origin, reply, secret)
+                    raise self._refusal(origin, reply, url)
                 target = request.url.join(received["location"])
                 previous, origin = origin, self.check(str(target), redirected_by=origin)
                 if origin != previous:
@@ -196,6 +208,15 @@ class HttpClient:
         if not all(isinstance(secret.get(key, {}), dict) for key in ("headers", "query")):
             raise HttpError("secrets", f"headers and query of {origin} in the secrets file must be maps")
         return secret
+
+    def quoted(self, text: str, url: str, origin: Origin) -> str:
+        """The start of what `origin` has replied to a request for `url`, without that address or any secret."""
+        path = urlsplit(url).path.rstrip("/")
+        hidden = [path, *keys_in_url(url), *self._hidden]
+        hidden += [element for element in path.split("/") if len(element) >= SHORTEST_KEY]
+        texts = {f"text {number}": unquote(part) for number, part in enumerate(hidden) if len(part) >= SHORTEST}
+        secrets = {"address": texts, "asked": dict(self.secret(Origin.of(url))), "replied": dict(self.secret(origin))}
+        return excerpt(text.replace("\\/", "/"), secrets)
 
     def check(self, url: str, redirected_by: Origin | None = None) -> Origin:
         """The server of a URL. Raises :class:`HttpError` if it must not be contacted now."""
@@ -234,40 +255,36 @@ class HttpClient:
         each_line: EachLine | None,
     ) -> tuple[int, Mapping[str, str], bytes]:
         pool, body = self._pool(origin.scheme, str(secret.get("ca", ""))), bytearray()
-        try:
-            # The login is driven from here because httpx2 would read the body of a challenge without a limit.
-            login = _login(secret, user).auth_flow(request)
-            attempt: httpx2.Request | None = next(login)
-            while attempt is not None:
-                response = await pool.send(attempt, stream=True)
-                pool.cookies.clear()
-                body.clear()
-                async with aclosing(response.aiter_bytes()) as chunks:
-                    async for chunk in chunks:
-                        body += chunk
-                        if each_line is not None and response.is_success:
-                            *lines, body[:] = body.split(b"\n")
-                            for line in lines:
-                                await each_line(bytes(line))
-                        if len(body) > max_bytes:
-                            raise HttpError("too_large", f"the reply from {origin} is larger than {max_bytes} bytes")
-                try:
-                    attempt = login.send(response)
-                except StopIteration:
-                    attempt = None
-        except (httpx2.HTTPError, httpx2.InvalidURL, OSError, UnicodeError) as error:
-            reason = excerpt(str(error), secret) or "the connection was closed"
-            raise HttpError("unreachable", f"the request to {origin} failed: {reason}") from None
+        # The login is driven from here because httpx2 would read the body of a challenge without a limit.
+        login = _login(secret, user).auth_flow(request)
+        attempt: httpx2.Request | None = next(login)
+        while attempt is not None:
+            response = await pool.send(attempt, stream=True)
+            pool.cookies.clear()
+            body.clear()
+            async with aclosing(response.aiter_bytes()) as chunks:
+                async for chunk in chunks:
+                    body += chunk
+                    if each_line is not None and response.is_success:
+                        *lines, body[:] = body.split(b"\n")
+                        for line in lines:
+                            await each_line(bytes(line))
+                    if len(body) > max_bytes:
+                        raise HttpError("too_large", f"the reply from {origin} is larger than {max_bytes} bytes")
+            try:
+                attempt = login.send(response)
+            except StopIteration:
+                attempt = None
         return response.status_code, response.headers, bytes(body)
 
-    def _refusal(self, origin: Origin, reply: Reply, secret: Mapping[str, Any]) -> HttpError:
+    def _refusal(self, origin: Origin, reply: Reply, url: str) -> HttpError:
         codes = {401: "unauthorized", 403: "unauthorized", 408: "timeout", 429: "rate_limited"}
         code = codes.get(reply.status, "server_error" if reply.status >= 500 else "rejected")
         pause_s = retry_after(reply.headers, SYSTEM.now())
         if pause_s:
             self._paused_until[origin] = self._clock() + pause_s
         message = f"{origin} answered {reply.status} {httpx2.codes.get_reason_phrase(reply.status)}".rstrip()
-        text = excerpt(reply.body.decode(errors="replace"), secret)
+        text = self.quoted(reply.body.decode(errors="replace"), url, origin)
         if text and text[0] != "<":
             message += f": {text}"
         if reply.status == 401:
@@ -320,7 +337,7 @@ def _secret_texts(secret: Mapping[str, Any]) -> Iterator[str]:
         if isinstance(value, dict):
             yield from _secret_texts(value)
         elif key not in ("user", "ca", "auth") and (text := str(value).strip()):
-            yield from (text, quote(text, safe=":"), quote_plus(text))
+            yield from (text, quote(text), quote(text, safe=":"), quote_plus(text))
 
 
 def _redact(text: str, secret: Mapping[str, Any]) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from hashlib import blake2b
 from typing import Any, Final
@@ -21,17 +21,21 @@ from kvagents.mqtt.tree.typed import TypedValues
 from kvagents.mqtt.tree.wills import Problem
 from kvnode.building.access.authors import marked
 from kvnode.building.access.child_guard import refusal_of_value
+from kvnode.building.access.detours import paths_used
+from kvnode.building.access.device_rights import with_devices
 from kvnode.building.access.household import Household, refusal_to_delete
 from kvnode.client import Client, Del, KvError, Put
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.model.login_policy import LoginPolicy
 from kvnode.security.identity import set_of
+from kvnode.security.last_use import place_of
 from kvnode.security.logins import find_password, find_token, logins_of
 from kvnode.security.rights import READ, WRITE, Rights, rights_of
 from kvnode.security.statements import USER, Statement
 from kvnode.security.trustset import TrustSet
 
+from .login_uses import LoginUses
 from .logins import Logins
 from .own_logins import OwnLogins
 from .server import LoginRefused, Server
@@ -71,6 +75,9 @@ class ClusterUsers:
         self._catch_up_wanted = anyio.Event()
         self._caught_up = anyio.Event()
         self._rights: dict[str, Rights] = {}
+        self._revision = 0
+        """That of the devices, when `_rights` was last emptied."""
+        self.uses: Final = LoginUses(self._connected_logins)
         self._passwords: Final = Logins(self._check_password, clock)
         self._key: Final = secrets.token_bytes(16)
         self._matched: Final[dict[bytes, Mapping[str, Any]]] = {}
@@ -137,9 +144,14 @@ class ClusterUsers:
     def _rights_of(self, user: str) -> Rights | None:
         if self._trust is None or self._is_own(user):
             return None
+        if self._revision != self._values.points.revision:
+            self._revision = self._values.points.revision
+            self._rights = {name: rights for name, rights in self._rights.items() if not rights.follows_devices}
         if user not in self._rights:
-            self._rights[user] = rights_of(self._trust, user)
-        return self._rights[user]
+            self._rights[user] = with_devices(rights_of(self._trust, user), lambda: self._household)
+        rights = self._rights[user]
+        has_left = rights.visit is not None and rights.visit.is_over(SYSTEM.now().timestamp())
+        return Rights(()) if has_left else rights
 
     def may(self, user: str, topic: str, *, write: bool) -> bool:
         """See :class:`~kvagents.mqtt.session.Access`. The writes of a typed message also pass :meth:`refusal`."""
@@ -152,8 +164,10 @@ class ClusterUsers:
             path = path_of(topic)
         except TopicError:
             return False
-        if not rights.may(path, WRITE if write else READ):
-            return False
+        mode = WRITE if write else READ
+        if not rights.may(path, mode):
+            is_command = write and topic.startswith(TYPED)
+            return is_command and all(rights.may(target, mode) for target in paths_used(self._household, path, mode))
         if topic.startswith(TYPED):
             return write or all(rights.may(member, READ) for member in self._values.groups.members(path))
         if write and rights.depends_on_devices:
@@ -176,14 +190,18 @@ class ClusterUsers:
         if payload:
             with suppress(ValueError):  # that is reported when the will is due
                 writes = [*self._values.writes(path, payload)]
-        return all(rights.may(Path(write.path), WRITE) and not self.refusal(user, write) for write in writes)
+        return not any(self.refusal(user, write) for write in writes)
 
     def refusal(self, user: str, write: Put | Del) -> str | None:
         """See :class:`~kvagents.mqtt.tree.upstream.Roles`."""
         rights = self._rights_of(user)
-        if rights is None or not rights.depends_on_devices:
+        if rights is None:
             return None
         path = Path(write.path)
+        if not rights.may(path, WRITE):
+            return f"write {path}"
+        if not rights.depends_on_devices or rights.is_agent:
+            return None
         deletes_helper = isinstance(write, Del) and rights.is_for_everyday_use(path)
         if deletes_helper and (reason := refusal_to_delete(self._household, path)):
             return reason
@@ -207,7 +225,25 @@ class ClusterUsers:
             await self._own.reload()  # it may have been added a moment ago
         is_own = self._is_own(name)
         user = await (self._own if is_own else self._log_in)(packet, peer, overheard=overheard)
-        return user if is_own == self._is_own(name) else None
+        if user is None or is_own != self._is_own(name):
+            return None
+        if (place := self._place_of(user, packet)) is not None:
+            self.uses.note(place)
+        return user
+
+    def _connected_logins(self) -> Iterator[Path]:
+        for connection in self._server.broker.connections:
+            if connection.connect is not None and (place := self._place_of(connection.user, connection.connect)):
+                yield place
+
+    def _place_of(self, user: str, packet: Connect) -> Path | None:
+        """Return the place for the last use of a client's login, if it has one that is listed."""
+        if self._trust is None:
+            return None
+        if user in self._own.policy.names:
+            return place_of(user, None)
+        login = self._matched.get(self._digest(user, packet.password or b""))
+        return None if login is None else place_of(user, login)
 
     async def _log_in(self, packet: Connect, peer: str, *, overheard: bool = False) -> str | None:
         """Tokens and known passwords do not queue behind passwords being checked."""

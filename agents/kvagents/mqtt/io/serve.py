@@ -161,7 +161,9 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             tasks.start_soon(logins.follow)
             tasks.start_soon(logins.publish, kv, options.name)
             if logins.policy.cluster_users:
-                tasks.start_soon(parts.cluster_users(logins, now=options.cluster_users or identity is not None).run, kv)
+                users = parts.cluster_users(logins, now=options.cluster_users or identity is not None)
+                tasks.start_soon(users.run, kv)
+                tasks.start_soon(users.uses.run, kv)
             if options.data is not None:
                 keeper = SessionKeeper(SessionFile(options.data), parts.broker, SYSTEM.steady, SYSTEM.wall)
                 await _load(keeper, options.data)

@@ -1,0 +1,107 @@
+"""``kv may``: ask the node whether a user may use a value or a device, and explain its answer."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import asyncclick as click
+
+from kvnode.cli.admin import held_by
+from kvnode.cli.command import command
+from kvnode.cli.console import Console
+from kvnode.cli.errors import CliError, Exit
+from kvnode.cli.rows import PATH
+from kvnode.cli.text import printable
+from kvnode.core.path import Path
+
+if TYPE_CHECKING:
+    from kvnode.building.access.household import Household
+    from kvnode.security.rights import Rights
+
+
+@command("may", examples=("kv may eva write home.lamp",))
+@click.argument("name")
+@click.argument("mode", type=click.Choice(["read", "write"]))
+@click.argument("path", type=PATH)
+async def may(console: Console, name: str, mode: str, path: Path) -> int:
+    """Check whether the user NAME may read or write PATH, and show the rule that allows it.
+
+    To write a device or a group means to switch it. If the answer is no, any other way to it is named, such as a scene.
+
+    The exit code is 1 if access is denied.
+    """
+    from kvnode.building.access.detours import Reach, paths_used
+    from kvnode.cli.access import read_household
+    from kvnode.security.statements import USER
+
+    async with console.session() as link:
+        trust = await held_by(link)
+        if trust.value(USER, name) is None:
+            raise CliError(f"no user {name!r}", Exit.NOT_FOUND)
+        with link.limit():
+            household = await read_household(link.client)
+        reach = Reach(trust, household, name)
+        targets = [path] if _provides(reach.rights, household, path) else paths_used(household, path, mode)
+        with link.limit():
+            verdicts = await link.client.trust.may(name, targets, write=mode == "write")
+    refused = [target for target, is_allowed in zip(targets, verdicts, strict=True) if not is_allowed]
+    if refused:
+        why = _why_not(reach.rights, household, refused[0], mode)
+        if len(targets) > 1:
+            why = f"it includes {_point_of(household, refused[0])}, and {why}"
+        if detours := dict.fromkeys(way.why for way in reach.detours(refused[0], mode)):
+            why += f"; but {name} can still {mode} it {', and '.join(detours)}"
+    else:
+        why = _why(reach.rights, household, targets[0], mode)
+    row = {"user": name, "mode": mode, "path": str(path), "allowed": not refused, "why": why}
+    console.output().one(row, lambda: printable(f"{'no' if refused else 'yes'}: {why}"))
+    return 1 if refused else 0
+
+
+def _provides(rights: Rights, household: Household, path: Path) -> bool:
+    """Return True for the agent that writes the readings at a path."""
+    from kvnode.model.sources import STATUS, agent_path
+
+    source = household.points.sources.get(path)
+    return source is not None and rights.is_agent and rights.may(STATUS / agent_path(source.agent), "write")
+
+
+def _point_of(household: Household, target: Path) -> Path:
+    return next(iter(household.commanded_at(target)), target)
+
+
+def _why(rights: Rights, household: Household, target: Path, mode: str) -> str:
+    from kvnode.model.sources import SOURCES
+
+    if rights.operator:
+        return "operators have full access"
+    rule = rights.rule_for(target, mode)
+    if rule is None:
+        return "every user may" if rights.visit is None else "it is in one of the guest's rooms"
+    why = f"by the rule {rule.mode} {rule.pattern.text}"
+    if mode == "write" and _provides(rights, household, target):
+        return f"{why}, as its reading"
+    point = _point_of(household, target)
+    if point != target and not rights.reads(SOURCES / point):
+        return f"{why}, but only at {target}, since the device is hidden"
+    return why
+
+
+def _why_not(rights: Rights, household: Household, target: Path, mode: str) -> str:
+    from kvnode.building.access.household import refusal
+    from kvnode.data.clock import SYSTEM
+
+    if rights.visit is not None and rights.visit.is_over(SYSTEM.now().timestamp()):
+        return "the visit has ended"
+    if rights.may(target, mode):
+        if mode == "read":
+            return "only an excerpt of it"
+        reason = refusal(household, rights, target)
+        return "a rule is active, which a child cannot overrule" if reason is None else f"they may not {reason}"
+    if rights.is_barred(target, mode):
+        return "no rule allows it, because of an exception"
+    rule = rights.rule_for(_point_of(household, target), mode)
+    if rule is not None:
+        advice = f"grant {target}" if rights.is_agent else "repeat that grant"
+        return f"the rule {mode} {rule.pattern.text} covers only its reading; for its commands, {advice}"
+    return "no rule allows it"

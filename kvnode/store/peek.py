@@ -1,0 +1,25 @@
+"""Reads a few entries from a backup, or from a store that has just been restored from one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from kvnode.core.entry import decode_record
+from kvnode.core.path import Path, key_range_end
+
+from .fsck import read_only
+
+
+def newest_values(file: str, tops: Iterable[Path]) -> dict[Path, bytes]:
+    """Return the encoded values of these subtrees. The file must have been checked, and have no log beside it."""
+    values = {}
+    with read_only(file) as db:
+        for top in tops:
+            rows = db.execute(
+                "SELECT key, record FROM rows WHERE key >= ? AND key < ?", (top.key, key_range_end(top.key))
+            )
+            for key, record in rows:
+                versions = [version for version in decode_record(record) if not version.is_tombstone]
+                if versions:
+                    values[Path.from_key(key)] = bytes(max(versions, key=lambda version: version.stamp).details.value)
+    return values
