@@ -183,6 +183,8 @@ class Household:
 
         self.house.until("@.status.agent.rules.house", bool)
         wait_for(has_effects, "the scenes")
+        for rule in ("lamp", "lock", "heater", "plug", "night", "bell"):
+            wait_for(lambda rule=rule: self.kv(f"rules trace {rule}", code=None).code == 0, f"the rule {rule}")
 
     def may(self, name: str, mode: str, path: str) -> str:
         done = self.kv(f"may {name} {mode} {path}", code=None)

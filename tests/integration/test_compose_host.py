@@ -96,7 +96,9 @@ def test_a_machine_is_installed_backed_up_and_restored(kv, folder, spawn, tmp_pa
     assert "mqtt is installed, but its profile" in kv("doctor", expect=1)
     kv("set home.kept 42")
     kv("backup", tmp_path / "attic.tar")
-    assert "docker compose rm --stop --force rules" in kv("agent uninstall rules house")
+    said = kv("agent uninstall rules house")
+    assert "docker compose rm --stop --force rules" in said
+    assert "run kv user remove rules-house-attic" in said
     assert agent.wait(60) == 0
 
     node.kill()

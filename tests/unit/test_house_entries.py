@@ -49,6 +49,7 @@ from kvnode.model.outcomes import Last
 from kvnode.model.points import Points
 from kvnode.model.quality import AgentStatus
 from kvnode.model.sources import PartOf, Quality, Source
+from kvnode.security.last_use import place_of
 from kvnode.security.rights import rights_of
 from kvnode.testing.processes import NodeProcess
 from kvnode.testing.served import served_client
@@ -408,6 +409,13 @@ def test_a_computed_value_has_an_origin_but_is_no_point() -> None:
     assert (found.origin(spare).agent, found.origin(spare).value()) == ("rules/house", value)
     assert not found.is_point(spare)
     assert Source.from_value(value) is None, "the rules of 0.6.0 would refuse to compute it"
+
+
+def test_a_grant_on_devices_and_the_last_use_of_a_login() -> None:
+    values = values_in("access.jsonl")
+    trust = SimpleNamespace(value=lambda kind, name: values.get(Path((kind, name))))
+    assert [rule.on_devices for rule in rights_of(trust, "eva").rules] == [False, True]
+    assert values[place_of("eva", {"hash": bytes(32)}) / ("2027-01-02",)] is True
 
 
 def test_the_locale_a_childs_limits_and_the_effects_of_a_scene() -> None:

@@ -12,13 +12,13 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any, Final
 
-from kvnode.core.path import Path
+from kvnode.core.path import Path, Pattern
 from kvnode.data.text.times import rfc3339
 from kvnode.model.channels import CHANNELS, WITH_BUTTONS, channels_in
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 from kvnode.security.last_use import USED, place_of
 from kvnode.security.people import is_service, people_called
-from kvnode.security.rights import FAMILY, Rights, grantees_of, rights_of, rules_in
+from kvnode.security.rights import FAMILY, STATUS, WRITE, Rights, grantees_of, rights_of, rules_in
 from kvnode.security.statements import GRANT, LOGIN, USER
 from kvnode.security.trustset import TrustSet
 
@@ -46,6 +46,11 @@ class Grant:
     mode: str
     patterns: tuple[str, ...]
     exceptions: tuple[str, ...] = ()
+
+    @property
+    def makes_an_agent(self) -> bool:
+        """True if it allows reporting a status."""
+        return self.mode == WRITE and any(Pattern(text).prefix[:3] == STATUS for text in self.patterns)
 
     def __str__(self) -> str:
         exceptions = f", except {', '.join(self.exceptions)}" if self.exceptions else ""

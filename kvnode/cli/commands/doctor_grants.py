@@ -24,7 +24,7 @@ async def grant_findings(client: Client) -> AsyncIterator[tuple[str, str, str, s
     if trust is None:
         return
     for name in trust.names(GRANT):
-        for pattern, exceptions, mode in rules_in(trust.value(GRANT, name) or {}):
+        for pattern, exceptions, mode, _ in rules_in(trust.value(GRANT, name) or {}):
             revoke = shlex.join(("kv", "revoke", name, mode, pattern.text))
             way = f"run {revoke}, and grant it again"
             if advice := star_advice(pattern.text):

@@ -64,6 +64,8 @@ def _cells(user: User) -> tuple[str, ...]:
 def _rights(access: AccessList) -> Iterator[tuple[str, str]]:
     """Yield the grants, except those that only agents have, and then the limits of roles."""
     of_agents = {grant for user in access.users if user.rights.is_agent for grant in user.grants}
+    reporting = {grant.to for grant in access.grants if grant.makes_an_agent}
+    of_agents.update(grant for grant in access.grants if grant.to in reporting)
     of_others = {grant for user in access.users if not user.rights.is_agent for grant in user.grants}
     for grant in access.grants:
         if grant in of_others or grant not in of_agents:

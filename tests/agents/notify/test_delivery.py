@@ -22,7 +22,7 @@ from kvagents.framework.machine import Machine
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
 from kvagents.notify import phone_address
-from kvagents.notify.delivery import deliver
+from kvagents.notify.delivery import deliver, secret_names
 from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Deferred, Notification, Paused, Rejected, ShownButton
 from kvagents.web.certificate import OWN, context_of
@@ -39,10 +39,28 @@ def send(entry: dict[str, Any], host: str, folder: FilePath, message: Notificati
     (channel,) = plan(entry).bindings.values()
 
     async def run() -> None:
-        async with HttpClient(machine) as http:
+        async with HttpClient(machine, hidden=secret_names(channel.target)) as http:
             await deliver(channel.target, message, machine, http)
 
     anyio.run(run)
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "refusal"),
+    [
+        ("webhook", "/hooks/MARK/json", "Cannot POST /hooks/MARK/json"),
+        ("webhook", "/hooks/MARK/json", r'{"path": "\/hooks\/MARK\/json"}'),
+        ("webhook", "/hooks/MARK/json", "no route for %2Fhooks%2FMARK%2Fjson"),
+        ("webhook", "/hooks/MARKabcdefgh/json", "the hook MARKabcdefgh is not registered"),
+        ("webhook", "/send?key=MARK", "wrong key MARK"),
+        ("ntfy", "/MARK", "the topic MARK is reserved"),
+    ],
+)
+def test_a_refusal_does_not_repeat_the_secret_address(tmp_path: FilePath, method: str, path: str, refusal: str) -> None:
+    with LocalServer(lambda request: Response(refusal.encode(), 404)) as server, pytest.raises(Failed) as failure:
+        send({method: server.url + path}, server.host, tmp_path)
+    assert "***" in failure.value.message
+    assert "MARK" not in failure.value.message
 
 
 class Mailbox:

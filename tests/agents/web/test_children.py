@@ -66,6 +66,7 @@ def house() -> Iterator[RealHouse]:
         house.write(RULES, "rules.yaml")
         house.apply()
         house.until("@.status.agent.rules.house", lambda status: len(status.get("effects", ())) == 7)
+        house.until("@.rules.house.bedtime", bool)
         yield house
 
 

@@ -97,6 +97,8 @@ class Reporter(Report):
                 self.doubt(source.config, Quality.UNKNOWN, reason)
         status = await visible(self._kv, self._status_path)
         state = None if status is None else state_of(status.value, self._wall())
+        if status is not None and isinstance(status.value, dict):  # nodes judge scenes by these until there is a plan
+            self.tell_facts({"effects": status.value.get("effects")})
         self.last_seen = None if status is None else status.time
         self.last_seen_running = self.last_seen if state != "stopped" else None
         if state == "lost":

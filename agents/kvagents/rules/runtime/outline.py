@@ -8,7 +8,7 @@ a scene sets.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import takewhile
 from typing import Any, Final, NamedTuple
@@ -36,11 +36,10 @@ class _Share(NamedTuple):
 
     weeks: list[dict[str, Any]]
     scratch: list[str]
-    effects: list[dict[str, Any]]
 
 
 class Outline:
-    """Keeps the lists ``weeks``, ``timers``, ``scratch``, ``effects``, ``by_room``, ``by_name`` and ``helpers``."""
+    """Keeps the lists ``weeks``, ``timers``, ``scratch``, ``by_room``, ``by_name`` and ``helpers``."""
 
     def __init__(self) -> None:
         self._shares: Final[dict[Path, _Share]] = {}
@@ -51,7 +50,7 @@ class Outline:
     @contextmanager
     def including(self, rule: Rule, link: Link) -> Iterator[None]:
         """List a rule during a block."""
-        share = _Share(weeks_of(rule), scratch_of(rule), msgspec.to_builtins(list(effects_of(rule))))
+        share = _Share(weeks_of(rule), scratch_of(rule))
         if any(share):
             self._shares[rule.path] = share
             self._publish(link)
@@ -91,8 +90,12 @@ class Outline:
         weeks = [week for share in shares for week in share.weeks]
         scratch = sorted({path for share in shares for path in share.scratch})
         link.facts(weeks=weeks[:MAX_LISTED] or None, scratch=scratch[:MAX_LISTED] or None)
-        effects = [effect for share in shares for effect in share.effects]
-        link.facts(effects=effects[:MAX_FOUND] or None)
+
+
+def publish_effects(rules: Iterable[Rule], link: Link) -> None:
+    """List the effects of all planned rules. They stay when a rule stops, since it acts on its helpers later."""
+    effects = [effect for rule in sorted(rules, key=lambda rule: rule.path.key) for effect in effects_of(rule)]
+    link.facts(effects=msgspec.to_builtins(effects[:MAX_FOUND]) or None)
 
 
 def timers_of(rule: Rule, state: Mapping[str, Any]) -> list[dict[str, Any]]:
