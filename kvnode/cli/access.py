@@ -113,7 +113,7 @@ async def _schedules(client: Client, name: str) -> list[str]:
     """Name the weeks, rules and other configuration that a user was the last to write."""
     points = (await read_household(client)).points
     weeks = [await visible(client, path) for path, about in points.abouts.items() if about.kind == "week"]
-    entries = await readings_below(client, [Path(("agent",))])
+    entries: list[Reading | None] = [*await readings_below(client, [Path(("agent",))])]
     lines = []
     for what, readings in {"weekly schedules": weeks, "rules and settings": entries}.items():
         if paths := [str(row.path) for row in readings if row is not None and row.principal == name]:

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Iterator
 from contextlib import ExitStack, chdir, closing, contextmanager, redirect_stderr, redirect_stdout, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
@@ -184,7 +185,10 @@ class Household:
         self.house.until("@.status.agent.rules.house", bool)
         wait_for(has_effects, "the scenes")
         for rule in ("lamp", "lock", "heater", "plug", "night", "bell"):
-            wait_for(lambda rule=rule: self.kv(f"rules trace {rule}", code=None).code == 0, f"the rule {rule}")
+            wait_for(partial(self._is_running, rule), f"the rule {rule}")
+
+    def _is_running(self, rule: str) -> bool:
+        return json.loads(self.kv(f"rules trace {rule} --format json").out)["now"] is not None
 
     def may(self, name: str, mode: str, path: str) -> str:
         done = self.kv(f"may {name} {mode} {path}", code=None)

@@ -210,6 +210,17 @@ def test_marked_secrets_are_not_shared_and_a_theft_names_them(home):
     assert "eva" not in said
 
 
+def test_a_plan_warns_of_a_device_that_leaves_its_exception(home):
+    camera = home.things["camera"].path
+    home.kv(f"grant music read 'home.#' --except {camera}")
+    file = home.house.folder / "house.yaml"
+    text = file.read_text()
+    file.write_text(text.replace(camera, "home.porch.camera"))
+    said = home.kv("plan .", code=None).err
+    file.write_text(text)
+    assert f"{camera} is removed, and the exception that bars music from it covers no new path" in said
+
+
 def test_a_hidden_camera_stays_hidden_from_guests_and_under_both_names(home):
     camera = home.things["camera"]
     old = camera.path
