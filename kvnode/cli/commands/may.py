@@ -53,6 +53,8 @@ async def may(console: Console, name: str, mode: str, path: Path) -> int:
             why += f"; but {name} can still {mode} it {', and '.join(detours)}"
     else:
         why = _why(reach.rights, household, targets[0], mode)
+        if mode == "write" and (hidden := _hidden_from(reach.rights, household, path, targets)):
+            why += f", but only at {' and '.join(map(str, targets))}, since {hidden} is hidden"
     row = {"user": name, "mode": mode, "path": str(path), "allowed": not refused, "why": why}
     console.output().one(row, lambda: printable(f"{'no' if refused else 'yes'}: {why}"))
     return 1 if refused else 0
@@ -70,9 +72,19 @@ def _point_of(household: Household, target: Path) -> Path:
     return next(iter(household.commanded_at(target)), target)
 
 
-def _why(rights: Rights, household: Household, target: Path, mode: str) -> str:
-    from kvnode.model.sources import SOURCES
+def _hidden_from(rights: Rights, household: Household, path: Path, targets: list[Path]) -> Path | None:
+    """Return the group or device without whose description a client cannot find the commands for a path."""
+    from kvnode.data.subtrees import ABOUT, SOURCES
 
+    if targets == [path]:
+        return None
+    if household.points.group(path) is not None and not rights.reads(ABOUT / path):
+        return path
+    points = [point for target in targets for point in household.commanded_at(target)]
+    return next((point for point in points if not rights.reads(SOURCES / point)), None)
+
+
+def _why(rights: Rights, household: Household, target: Path, mode: str) -> str:
     if rights.operator:
         return "operators have full access"
     rule = rights.rule_for(target, mode)
@@ -81,9 +93,6 @@ def _why(rights: Rights, household: Household, target: Path, mode: str) -> str:
     why = f"by the rule {rule.mode} {rule.pattern.text}"
     if mode == "write" and _provides(rights, household, target):
         return f"{why}, as its reading"
-    point = _point_of(household, target)
-    if point != target and not rights.reads(SOURCES / point):
-        return f"{why}, but only at {target}, since the device is hidden"
     return why
 
 

@@ -1,5 +1,6 @@
 // The role of a person: adult, child, or guest with rooms and a last day. Also the revoking of their logins.
 
+import { withLastUse } from "./access.js";
 import { ask } from "./api.js";
 import { live } from "./live.js";
 import { attempt, confirm, say } from "./parts.js";
@@ -7,7 +8,7 @@ import { html, nothing, render } from "./vendor/lit.js";
 import { localTime } from "./week.js";
 import { locale, t } from "./words.js";
 
-/** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], role?: string, entrances?: boolean, rooms?: string[], until?: string}} Person */
+/** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], key: boolean, service: boolean, used: Record<string, string>, rights: import("./access.js").Grant[], role?: string, entrances?: boolean, rooms?: string[], until?: string}} Person */
 
 const ROLES = /** @type {Record<string, {title: string, hint: string}>} */ ({
   adult: { title: "Adult", hint: "Uses all devices, but cannot change their settings." },
@@ -71,14 +72,19 @@ export async function changeRole(person, allRooms) {
   if (await confirm(person.user, element, t("Save"))) await attempt(() => ask(routeOf(person), { method: "PUT", body: chosen() }));
 }
 
-/** Remove a person, or the login of one of their phones. @param {Person} person */
+/** Remove a person, or the login of one of their phones. An operator loses only a login. @param {Person} person */
 export async function revoke(person) {
-  let login = "";
+  let login = person.operator ? person.logins[person.logins.length - 1] : "";
+  const option = (/** @type {string} */ label) => html`<option value=${label} ?selected=${label === login}>${withLastUse(label, person.used[label])}</option>`;
   const choice = html`<div class="field"><label for="revoked">${t("Logins")}</label>
     <select id="revoked" @change=${(/** @type {any} */ event) => (login = event.target.value)}>
-      <option value="">${t("All of these")}</option>${person.logins.map((one) => html`<option value=${one}>${one}</option>`)}
+      ${person.operator ? nothing : html`<option value="">${t("All of these")}</option>`}${person.logins.map(option)}
     </select></div>`;
   const body = html`${person.logins.length > 1 ? choice : nothing}<p>${t("The phone is logged out at once, and its invitation no longer works.")}</p>`;
   if (!(await confirm(t("Revoke {name}", { name: person.user }), body, t("Revoke"), true))) return;
-  if (await attempt(() => ask(routeOf(person), { method: "DELETE", query: { login: login || undefined } }))) say(t("Revoked."));
+  await attempt(async () => {
+    const { remains } = await ask(routeOf(person), { method: "DELETE", query: { login: login || undefined } });
+    if (remains.length) confirm(t("Revoked."), remains.map((/** @type {string} */ line) => html`<p>${line}</p>`), t("Close"), false, false);
+    else say(t("Revoked."));
+  });
 }

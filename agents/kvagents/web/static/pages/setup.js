@@ -10,6 +10,7 @@ import { Messages } from "../messages.js";
 import { LOW_BATTERY, SILENT, batteryOf, patternsFor } from "../overview.js";
 import { askPlace, entryAt, pathFor } from "../placing.js";
 import presence from "../presence.js";
+import { loginsInWords, otherWays, rightsOf } from "../access.js";
 import { changeRole, revoke, roleFields, roleInWords } from "../roles.js";
 
 /** @typedef {import("../devices.js").Device} Device */
@@ -33,6 +34,10 @@ export default function setup(kv) {
   let followed = { devices: null, paths: new Set() };
   /** @type {import("../roles.js").Person[] | null} */
   let users = null;
+  /** @type {import("../roles.js").Person[]} */
+  let programs = [];
+  /** @type {import("../access.js").OtherWay[]} */
+  let others = [];
   let canInvite = false;
   /** The address for phones: null while it is closed, and undefined if the server's options decide. @type {string | null | undefined} */
   let phones;
@@ -166,6 +171,8 @@ export default function setup(kv) {
   async function look() {
     const found = await api.ask("users");
     [users, canInvite] = [found.rows.filter((/** @type {any} */ one) => !one.service), found.can_invite];
+    programs = found.rows.filter((/** @type {any} */ row) => row.service && row.logins.length);
+    others = found.others ?? [];
     phones = found.phones;
     changed();
   }
@@ -173,10 +180,10 @@ export default function setup(kv) {
   function people() {
     if (!users) return nothing;
     const item = (/** @type {NonNullable<typeof users>[0]} */ one) => html`<div class="item plain person">
-      <div><h3>${one.user} ${one.operator ? html`<span class="tag">${t("operator")}</span>` : nothing}</h3><p class="quiet small">${[roleInWords(one), one.logins.join(", ")].filter(Boolean).join(" · ")}</p></div>
+      <div><h3>${one.user} ${one.operator ? html`<span class="tag">${t("operator")}</span>` : nothing}</h3><p class="quiet small">${[roleInWords(one), ...loginsInWords(one)].filter(Boolean).join(" · ")}</p>${rightsOf(one)}</div>
       <div class="actions"><button aria-label=${t("Invite {name}", { name: one.user })} @click=${() => invite(one.user)}>${t("Invite")}</button>
         ${canInvite && one.role ? html`<button aria-label="${t("Edit")} ${one.user}" @click=${() => changeRole(one, roomNames).then(look)}>${t("Edit")}</button>` : nothing}
-        ${canInvite && !one.operator ? html`<button class="danger" aria-label=${t("Revoke {name}", { name: one.user })} @click=${() => revoke(one).then(look)}>${t("Revoke")}</button>` : nothing}</div>
+        ${canInvite && (!one.operator || one.logins.length) ? html`<button class="danger" aria-label=${t("Revoke {name}", { name: one.user })} @click=${() => revoke(one).then(look)}>${t("Revoke")}</button>` : nothing}</div>
     </div>`;
     return html`<section class="card">
       <h2>${t("People")}<span class="fill"></span><button @click=${() => invite()}>${parts.icon("add")}${t("Invite someone")}</button></h2>
@@ -206,6 +213,6 @@ export default function setup(kv) {
       house = discovered = followed.devices = null;
     },
     draw: () => html`<div class="stack"><div class="page-head"><h1>${t("Set up")}</h1></div>
-      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${helpersCard(house.devices)}` : nothing}${messages.draw()}${recentChanges()}${people()}${atHome.draw()}${localeCard()}${attention()}</div>`,
+      ${boardKeys()}${newDevices()}${house?.isComplete ? html`${zigbee.draw(house.devices, offers(), canInvite)}${helpersCard(house.devices)}` : nothing}${messages.draw()}${recentChanges()}${people()}${otherWays(others, programs)}${atHome.draw()}${localeCard()}${attention()}</div>`,
   };
 }
