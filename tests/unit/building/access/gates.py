@@ -89,8 +89,8 @@ class Person:
         self.policy = HouseholdPolicy(SimpleNamespace(replica=self.replica))
         self.store(HOUSE | (more or {}))
         self.trust = trust_with(user, eva=list(rules), **groups)
-        totals = TotalsTree(self.replica.state, lambda: NOW.wall)
-        self.gate = Gate(rights_of(self.trust, "eva"), "eva", self.policy, totals)
+        self.totals = TotalsTree(self.replica.state, lambda: NOW.wall)
+        self.gate = Gate(rights_of(self.trust, "eva"), "eva", self.policy, self.totals)
 
     def store(self, entries: dict[str, Any]) -> list[Notify]:
         self.replica.propose([Change(P(path), pack(value)) for path, value in entries.items()], NOW)
@@ -102,6 +102,7 @@ class Person:
         try:
             self.gate.check(request)
         except RequestError as error:
+            self.refusal = str(error)
             return {"denied": False}[error.code]
         return True
 

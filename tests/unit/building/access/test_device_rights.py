@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 import pytest
 
 from kvnode.building.access.renamed_grants import changed_rights, followed_rules
@@ -220,3 +222,66 @@ def test_a_label_names_a_present_or_removed_person(label, people):
     for kind, name in ((USER, "Jürgen"), (USER, "gate"), (GRANT, "gate")):
         trust.sign(KEY, kind, name, None, 3)
     assert people_called(trust, [label]) == people
+
+
+def test_no_grant_covers_the_brokers_passwords():
+    eva = Person("read @.#", "write @.#")
+    assert eva.reads("@.mqtt.logins.attic")
+    assert not eva.reads("@.mqtt.passwords.attic.users")
+    assert not eva.writes("@.mqtt.passwords.attic.users")
+    assert not eva.gate.rights.reads_all_below(P("@.mqtt"))
+
+
+RULES_FIND = {
+    "@.status.agent.rules.more": {
+        "state": "running",
+        "helpers": ["scenes.shut"],
+        "by_room": ["home.heater"],
+        "by_name": ["home.lamp"],
+    }
+}
+MORE_DEVICES = {
+    "@.about.home.oven": {"type": "switch"},
+    "@.about.home.oven.switch": {"kind": "switch", "adults": True},
+    "@.about.home.oven.grill": {"kind": "switch"},
+}
+
+
+@pytest.mark.parametrize(
+    ("path", "value", "reason"),
+    [
+        ("home.leak", False, "overwrite the reading"),
+        ("home.lamp.fade_in.set", True, "change the setting"),
+        ("scenes.shut", None, "delete a helper"),
+        ("@.about.scenes.shut", None, "delete a helper"),
+        ("@.sources.home.new", {}, "declare where"),
+        ("@.about.home.new", {"entrance": False}, "not an entrance"),
+        ("@.about.home.door.lock", {"role": "reading"}, "not an entrance"),
+        ("@.about.home.oven", {}, "not for adults only"),
+        ("@.about.home.lamp.fade_in", {"role": "control"}, "not a setting"),
+        ("@.about.home.lamp.light", {"role": "diagnostic"}, "change what home.lamp.light means"),
+        ("@.about.home.heater", {"area": "Attic"}, "where a rule looks for it"),
+        ("@.about.home.lamp", {"area": "Hall", "name": "Other"}, "finds by that name"),
+    ],
+)
+@pytest.mark.parametrize("grant", ["write #", "old write #"])
+def test_the_familys_grant_is_for_everyday_use(grant, path, value, reason):
+    eva = Person(user=ADULT, family=[grant], more=RULES_FIND | MORE_DEVICES)
+    assert not eva.writes(path, value)
+    assert reason in eva.refusal
+
+
+def test_the_family_cannot_change_which_value_stands_for_a_device():
+    sensor = point("home.air.humidity", "humidity", False) | {"@.about.home.air": {"type": "sensor"}}
+    eva = Person(user=ADULT, family=["write #"], more=sensor)
+    assert not eva.writes("@.about.home.air", {})
+    assert "stands for" in eva.refusal
+
+
+@pytest.mark.parametrize("wanted", ["home.heater", "orders.heater"])
+def test_a_child_overrules_no_active_rule_and_describes_nothing(wanted):
+    want = {"value": False, "time": datetime(2027, 1, 1, tzinfo=UTC)}
+    mia = Person(user=CHILD, family=["write #"], more={"@.rules.house.a": {"active": True, "wants": {wanted: want}}})
+    assert mia.writes("orders.heater", False)
+    assert not mia.writes("orders.heater", True)
+    assert not mia.writes("@.about.home.camera", {"area": "Attic"})

@@ -10,9 +10,12 @@ from kvnode.codec import admin_messages as a
 from kvnode.codec import client_messages as p
 from kvnode.codec import trust_messages as t
 from kvnode.codec.values import pack
+from kvnode.node.clients.counter_rights import may_sum
 from kvnode.node.clients.gate import RULES
 from kvnode.node.clients.validation import RequestError
 from tests.unit.building.access.gates import P, Person
+
+SHARE = "visits.a~0000000000000001"
 
 
 def test_an_unknown_request_and_a_malformed_key_are_refused():
@@ -45,6 +48,18 @@ def test_a_request_takes_its_right(kind, path, enough, too_little):
     RULES[kind](Person(enough).gate.rights, request)
     with pytest.raises(RequestError, match="you may not"):
         RULES[kind](Person(too_little).gate.rights, request)
+
+
+def test_the_right_on_a_counter_covers_only_numbers_in_its_shares():
+    eva = Person("write visits", "read visits")
+    assert eva.writes(SHARE, 1)
+    assert not eva.writes(SHARE, "text")
+
+
+def test_a_sum_does_not_reveal_the_number_at_the_counters_own_path():
+    for stored in ({}, {"visits": 7}):
+        eva = Person("read visits.+", more=stored)
+        assert may_sum(eva.totals, eva.gate.rights, P(SHARE)) == (not stored)
 
 
 def test_only_an_operator_admits_others():
