@@ -170,7 +170,7 @@ class _Outputs:
         """The reason for each setpoint."""
         self.needs: Final[dict[str, BindingState]] = {}
         self._conditions: Final = Conditions(link)
-        self._conditions.keep_only(("safe_state", "missed", CLOCK), names)
+        self._conditions.keep_only(("safe_state", "balance", "missed", CLOCK), names)
         units = {**dict.fromkeys(ENERGIES, "kWh"), **dict.fromkeys(PRICES), THROTTLED: "%"}
         for name, unit in units.items():
             link.feeds(site.dest / ("quarter", name), link.path, QUARTER_STALE_S, unit=unit)
@@ -192,6 +192,7 @@ class _Outputs:
             self.reasons.update((part.paths[signal], reason) for signal in part.writes)
             self._conditions.report("safe_state", decision.safe_states.get(part.name, ""), part.name)
         self._conditions.report("safe_state", decision.safe_states[SITE])
+        self._conditions.report("balance", decision.imbalance)
         for name in self.needs:
             message = f"the deadline of {name} has passed more than a day ago, so it waits for the next one"
             self._conditions.report("missed", message if name in decision.given_up else "", name)

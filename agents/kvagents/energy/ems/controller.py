@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any, Final, NamedTuple
 
 from kvagents.energy.ems.accounts import Accounts, as_map
+from kvagents.energy.ems.balance import Balance
 from kvagents.energy.ems.cars import CarControl
 from kvagents.energy.ems.circuits import IMPORT_LIMIT, Budget, CircuitControl, Room
 from kvagents.energy.ems.deadlines import StoredDeadlines
@@ -54,6 +55,8 @@ class Decision(NamedTuple):
     """The decisions about each car that outlive a restart."""
     given_up: frozenset[str] = frozenset()
     """The cars and loads whose deadlines have passed in a long outage."""
+    imbalance: str = ""
+    """The error for readings that contradict each other."""
 
 
 class SiteController:
@@ -79,6 +82,7 @@ class SiteController:
         self._demand: Final = Rest(CAUGHT_UP)
         self._house: Final = Rest(CAUGHT_UP)
         self._without_cars: Final = Rest()
+        self._balance: Final = Balance()
         self._supply = DrawSpan.exactly(0)
         self._clipped_at = -math.inf
         self._throttling: Final = Throttling(sum(array.peak for array in site.all(Pv)))
@@ -153,6 +157,8 @@ class SiteController:
             car.observe(situation, is_owed=car.part.name in owed)
         for load in self._loads:
             load.observe(situation)
+        cars_w = sum(min(car.vehicle.span.low, car.power(image) or 0) for car in self._cars)
+        self._balance.update(self._site, situation, cars_w)
         orders = list(self._drive_batteries(situation))
         if situation.mode != "off":
             orders += [*self._drive_consumers(situation), *self._curtail(situation)]
@@ -186,6 +192,7 @@ class SiteController:
             safe_states=safe_states(self._site, situation, orders) | {SITE: self._plan_fault(situation)},
             saved={car.part.name: car.saved() for car in self._cars},
             given_up=frozenset(self._deadlines.given_up),
+            imbalance=self._balance.fault,
         )
 
     def _plan_fault(self, now: Situation) -> str:
@@ -410,6 +417,8 @@ class SiteController:
             rest = self._without_cars.update(now.grid, devices, now.now, self._window_s(now.image, now.slack_s))
             first = (one for one in self._batteries if _soc(one.part, now.image) < one.part.priority_soc)
             surplus = -rest - sum(max(one.headroom(now.image, -1), -(one.power(now.image) or 0)) for one in first)
+            if self._balance.is_doubtful:
+                surplus = min(surplus, now.pv)
         rooms = {self._root.part.name: self._root.room(now, now.import_limit, cars_w, cars_a, rest)}
         for circuit in self._circuits:
             part = circuit.part
@@ -451,7 +460,7 @@ class SiteController:
         flexible = sum(image.number(part.key("power"), 0) or 0 for part in consumers)
         battery = None if now.demand is None else now.battery
         load = None
-        if grid is not None and battery is not None:
+        if grid is not None and battery is not None and not self._balance.fault:
             load = max(grid + self._losses.to_ac(now.pv + battery) - flexible, 0)
         return {
             "import": None if grid is None else max(grid, 0),

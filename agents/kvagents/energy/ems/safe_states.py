@@ -28,13 +28,14 @@ def safe_states(site: Site, now: Situation, orders: Sequence[Order]) -> dict[str
     if now.mode == "off":
         return errors
     for array in site.all(Pv):
-        if _is_lost(array, now):
+        if is_lost(array, now):
             errors[array.name] = f"{array.name} counts as 0 W: {fault_of(array, 'power', now.image)}"
     errors[site.grid.name] = "; ".join(_operator_faults(site.grid, now))
     return {name: message for name, message in errors.items() if name not in now.on_trial}
 
 
-def _is_lost(array: Pv, now: Situation) -> bool:
+def is_lost(array: Pv, now: Situation) -> bool:
+    """Return True if an array's power is unknown, unless its inverter has gone to sleep."""
     last = finite(now.image.last(array.key("power")))
     is_asleep = last is not None and abs(last) < DUSK * array.peak
     return array.power(now.image) is None and not is_asleep
