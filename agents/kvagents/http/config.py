@@ -54,6 +54,7 @@ class Request:
     error: Field | None = None
     narrow: Callable[[Any, str | None], Any] | None = None
     site: str | None = None
+    quota_code: bytes | None = None
 
     def relevant(self, document: Any) -> Any:
         """The part of a reply that this request is about. Raises :class:`Failed`."""
@@ -145,7 +146,13 @@ def _read_request(attributes: Mapping[str, Any]) -> Request:
             raise AttributeProblem(missing[0], f"missing: {attributes['service']} needs {', '.join(service.needs)}")
         body = body or service.body
         url = service.url(attributes)
-        usual = Request(url, interval_s=service.interval_s, min_interval_s=service.min_interval_s, error=service.error)
+        usual = Request(
+            url,
+            interval_s=service.interval_s,
+            min_interval_s=service.min_interval_s,
+            error=service.error,
+            quota_code=service.quota_code,
+        )
         if "field" not in attributes:
             usual = replace(usual, narrow=service.narrow, site=attributes.get("site"))
     else:

@@ -32,6 +32,8 @@ CACHED_FROM_S: Final = 300.0
 MAX_RETRY_S: Final = 300.0
 RATE_LIMIT_PAUSE_S: Final = 3600.0
 """The longest pause after a 429 without Retry-After."""
+BUSY_PAUSE_S: Final = 1000.0
+"""The longest pause while a service is busy. It is out of step with the quarter hours, at which most clients ask."""
 RAN_OUT_RETRY_S: Final = 10.0
 TICK_S: Final = 60.0
 """The wall clock is checked this often, in case it drifts."""
@@ -56,6 +58,8 @@ async def fetch(http: HttpClient, request: Request, now: datetime) -> tuple[Any,
 
 def retry_delay_s(request: Request, error: Failed, failures: int) -> float:
     """Return the delay before the next request, after `failures` failures in a row."""
+    if isinstance(error, HttpError) and _is_busy(request, error):
+        return max(error.retry_after_s or 0, backoff_s(failures, 15, BUSY_PAUSE_S))
     if isinstance(error, HttpError) and error.retry_after_s:
         return max(error.retry_after_s, request.min_interval_s)
     if error.code == "rate_limited":
@@ -64,6 +68,12 @@ def retry_delay_s(request: Request, error: Failed, failures: int) -> float:
     if error.code in ("unreachable", "secrets"):  # these do not count against a quota
         return soon_s
     return max(soon_s, request.min_interval_s) if error.code in ("timeout", "server_error") else request.interval_s
+
+
+def _is_busy(request: Request, error: HttpError) -> bool:
+    if request.quota_code is None or error.code != "rate_limited":
+        return False
+    return error.reply is None or request.quota_code not in error.reply.body
 
 
 class Poller:

@@ -43,6 +43,8 @@ class Service:
     """Where a reply with status 200 reports a failure."""
     narrow: Callable[[Any, str | None], Any] | None = None
     """Reduces a reply for several places to the one that the attribute ``site`` names."""
+    quota_code: bytes | None = None
+    """If given, a 429 without this in its body means that the service is busy, and uses up no quota."""
 
     def url(self, attributes: Mapping[str, Any]) -> str:
         """The URL for an entry that has all attributes in `needs`. Its ``url`` replaces `base`."""
@@ -79,13 +81,16 @@ def _awattar(country: str, domain: str) -> Service:
 
 
 def _tibber_home(document: Any, site: str | None) -> Any:
-    """The home with this ID, or else the first that has a contract."""
+    """The home with this ID, or else the first that has prices. A contract that is not running has empty lists."""
     homes = [home for home in select(document, parse_field("data.viewer.homes.*")) if isinstance(home, dict)]
     supplied = [home for home in homes if select(home, ("currentSubscription", "priceInfo"))[0]]
     chosen = [home for home in supplied if site in (None, home.get("id"))]
     if supplied and not chosen:
         known = ", ".join(str(home.get("id"))[:64] for home in supplied[:10])
         raise Failed("no_data", f"the account has no contract for the home {site}; set site to one of {known}")
+    for home in chosen:
+        if any(total is not None for total in select(home, parse_field(f"{_TIBBER_PRICES}.total"))):
+            return home
     return chosen[0] if chosen else {}
 
 
@@ -136,6 +141,7 @@ SERVICES: Final[Mapping[str, Service]] = {
         needs=("site",),
         interval_s=6 * HOUR,
         min_interval_s=3 * HOUR,
+        quota_code=b"TooManyRequests",
     ),
     "open-meteo": Service(
         "weather",

@@ -52,6 +52,8 @@ class Services:
 
     def __init__(self, clock: Callable[[], float] = SYSTEM.wall) -> None:
         self.empty = False
+        self.busy = False
+        """Makes Solcast turn requests away, as it often does on the hour."""
         self._clock = clock
         self._calls: dict[str, list[float]] = defaultdict(list)
 
@@ -120,7 +122,11 @@ class Services:
             {"total": price(t) / 1000 + 0.2, "startsAt": _iso(t, _CET, "milliseconds")} for t in self._auction(step)
         ]
         prices = {"priceInfo": {"today": rows[: DAY // step], "tomorrow": rows[DAY // step :]}}
-        homes = [{"id": "former", "currentSubscription": None}, {"id": "present", "currentSubscription": prices}]
+        homes = [
+            {"id": "former", "currentSubscription": None},
+            {"id": "future", "currentSubscription": {"priceInfo": {"today": [], "tomorrow": []}}},
+            {"id": "present", "currentSubscription": prices},
+        ]
         return Response({"data": {"viewer": {"homes": homes if rows else homes[:1]}}})
 
     def _forecast_solar(self, request: Request) -> Response:
@@ -140,6 +146,8 @@ class Services:
     def _solcast(self, request: Request) -> Response:
         if request.headers.get("authorization") != f"Bearer {TOKEN}":
             return Response(status=401)
+        if self.busy:
+            return Response(status=429)
         if self._exceeds("solcast", 10, DAY):
             return Response({"response_status": {"error_code": "TooManyRequests"}}, 429)
         rows = [

@@ -89,7 +89,7 @@ async def test_empty_and_broken_replies_are_errors_and_not_retried_early(call, s
         Response(),
         Response(b"<h1>Maintenance"),
         Response(status=503),
-        Response(status=429),
+        Response({"response_status": {"error_code": "TooManyRequests"}}, 429),
         Response([]),
     ):
         server.answer = lambda _, response=response: response
@@ -157,3 +157,16 @@ def test_a_tibber_home_is_chosen_by_its_id():
 def test_hourly_rain_is_not_a_running_total():
     rain = SERVICES["open-meteo"].quantities["rain"]
     assert (rain.kind, rain.unit) == (None, "mm")
+
+
+async def test_without_a_site_the_first_tibber_home_with_prices_is_taken(call, monkeypatch):
+    named = await call("tibber")
+    monkeypatch.delitem(PARAMETERS, "site")
+    assert await call("tibber") == named
+
+
+async def test_a_busy_solcast_is_asked_again_soon(call, server):
+    server.answer.busy = True
+    with pytest.raises(HttpError, match="429") as caught:
+        await call("solcast")
+    assert [retry_delay_s(call.request, caught.value, failures) for failures in (1, 2, 50)] == [30, 60, 1000]
