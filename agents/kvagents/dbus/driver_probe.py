@@ -7,6 +7,7 @@ twice, and each completed republish cancels one message. A republish that is sti
 A read of a hung driver stays pending in D-Bus, which allows the broker only a limited number of calls. So an unanswered
 round is not followed by the next one. But the broker discards an answer that takes over 25 s, and a driver whose
 values are constant would then never be seen to recover. It gets another round each time that its silence has doubled.
+A command brings a round of its own. After the first few, the pauses between those double as well.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ ASK_AT: Final = 2
 HUNG_AT: Final = 4
 ASK_AGAIN_AT: Final = 12
 """All three count the ticks since the last sign of life."""
+FREE_DEMANDS: Final = 4
+"""The number of rounds that commands get without a pause."""
 
 
 @dataclass(slots=True)
@@ -29,6 +32,8 @@ class DriverProbe:
     _messages: int = 0
     _silent_ticks: int = HUNG_AT
     _ask_at: int = 0
+    _demands: int = 0
+    _demand_at: int = 0
 
     @property
     def is_hung(self) -> bool:
@@ -41,6 +46,16 @@ class DriverProbe:
         if self._silent_ticks < self._ask_at:
             return False
         self._ask_at = max(2 * self._silent_ticks, ASK_AGAIN_AT)
+        self._messages = 0
+        return True
+
+    def demand(self) -> bool:
+        """Note that a command waits for the hung driver. Return True if a round of reads begins now."""
+        if self._silent_ticks < self._demand_at:
+            return False
+        self._demands += 1
+        if self._demands >= FREE_DEMANDS:
+            self._demand_at = self._silent_ticks + 2 ** (self._demands - FREE_DEMANDS)
         self._messages = 0
         return True
 
@@ -59,3 +74,5 @@ class DriverProbe:
         """Note something that cannot come from the cache, such as a changed value."""
         self._silent_ticks = 0
         self._ask_at = ASK_AT
+        self._demands = 0
+        self._demand_at = 0

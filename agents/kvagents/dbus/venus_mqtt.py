@@ -34,6 +34,8 @@ PROBE_S: Final = 10.0
 """The length of a tick of :class:`DriverProbe`."""
 FIRST_PROBE_S: Final = 5.0
 """A new connection waits this long for the drivers, since its first values come from the broker's cache."""
+RECOVERY_S: Final = 2.0
+"""A command waits this long for a sign of life from a driver that has hung."""
 SERIAL: Final = "system/0/Serial"
 """The only retained item. The broker takes a read of it for a keep-alive."""
 
@@ -159,8 +161,26 @@ class MqttVenus(Venus):
     async def _probe(self) -> None:
         for probe in self._probes.values():
             if probe.item in self.items and probe.tick():
-                for _ in range(READS):
-                    await self._publish("R", probe.item)
+                await self._ask(probe)
+
+    async def _ask(self, probe: DriverProbe) -> None:
+        for _ in range(READS):
+            await self._publish("R", probe.item)
+
+    async def _ask_for_command(self, device: str) -> None:
+        """Give a hung driver the chance to show that it has recovered."""
+        probe = self._probes[device]
+        if not probe.demand():
+            return
+        recovered = anyio.Event()
+
+        def check(_item: str, _value: Any) -> None:
+            if device not in self._hung:
+                recovered.set()
+
+        with self.listening(check, probe.item), anyio.move_on_after(RECOVERY_S):
+            await self._ask(probe)
+            await recovered.wait()
 
     def _mark_hung_drivers(self) -> None:
         for device, probe in self._probes.items():
@@ -180,8 +200,10 @@ class MqttVenus(Venus):
         """
         device, _ = split_item(item)
         if device in self._hung:
+            await self._ask_for_command(device)
+        if device in self._hung:
             raise Failed("no_value", f"cannot set {item}: the driver of {device} does not answer")
-        signature = {int: "x", float: "d", str: "s"}.get(type(self.items[item]))
+        signature = {int: "x", float: "d", str: "s"}.get(type(self.items.get(item)))
         wanted = None if value is None else from_dbus(to_variant(value, signature))
         confirmed = anyio.Event()
         answered = anyio.Event()

@@ -21,3 +21,11 @@ def test_a_driver_that_answers_each_round_is_never_hung():
             for _ in range(READS):
                 probe.note_message()
         assert not probe.is_hung
+
+
+def test_a_week_of_commands_for_a_hung_driver_leaves_room_too():
+    probe = DriverProbe("vebus/276/DeviceInstance")
+    rounds = sum(probe.tick() + probe.demand() for _ in range(0, 7 * 86400, int(PROBE_S)))
+    assert READS * rounds < PENDING_CALLS * 0.6
+    probe.note_life()
+    assert probe.demand()

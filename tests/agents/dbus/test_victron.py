@@ -118,7 +118,10 @@ async def test_a_hung_driver_has_no_values_though_another_client_has_the_cache_r
         await eventually(lambda: venus.items["battery/512/Soc"] == 62)
 
 
-async def test_the_broker_gets_one_round_of_reads_and_no_command_for_a_hung_driver(gx, tmp_path, monkeypatch):
+@pytest.mark.parametrize("has_news", [True, False])
+async def test_the_broker_gets_few_reads_and_no_command_for_a_driver_until_it_recovers(
+    gx, tmp_path, monkeypatch, has_news
+):
     monkeypatch.setattr("kvagents.dbus.venus_mqtt.PROBE_S", 0.05)
     monkeypatch.setattr("kvagents.dbus.venus_mqtt.FIRST_PROBE_S", 0.1)
     monkeypatch.setattr("kvagents.dbus.driver_probe.ASK_AGAIN_AT", 1_000_000)
@@ -132,11 +135,13 @@ async def test_the_broker_gets_one_round_of_reads_and_no_command_for_a_hung_driv
             asked = []
             while asked.count("battery") < 10:
                 asked.append((await anext(observer.messages)).topic.value.split("/")[2])
-            assert asked.count("vebus") == 2
+            assert asked.count("vebus") == 4, "one round at the start, and one for the command"
             gx.hung.clear()
-            gx.update("vebus", {"/Mode": 1})
-            await eventually(lambda: venus.items["vebus/276/Mode"] == 1)
+            if has_news:
+                gx.update("vebus", {"/Mode": 1})
+                await eventually(lambda: venus.items["vebus/276/Mode"] == 1)
             await venus.set("vebus/276/Mode", 4)
+            assert gx.drivers["vebus"].values["/Mode"] == 4
 
 
 async def test_calls_to_a_hung_service_do_not_pile_up_and_go_on_after_its_answer(gx, monkeypatch):
