@@ -26,6 +26,7 @@ from kvagents.framework import (
     Machine,
     Option,
     Plan,
+    Problem,
     Role,
     Tie,
     Use,
@@ -52,6 +53,7 @@ from kvagents.series.store import Store
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import CLOCK, SYSTEM
 from kvnode.data.errors import Severity
+from kvnode.model.literals import MISFIT
 
 TIDY_S: Final = 3_600.0
 LOCK_WAIT_S: Final = 3.0
@@ -87,6 +89,16 @@ class Series(AgentKind[Target]):
         self._wall: Final = wall
         self._has_servers = True
         self._notes: Final[dict[Path, str]] = {}
+
+    def warnings(self, config: Config, plan: Plan[Target]) -> Iterator[Problem]:
+        """The tags that a database keeps for itself."""
+        for target in plan.bindings.values():
+            if target.server is None:
+                continue
+            keys = {key for rule in target.rules for key, _ in rule.tags}
+            for key in sorted(keys.intersection(load(target.server.store).reserved_tags)):
+                message = f"{target.server.store} may refuse or ignore a tag called {key}; choose another name"
+                yield Problem(target.entry, message, "tags", MISFIT, is_warning=True)
 
     def plan(self, config: Config) -> Plan[Target]:
         """Plan a binding for each store."""

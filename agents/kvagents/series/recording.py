@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 
-from kvagents.framework import IDENTITY, ConversionError
+from kvagents.framework import IDENTITY, ConversionError, Converter
 from kvagents.framework.past.track import SECOND, micros
+from kvagents.framework.planning.deadband import is_number
 from kvagents.series.catalogue import Catalogue, recordable
 from kvagents.series.meaning import About
 from kvagents.series.rule import Rule
@@ -185,7 +186,7 @@ class Recording:
             value = value.get(key) if isinstance(value, dict) else None
         if rule.converter is not IDENTITY and value is not None:
             try:
-                value = rule.converter.to_tree(value)
+                value = _converted(rule.converter, value)
             except ConversionError:  # its message quotes the value, which not every reader of errors may see
                 self.problems[item.path] = f"the value of {item.path} cannot be converted; check scale, offset and expr"
                 return None
@@ -195,6 +196,15 @@ class Recording:
     def _add(self, path: Path, points: list[TimedValue]) -> None:
         for time, value in points:
             self._batches[-1][1].append((path, time, value))
+
+
+def _converted(converter: Converter, value: Any) -> Any:
+    """Convert a value. One pattern covers values of all types, so ``digits`` leaves texts and booleans as they are."""
+    if converter.digits is not None and (converter.expr or not is_number(value)):
+        unrounded = replace(converter, digits=None).to_tree(value)
+        if not is_number(unrounded):
+            return unrounded
+    return converter.to_tree(value)
 
 
 def _stays_fresh(found: _Recorded, before: Change, item: Change) -> bool:

@@ -56,6 +56,10 @@ class Victoria(Database):
         lines = self.fetch("/api/v1/export", None, **{"match[]": '{__name__=~"temp_.*"}'}).splitlines()
         return sorted(value for line in lines for value in json.loads(line)["values"])
 
+    def count_series(self) -> int:
+        self.fetch("/internal/force_flush")
+        return len(self.fetch("/api/v1/export", None, **{"match[]": '{__name__!=""}'}).splitlines())
+
 
 class InfluxDb(Database):
     def command(self) -> list[str]:
@@ -77,6 +81,9 @@ class InfluxDb(Database):
     def values(self) -> list[float]:
         return sorted(row[1] for row in self.rows("SELECT value FROM temp"))
 
+    def count_series(self) -> int:
+        return len(self.rows("SHOW SERIES"))
+
 
 class Carbon(Database):
     def command(self) -> list[str]:
@@ -93,6 +100,9 @@ class Carbon(Database):
         command = ["whisper-fetch", "--json", "--from=1", str(self.folder / "home/temp.wsp")]
         found = subprocess.run(command, capture_output=True, check=False).stdout or b'{"values": []}'
         return sorted(value for value in json.loads(found)["values"] if value is not None)
+
+    def count_series(self) -> int:
+        return len(list(self.folder.rglob("*.wsp")))
 
 
 HASS_TABLES = """

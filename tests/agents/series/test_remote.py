@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from functools import partial
 from itertools import cycle
 from pathlib import Path as FilePath
+from string import punctuation
 from typing import Any
 
 import anyio
@@ -21,6 +22,7 @@ from kvagents.framework.machine import Machine
 from kvagents.framework.past.track import SECOND
 from kvagents.framework.testing.http_server import LocalServer, Response
 from kvagents.framework.toolbox.http_client import HttpClient, parse_allowed
+from kvagents.series.agent import Series
 from kvagents.series.akumuli.agent import Akumuli
 from kvagents.series.akumuli.simulated import SimulatedAkumuli
 from kvagents.series.remote import Remote, Sample, load
@@ -29,6 +31,7 @@ from kvnode.cli.ports import free_port
 from kvnode.client import Client, Put
 from tests.agents.series.databases import Carbon, Database, InfluxDb, Victoria
 from tests.agents.series.support import FAST, T0, TEMP, running, served, until, values
+from tests.agents.series.test_recording import config
 
 pytestmark = [pytest.mark.anyio, pytest.mark.integration]
 PROOF = [pytest.mark.proof, pytest.mark.timeout(900)]
@@ -37,6 +40,8 @@ ODD = 'a b,c=d"\\\nevil value=1'
 
 
 class Simulated(Database):
+    hang_up_after = 7
+
     def __init__(self, folder: FilePath) -> None:
         super().__init__(folder)
         self._http_port = free_port()
@@ -45,11 +50,14 @@ class Simulated(Database):
 
     def __enter__(self) -> None:
         self._server = SimulatedAkumuli(self.port, self._http_port)
-        self._server.series, self._server.hang_up_after = self._series, 7
+        self._server.series, self._server.hang_up_after = self._series, self.hang_up_after
         self._server.__enter__()
 
     def __exit__(self, *_: object) -> None:
         self._server.__exit__()
+
+    def count_series(self) -> int:
+        return len(self._series)
 
     def values(self) -> list[float]:
         return sorted(value for points in list(self._series.values()) for _, value in points)
@@ -310,3 +318,42 @@ async def test_a_full_queue_drops_the_oldest_even_during_a_write(tmp_path: FileP
         async with outbox.batch() as samples:
             assert outbox.spool.dropped > 100
             assert [one.value for one in samples] == list(range(outbox.spool.dropped, 600))
+
+
+@pytest.mark.parametrize(
+    ("make", "store"),
+    [
+        pytest.param(InfluxDb, "influx", marks=INFLUX),
+        pytest.param(Victoria, "influx", marks=VICTORIA),
+        pytest.param(Carbon, "graphite", marks=pytest.mark.needs("carbon-cache")),
+        pytest.param(Simulated, "akumuli"),
+    ],
+)
+async def test_each_character_in_a_name_or_tag_gives_a_series_of_its_own(tmp_path: FilePath, make: Any, store: str):
+    texts = [f"{character}a{character}" for character in f"{punctuation} \t\n\0\xa0ü温🌡"]
+    now = int(time.time()) * SECOND
+    samples = [Sample(text, tags, now, 1) for text in texts for tags in ((), ((text, text),))]
+    server = make(tmp_path / "server")
+    server.hang_up_after = -1
+    with server:
+        async with client(store, server, tmp_path) as remote:
+            assert await remote.write(samples) is None
+        await until(partial(run_sync, server.count_series), len(samples))
+
+
+@pytest.mark.needs("carbon-cache")
+@pytest.mark.parametrize("length", [252, 20_000])
+async def test_a_name_that_is_too_long_for_carbon_is_reported_and_harms_no_other(tmp_path: FilePath, length: int):
+    server = Carbon(tmp_path)
+    now = int(time.time()) * SECOND
+    with server:
+        async with client("graphite", server, tmp_path) as remote:
+            assert "too long" in await remote.write([Sample("x" * length, (), now, 1), Sample("temp", (), now, 1)])
+            assert await remote.write([Sample("x" * 251, (), now, 1)]) is None
+        await until(partial(run_sync, server.count_series), 2)
+
+
+def test_a_reserved_tag_gets_a_warning():
+    given = config(db={"store": "graphite", "host": "db.example", "tags": {"name": "{-1}", "room": "{1}"}})
+    (warning,) = Series().warnings(given, Series().plan(given))
+    assert "a tag called name" in warning.message

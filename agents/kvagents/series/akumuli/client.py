@@ -28,6 +28,8 @@ MAX_REPLY_BYTES: Final = 64 << 20
 MOST_COMPARED: Final = 100_000
 NOT_FOUND: Final = ("not found", "no data")
 """The errors for an unknown series. If the query ends before the reply has begun, it has status 400 and no text."""
+_FORBIDDEN: Final = " %:=|!\\'"
+"""Akumuli puts new names into an SQL statement as they are, and aborts if an apostrophe breaks that."""
 
 SeriesKey = tuple[str, Tags]
 
@@ -146,4 +148,4 @@ def time_of(text: str) -> int:
 @lru_cache(16_384)
 def _series(name: str, tags: Tags) -> str:
     parts = ((name,), *(tags or (("source", "kvnode"),)))  # Akumuli needs at least one tag
-    return " ".join("=".join(escaped(text, " %:=|!\\") for text in part) for part in parts)
+    return " ".join("=".join(escaped(text, _FORBIDDEN) for text in part) for part in parts)

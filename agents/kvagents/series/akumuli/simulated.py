@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import re
 import threading
 from contextlib import suppress
 from random import Random
@@ -15,6 +16,7 @@ from kvagents.framework.testing.http_server import LocalServer, Request, Respons
 from kvagents.series.akumuli.client import stamp, time_of
 
 LONGEST_LINE: Final = 1_024
+MOST_TAGS: Final = 32
 EARLY_ERRORS: Final = 0.15
 """The share of failed queries that end before their reply has begun. Those get status 400, and the others 200."""
 
@@ -50,6 +52,8 @@ class SimulatedAkumuli(ThreadingTCPServer):
         self.series: dict[str, list[tuple[int, float]]] = {}
         self.hang_up_after = -1
         """Lose the rest of a connection's input after this many points, once."""
+        self.has_aborted = False
+        """True once a name with an apostrophe has broken its SQL. It then takes and answers nothing."""
         self._random: Final = Random(0)
 
     def __enter__(self) -> Self:
@@ -63,8 +67,13 @@ class SimulatedAkumuli(ThreadingTCPServer):
         self.http.__exit__()
 
     def add(self, series: str, time: str, value: str) -> None:
-        """Store one point from its three lines. Raises ValueError."""
-        name, *tags = series[1:].split()
+        """Store one point from its three lines. Raises ValueError, or OSError once it has aborted."""
+        self.has_aborted |= "'" in series
+        if self.has_aborted:
+            raise ConnectionAbortedError
+        name, *tags = re.split(r"(?<!\\) +", series[1:].strip())[: 1 + MOST_TAGS]
+        if "|" in name:
+            raise ValueError("PARSER a compound name needs an array of values")
         if not (series.endswith("\r\n") and value.endswith("\r\n") and tags) or any(t.count("=") != 1 for t in tags):
             raise ValueError("PARSER invalid series name format")
         micros = int(time[1:]) // 1_000 if time.startswith(":") else time_of(time[1:].strip())
@@ -74,12 +83,16 @@ class SimulatedAkumuli(ThreadingTCPServer):
         points.append((micros, float(value[1:])))
 
     def _answer(self, request: Request) -> Response:
+        if self.has_aborted:
+            return Response(status=503)
         if request.path != "/api/query":
             return Response({}, 200 if request.path == "/api/stats" else 404)
         try:
             query = json.loads(request.body)
             metric, start, end = query["select"], time_of(query["range"]["from"]), time_of(query["range"]["to"])
         except (ValueError, KeyError):
+            return self._error(b"-query parsing error\r\n", early=b"-query parsing error\r\n")
+        if metric.startswith("!"):  # that marks an event
             return self._error(b"-query parsing error\r\n", early=b"-query parsing error\r\n")
         wanted = [{f"{tag}={text}" for text in texts} for tag, texts in query.get("where", {}).items()]
         names = [s for s in list(self.series) if s.split()[0] == metric and all(w & set(s.split()) for w in wanted)]

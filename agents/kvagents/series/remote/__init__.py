@@ -58,6 +58,8 @@ class Remote(ABC):
 
     default_name: ClassVar[str] = "{-1}"
     default_tags: ClassVar[Tags] = (("path", "{path}"),)
+    reserved_tags: ClassVar[tuple[str, ...]] = ()
+    """The keys that servers of this kind refuse, or take for something else."""
 
     def __init__(self, server: Server, http: HttpClient, machine: Machine) -> None:
         self.address: Final = server

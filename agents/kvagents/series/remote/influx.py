@@ -35,6 +35,8 @@ _FLAGS: Final = re.compile(rb"-\w[\w.]*=")
 class Influx(Remote):
     """Writes to ``URL/write?db=DATABASE``, or to the URL itself if its path ends in ``/write`` or ``/write_lp``."""
 
+    reserved_tags = ("time", "_field", "_measurement", "__chunk_order", "value", "text")
+    """InfluxDB 1 refuses the first, 2 the first three. In 3, a tag cannot have the name of any other column."""
     _takes_text = True
 
     @classmethod
