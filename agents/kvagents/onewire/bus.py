@@ -22,7 +22,7 @@ import logging
 import re
 import socket
 import struct
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, TypeVar
 
@@ -48,6 +48,7 @@ MAX_HUBS: Final = 4
 """The maximum nesting depth of hubs and chained owservers."""
 READ_ONLY: Final = errno.EROFS
 ONLY_READ: Final = "owserver was started with --readonly"
+_FAKE_ADAPTERS: Final = (b"Simulated-Random", b"Simulated-Mock")
 _BUS: Final = re.compile(r"((?:/bus\.[0-9]+)+)(.*)")
 
 # Raised by pyownet for malformed replies, in addition to its own errors.
@@ -129,6 +130,15 @@ class OwserverSession:
                         further += [f"{rom}/{branch}" for branch in family.branches]
             buses += [(f"{bus}/{name}", left - 1) for name in further if left]
         return found
+
+    async def fakes(self, devices: Mapping[Rom, str]) -> set[Rom]:
+        """Return those of the scanned `devices` whose readings owserver makes up, as it does on a new Debian."""
+        fake_buses = set()
+        for bus in sorted(set(devices.values())):
+            with suppress(DeviceError):  # the branch of a hub has no adapter
+                if (await self._read(f"{bus}/interface/settings/name")).strip() in _FAKE_ADAPTERS:
+                    fake_buses.add(bus)
+        return {rom for rom, bus in devices.items() if bus in fake_buses}
 
     async def alarms(self, bus: str) -> list[Rom]:
         """Find a bus's devices in alarm by conditional search, whose duration depends on their number."""
@@ -222,6 +232,14 @@ async def open_session(host: str, port: int, *, timeout_s: float = CALL_TIMEOUT_
         yield session
     finally:
         await session.close()
+
+
+def fake_warning(roms: Iterable[Rom]) -> str:
+    """Return the warning for the result of :meth:`OwserverSession.fakes`."""
+    return (
+        f"owserver has fake devices with random readings, such as {min(roms)}; "
+        "replace the line with FAKE in /etc/owfs.conf by your adapter, and restart owserver"
+    )
 
 
 def _socket_address(ip: str, port: int) -> tuple[int, Any]:

@@ -17,11 +17,12 @@ from kvagents.framework.cli.console import (
     Seconds,
     Unreachable,
     usage_errors,
+    warn,
 )
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.framework.cli.storing import warn_of_entry
 from kvagents.onewire.agent import OneWire
-from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, open_session
+from kvagents.onewire.bus import DeviceError, OwserverSession, ServerError, fake_warning, open_session
 from kvagents.onewire.config import DEFAULT_PORT, DEFAULT_SERVER, parse_server
 from kvagents.onewire.model import Family, ReadingError, Rom, family_of
 from kvagents.onewire.scratchpad import chip_of
@@ -62,6 +63,8 @@ async def _scan(console: Console, server: str, dest: Path | None) -> Rows:
     try:
         async with open_session(host, port) as session:
             found = await session.scan()
+            if fakes := await session.fakes(found):
+                warn(fake_warning(fakes))
             types = {rom: await _type(rom, bus, session) for rom, bus in found.items()}
     except ServerError as error:
         raise Unreachable(f"{error.message}; use --server to choose another") from None

@@ -14,13 +14,16 @@ import anyio
 from kvagents.framework import Failed, Feed, Link, shown
 from kvagents.framework.toolbox.read_backs import show_read_back
 from kvagents.onewire.bindings import Polled, Reads
-from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, OwserverSession, open_session
+from kvagents.onewire.bus import ONLY_READ, READ_ONLY, DeviceError, OwserverSession, fake_warning, open_session
 from kvagents.onewire.config import DevicePlan, Key
 from kvagents.onewire.model import ReadingError, Rom, family_of, parse_value
 from kvagents.onewire.poll import MAX_DEVICES, Failure, PolledDevice, Poller, PollResult
 from kvnode.data.errors import Severity
 
 log = logging.getLogger(__name__)
+
+FAKE: Final = "fake"
+"""The code of the warning about made-up readings, and its name below the entry of a binding."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -41,6 +44,7 @@ class Owserver:
         self._poller: Final = Poller(polled, anyio.current_time(), random.random)
         self._readers: Final[dict[Key, _Reader]] = {}
         self._finders: Final[dict[Reads, Link]] = {}
+        self._fakes: set[Rom] = set()
         self._switch_lock: Final = anyio.Lock()
         """Held while a switch is set or polled."""
         self._wake = anyio.Event()
@@ -67,7 +71,9 @@ class Owserver:
         if reads.found is not None:
             self._finders[reads] = link
             self._add_found()
-        link.begin(reader.plan.path for reader in self._readers.values() if reader.reads is reads)
+        plans = [reader.plan for reader in self._readers.values() if reader.reads is reads]
+        link.begin([link.path / FAKE, *(plan.path for plan in plans)])
+        self._report_fakes(link, [plan.rom for plan in plans])
         self._wake.set()
         try:
             yield
@@ -197,8 +203,22 @@ class Owserver:
             reader.link.failed(failure.path, failure.code, failure.message)
 
     async def _search(self, session: OwserverSession) -> None:
-        self._poller.searched(await session.scan(), anyio.current_time())
+        devices = await session.scan()
+        if self._fakes or devices != self._poller.where:
+            self._fakes = await session.fakes(devices)
+        self._poller.searched(devices, anyio.current_time())
         self._add_found()
+        roms_by_link: dict[Link, list[Rom]] = {}
+        for reader in self._readers.values():
+            roms_by_link.setdefault(reader.link, []).append(reader.plan.rom)
+        for link, roms in roms_by_link.items():
+            self._report_fakes(link, roms)
+
+    def _report_fakes(self, link: Link, roms: list[Rom]) -> None:
+        if fakes := self._fakes.intersection(roms):
+            link.failed(link.path / FAKE, FAKE, fake_warning(fakes), Severity.WARNING)
+        else:
+            link.works(link.path / FAKE)
 
     async def _search_alarms(self, session: OwserverSession) -> dict[Rom, str]:
         """Run the alarm search if it is due, and return the devices found with their buses."""

@@ -338,3 +338,19 @@ async def test_the_real_delays(node: NodeProcess, name: str):
             await seen.reads(COLD, 3.0)
             record = await seen.resolved()
             assert (record["resolved"] - record["last"]).total_seconds() > 4.5
+
+
+@pytest.mark.needs("owserver")
+async def test_fake_sensors_are_reported_until_owserver_has_an_adapter(node: NodeProcess):
+    as_shipped = RealOwserver([f"--fake={WARM}"], free_port())
+    async with agent(node, settings(as_shipped)), probe(node) as seen:
+        with as_shipped:
+            await seen.until(HOME / str(WARM), lambda value: value is not None)
+            async with seen.kv.watch(ERRORS) as items:
+                async for item in items:
+                    if isinstance(item, Change) and item.path[-1] == "fake":
+                        break
+            assert "/etc/owfs.conf" in item.value["message"]
+        adapter = Ha7e([Sensor(WARM, lambda: 21.5, time.monotonic, speed=SPEED)])
+        with AdapterPty(adapter) as pty, RealOwserver([f"--HA7E={pty.path}"], as_shipped.port):
+            await seen.resolved(*item.path[len(ERRORS) :])

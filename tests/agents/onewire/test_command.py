@@ -10,7 +10,9 @@ import pytest
 from kvagents.onewire.model import Rom
 from kvagents.onewire.simulated.chips import Thermocouple
 from kvagents.onewire.simulated.chips_io import Switch2
+from kvagents.onewire.testing.owserver import RealOwserver
 from kvnode.core.path import Path
+from kvnode.testing.processes import free_port
 from tests.agents.onewire.counterparts import COLD, WARM, Counterpart, simulated
 from tests.cli.fake import FakeClient, reading
 from tests.support.commands import Result
@@ -105,3 +107,10 @@ def test_what_would_be_wrong_is_not_written(kv: Kv, fake: FakeClient, args: tupl
     assert done.code == 2
     assert complaint in done.err
     assert not any(call[0] == "set" for call in fake.calls)
+
+
+@pytest.mark.needs("owserver")
+def test_scan_warns_of_the_fake_devices_that_debian_ships(kv: Kv, bus: Counterpart) -> None:
+    with RealOwserver(["--fake=DS18S20,DS2405"], free_port()) as server:
+        assert "fake devices" in kv("onewire", "scan", "--server", f"127.0.0.1:{server.port}").err
+    assert kv("onewire", "scan", "--server", bus.address).err == ""

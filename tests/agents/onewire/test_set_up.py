@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import MagicMock
 
 import anyio
 import pytest
@@ -34,6 +34,6 @@ async def test_a_device_may_be_removed_while_another_is_set_up(monkeypatch: pyte
             Reads(path, polled, (DevicePlan(path, rom, None, DeviceSettings(precision=9)),)) for rom in (WARM, COLD)
         )
         async with Owserver.polling(polled) as server:
-            with server.reading(warm, Mock()):
-                second.enter_context(server.reading(cold, Mock()))
+            with server.reading(warm, MagicMock()):
+                second.enter_context(server.reading(cold, MagicMock()))
                 await measured.wait()

@@ -29,6 +29,9 @@ class SlowBus:
     async def scan(self) -> dict[Rom, str]:
         return dict.fromkeys((SWITCH, COUNTER), "/bus.0")
 
+    async def fakes(self, devices: dict[Rom, str]) -> set[Rom]:
+        return set()
+
     async def write(self, bus: str, rom: Rom, name: str, data: bytes) -> None:
         self.level = data
 
