@@ -249,11 +249,17 @@ async def _scan(console: Console) -> Rows:
     examples=(
         "kv knx import house.knxproj house --dry-run",
         "kv knx import addresses.csv house --src home.set",
+        "kv knx import house.knxproj house --src home.set --setpoints 'Consigne*'",
     ),
 )
 @click.argument("file", type=click.Path(dir_okay=False))
 @click.argument("agent")
 @click.option("--src", type=PathParam(), help="Read commands below this path.")
+@click.option(
+    "--setpoints",
+    metavar="PATTERN",
+    help="Temperatures with such a name or address are setpoints. Later imports remember it.",
+)
 @click.option("--dry-run", is_flag=True, help="Only show what would be written.")
 @click.option("--password-file", type=click.Path(exists=True), help="File with the project password.")
 @click.option("--dest", type=PathParam(), help="With --into: the agent's dest, for names and rooms.")
@@ -263,6 +269,7 @@ async def _import(
     file: str,
     agent: str,
     src: Path | None,
+    setpoints: str | None,
     dry_run: bool,
     password_file: str | None,
     dest: Path | None,
@@ -272,7 +279,7 @@ async def _import(
     Importing again only writes what has changed, and keeps what you added.
     """
     from kvagents.knx.config import DEVICES
-    from kvagents.knx.ets import EtsError, read_file
+    from kvagents.knx.ets import EtsError, read_groups
     from kvagents.knx.ets_entries import addresses, as_before, changes, commands, entries, labels, lamps
 
     root = Path(("agent", "knx", agent))
@@ -281,11 +288,12 @@ async def _import(
         raise click.UsageError(f"--dest applies only with --into; otherwise the dest at {root} is used")
 
     with usage_errors(sorts=(EtsError, OSError)):
-        groups = await anyio.to_thread.run_sync(read_file, FilePath(file), _project_password(file, password_file))
+        groups = await anyio.to_thread.run_sync(read_groups, FilePath(file), _project_password(file, password_file))
     if into is None:
         async with console.client() as client:
             await check_agent_name(client, "knx", agent)
     there = {} if into is not None else await _entries(console, root)
+    groups, memory = _with_setpoints(groups, setpoints, root=root, there=there, into=into)
     groups = as_before(groups, there)
     wanted = entries(groups, root, src)
     found = changes(wanted, there, knows_links=any(group.objects for group in groups))
@@ -295,12 +303,13 @@ async def _import(
             entry["kind"] = "light"  # only once, because the user may know better
     if into is not None and not dry_run:
         named = {} if dest is None else labels(groups, Config(root, {root: {"dest": dest}} | found), {})
-        write_into(console, into, f"knx-{agent}", found | dict(named.values()))
+        write_into(console, into, f"knx-{agent}", found | memory | dict(named.values()))
         _tell_doubts(console, groups, found)
+        _tell_possible_setpoints(groups, found)
         return
     after = there | found
     if not dry_run:
-        await _write_all(console, found)
+        await _write_all(console, found | memory)
     labelled = {} if into else await _label(console, groups, root, after, dry_run=dry_run)
     guesses = _guesses(groups)
     rows: list[tuple[tuple[str, ...], dict[str, Any]]] = []
@@ -315,6 +324,7 @@ async def _import(
             ((*cells, ", ".join(map(_command_text, taken)) or "-"), {"path": str(path), "value": entry, **more})
         )
     console.show(("ENTRY", "ADDRESS", "DPT", "ROOM", "COMMANDS"), rows, empty="nothing has changed")
+    _tell_possible_setpoints(groups, after)
     if console.format == "human":
         verb = "would be written" if dry_run else "written"
         _tell_doubts(console, groups, found)
@@ -325,6 +335,25 @@ async def _import(
             click.echo(f"with --src, {count} addresses would take commands", err=True)
         if not any(isinstance(entry, dict) and "dest" in entry for entry in after.values()):
             click.echo(f"{root} has no dest yet: add one, then import again to get names and rooms", err=True)
+
+
+def _with_setpoints(
+    groups: list[Group], given: str | None, *, root: Path, there: Mapping[Path, Any], into: FilePath | None
+) -> tuple[list[Group], dict[Path, Any]]:
+    """Interpret the groups with the `given` pattern, or else the last one. Also return the entry that keeps it."""
+    from kvagents.knx.ets_house import with_states
+    from kvagents.knx.ets_memory import ENTRY, SETPOINTS, pattern_in_folder, pattern_in_tree
+    from kvagents.knx.ets_setpoints import names_any
+
+    stored = pattern_in_tree(there, root)
+    pattern = given
+    if pattern is None:
+        with usage_errors(sorts=(OSError,)):
+            pattern = stored if into is None else pattern_in_folder(into, root)
+    elif pattern and not names_any(groups, pattern):
+        raise click.UsageError(f"--setpoints {pattern!r} matches no temperature; without it, --dry-run lists them")
+    memory = {} if pattern == stored else {root / ENTRY: {SETPOINTS: pattern}}
+    return with_states(groups, pattern), memory
 
 
 def _left_out_text(groups: list[Group]) -> str:
@@ -359,6 +388,21 @@ def _tell_doubts(console: Console, groups: list[Group], found: dict[Path, Any]) 
     if secured := [group for group in groups if group.is_secured or group.has_secured_state]:
         advice = "export the keyring in ETS, and add keyring and keyring_password below the gateway in secrets.yaml"
         click.echo(f"KNX Data Secure is in use, for example at {_named(secured[0])}: {advice}", err=True)
+
+
+def _tell_possible_setpoints(groups: list[Group], entries: Mapping[Path, Any]) -> None:
+    """List the temperatures that may be setpoints, unless the user has made them take commands."""
+    from kvagents.knx.datapoints import address_text
+    from kvagents.knx.ets_entries import commands
+    from kvagents.knx.ets_setpoints import possible_setpoints
+
+    commanded = {taken["address"] for entry in entries.values() if isinstance(entry, dict) for taken in commands(entry)}
+    possible = [group for group in possible_setpoints(groups) if address_text(group.address) not in commanded]
+    for group in possible:
+        click.echo(f"may be a setpoint: {address_text(group.address)} {'/'.join(group.names)}", err=True)
+    if possible:
+        advice = "name the setpoints among them with --setpoints PATTERN, as in 'Consigne*' or '3/1/*'"
+        click.echo(f"these temperatures stay read-only; {advice}", err=True)
 
 
 def _named(group: Group) -> str:

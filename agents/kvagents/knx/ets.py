@@ -32,6 +32,11 @@ class EtsError(Exception):
 
 def read_file(path: FilePath, password: str | None = None) -> list[Group]:
     """Read all groups from a file, pairing states with their commands. Raises EtsError."""
+    return with_states(read_groups(path, password))
+
+
+def read_groups(path: FilePath, password: str | None) -> list[Group]:
+    """Read all groups as the file has them. Raises EtsError."""
     try:
         if path.stat().st_size > MAX_BYTES:
             raise EtsError(f"the file is larger than {MAX_BYTES >> 20} MiB")
@@ -42,7 +47,7 @@ def read_file(path: FilePath, password: str | None = None) -> list[Group]:
         raise EtsError(f"{path}: {(error.strerror or str(error)).lower()}") from None
     except EtsError as error:
         raise EtsError(f"{path}: {error}") from None
-    return with_states(groups)
+    return groups
 
 
 def read_export(data: bytes) -> list[Group]:

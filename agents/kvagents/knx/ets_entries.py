@@ -48,7 +48,8 @@ def entries(groups: Iterable[Group], root: Path, src: Path | None) -> dict[Path,
             entry["src"] = str(src / path)
         if group.shift is not None:
             entry["shift"] = {"state_address": address_text(group.shift.state), "dpt": group.shift.dpt}
-        if group.device is None and is_room_setpoint(group):
+        is_revealed = group.setpoint_words is not None and group.is_set
+        if group.device is None and (is_revealed or is_room_setpoint(group)):
             entry["kind"] = "setpoint"
         if group.is_set or group.device is None:
             secured[root / path].append(group.is_secured)
@@ -151,6 +152,8 @@ def _updated(old: Mapping[str, Any], new: Mapping[str, Any], *, knows_links: boo
         updated["shift"] = {**old["shift"], **new["shift"]}
     if "setpoint" in updated and _first(updated["setpoint"]) == new.get("setpoint_state"):
         del updated["setpoint"]  # it has turned out only to report
+    if "setpoint" in new and updated.get("temperature_state") == _first(new["setpoint"]):
+        del updated["temperature_state"]  # it has turned out to be the setpoint
     if knows_links and "secure" not in new and old.keys().isdisjoint(("host", "routing")):
         updated.pop("secure", None)
     return updated

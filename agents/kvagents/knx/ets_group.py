@@ -92,6 +92,8 @@ class Group:
     is_secured: bool = False
     """True if it uses KNX Data Secure. With a `shift`, this is about the address of that."""
     has_secured_state: bool = False
+    setpoint_words: frozenset[str] | None = None
+    """For a setpoint that the user's pattern or its objects reveal, the words that do not name its thermostat."""
 
     @property
     def path(self) -> Path:

@@ -15,7 +15,8 @@ from typing import Final
 
 from kvagents.knx.datapoints import address_text
 from kvagents.knx.ets_group import Group, Linked, Member, path_of
-from kvagents.knx.ets_purpose import TYPES, main_type, trade_of, with_purpose
+from kvagents.knx.ets_purpose import TYPES, main_type, trade_of
+from kvagents.knx.ets_setpoints import with_purposes
 from kvagents.knx.ets_shift import join_shift, with_doubts
 from kvagents.knx.ets_words import STATUS, is_about_setpoint, is_base_setpoint, is_comfort, subject, title, words
 from kvnode.core.path import Path
@@ -33,11 +34,11 @@ _MAIN: Final = {"light": ("switch",), "cover": ("move", "position"), "climate": 
 BY_NAME: Final = "by name"
 
 
-def with_states(groups: Iterable[Group]) -> list[Group]:
-    """Pair states with their commands, form devices, and disambiguate duplicate names."""
+def with_states(groups: Iterable[Group], setpoints: str = "") -> list[Group]:
+    """Pair states with their commands, form devices, and disambiguate names. `setpoints` is the user's pattern."""
     given = list(groups)
     blank = {group.address for group in given if not (group.dpt or group.function or group.objects)}
-    purposed = [with_purpose(group) for group in given]
+    purposed = with_purposes(given, setpoints)
     found = [
         replace(group, dpt=None, guesses=()) if group.is_status and group.address in blank else group
         for group in _paired(_with_shifts(purposed))
@@ -87,6 +88,8 @@ def _naming_words(group: Group, candidates: tuple[str, ...]) -> tuple[str, ...]:
     """Leave out the words that describe a setpoint. "Comfort" is one of them once the setpoint has its status."""
     if group.part not in ("setpoint", "shift"):
         return candidates
+    if group.setpoint_words:
+        candidates = tuple(word for word in candidates if word not in group.setpoint_words)
     if group.state is not None:
         candidates = tuple(word for word in candidates if not is_base_setpoint(word))
     return tuple(word for word in candidates if not is_about_setpoint(word))

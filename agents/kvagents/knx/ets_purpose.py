@@ -143,6 +143,13 @@ def with_purpose(group: Group) -> Group:
     return found
 
 
+def as_setpoint(group: Group) -> Group:
+    """Like :func:`with_purpose`, for an address that is known to carry a setpoint or its report."""
+    guesses = () if group.dpt == "9.001" else ("the type is 9.001",)
+    is_status = group.listens is False or _is_status(group, "setpoint")
+    return replace(group, dpt="9.001", part="setpoint", is_status=is_status, guesses=guesses)
+
+
 def _is_setpoint_in_kelvin(group: Group) -> bool:
     """Return True for the report of a setpoint to which its maker has given the type of a difference."""
     senders = [linked.text for linked in group.objects if linked.sends and not linked.listens]

@@ -112,7 +112,7 @@ def test_a_damaged_project_is_named(tmp_path: FilePath) -> None:
 def test_a_password_file_from_windows(tmp_path: FilePath, kv: Kv, monkeypatch: pytest.MonkeyPatch, encoding: str):
     passwords, file = [], tmp_path / "password.txt"
     file.write_bytes("Tür\r\n".encode(encoding))
-    monkeypatch.setattr("kvagents.knx.ets.read_file", lambda _, password: passwords.append(password) or [])
+    monkeypatch.setattr("kvagents.knx.ets.read_groups", lambda _, password: passwords.append(password) or [])
     kv("knx", "import", "house.knxproj", "house", "--password-file", str(file))
     assert passwords == ["Tür"]
 
