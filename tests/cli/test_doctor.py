@@ -8,6 +8,7 @@ import tarfile
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +16,13 @@ import pytest
 
 from kvnode.cli import session
 from kvnode.client import errors
+from kvnode.core.path import Path as TreePath
+from kvnode.data.errors import ErrorBook
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import doctor
 from kvnode.node.diagnosis.findings import Finding
 from tests.cli.conftest import Result
-from tests.cli.fake import FakeClient
+from tests.cli.fake import FakeClient, reading
 
 Kv = Callable[..., Result]
 CLOCK = {"severity": "warning", "area": "clock", "what": "it is \x1b[31mlate", "way_out": "set it"}
@@ -175,3 +178,22 @@ def test_a_secret_of_an_older_node_stays_here(kv: Kv, node: FakeDoctor, tmp_path
     file = tmp_path / "a.tar.gz"
     kv("doctor", "--bundle", str(file))
     assert "hunter2" not in "".join(read(file).values())
+
+
+@pytest.mark.parametrize("subsystem", ["onewire.house", "node.attic"])
+def test_an_acknowledged_error_is_no_problem_until_it_recurs(kv: Kv, fake: FakeClient, node: FakeDoctor, subsystem):
+    def fail(now: datetime) -> None:
+        book = ErrorBook(TreePath.parse(subsystem))
+        book.fail(TreePath(("part",)), "broken", DISK["what"], now)
+        fake.put(reading(f"@.errors.{subsystem}.part", book.open()[0].value()))
+        node.answer = {"findings": [dict(DISK)] if subsystem == "node.attic" else []}
+
+    began = datetime(2026, 1, 1, tzinfo=UTC)
+    fail(began)
+    assert kv("doctor").code == 1
+    assert kv("errors", "ack", f"{subsystem}.part").code == 0
+    content = kv("doctor")
+    assert content.code == 0
+    assert DISK["what"] in content.out
+    fail(began + timedelta(days=1))
+    assert kv("doctor").code == 1

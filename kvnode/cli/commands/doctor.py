@@ -58,8 +58,8 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
     serial port or its TCP port. Use sudo to see all programs.
 
     Before a first start, or while the node is down, name the folder DIR of a house, or the node's configuration with
-    --config or KVNODE_CONFIG. The exit code is 1 if a problem is found. An info, such as the last backup, does not
-    count.
+    --config or KVNODE_CONFIG. The exit code is 1 if a problem is found. An info, such as the last backup or an
+    acknowledged error, does not count.
 
     --bundle writes a support bundle: findings, versions, settings, status, metrics and the end of the log, without
     secrets or values. Only you can read the file. Review it before you send it.
@@ -115,7 +115,7 @@ def _finding(severity: str, area: str, what: str, way_out: str) -> dict[str, Any
 
 async def _ask(console: Console, config: NodeConfig | None, house: FilePath | None, *, bundle: bool) -> dict[str, Any]:
     """Ask the node for its diagnosis, or fall back to local checks if it is not running."""
-    from kvnode.cli.commands.doctor_agents import agent_findings
+    from kvnode.cli.commands.doctor_agents import acknowledged_messages, agent_findings
     from kvnode.cli.commands.doctor_hosts import host_findings
     from kvnode.cli.commands.doctor_machine import machine_findings
 
@@ -128,7 +128,12 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
                 more += [_finding(*row) for row in await machine_findings(client, config, house)]
             if address.startswith("unix:"):
                 more += _older_than_this_command(await client.status())
-            return answer | {"findings": [*answer["findings"], *more]}
+            acknowledged = await acknowledged_messages(client)
+            findings = [*answer["findings"], *more]
+            for finding in findings:
+                if finding["what"] in acknowledged:
+                    finding["severity"] = "info"
+            return answer | {"findings": findings}
     except Exception as exc:
         error = unwrap(exc)
         if getattr(error, "code", None) not in _GONE:

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.commands.doctor_grants import grant_findings
 from kvnode.cli.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
+from kvnode.client import Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path
-from kvnode.data.errors import ERRORS, ErrorRecord, Severity
+from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
 from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.data.text.plural import counted
 from kvnode.data.text.spelling import did_you_mean
@@ -20,6 +21,7 @@ from kvnode.model.health import HEALTH, PROGRAM_FAILED, STALE_FILES, HostHealth
 from kvnode.model.holds import Decision, far_rules
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.sources import STATUS, is_device_status, state_of
+from kvnode.security.statements import SETTING
 from kvnode.service.installation import Installation
 
 if TYPE_CHECKING:
@@ -45,6 +47,7 @@ async def agent_findings(client: Client) -> list[Finding]:
         _ignored,
         _doubtful,
         grant_findings,
+        _unlocked,
         _far_rules,
         _stale_files,
         _backups,
@@ -100,18 +103,50 @@ async def hosts_of_house(client: Client) -> Collection[str]:
     return list(record.value.get("hosts", {})) if record is not None and isinstance(record.value, dict) else ()
 
 
-async def open_error_findings(client: Client) -> AsyncIterator[Finding]:
-    """Yield a finding for each agent that has open errors."""
-    by_agent: dict[str, list[ErrorRecord]] = {}
+async def _unlocked(client: Client) -> AsyncIterator[Finding]:
+    try:
+        trust = await client.trust.get()
+    except Refused:
+        return
+    plain = None if trust is None else trust.value(SETTING, "plain")
+    if plain is not None and plain.get("allowed"):
+        what = "the cluster is secured but not locked: it still accepts unencrypted connections, which have all rights"
+        yield "warning", "security", what, "once all hosts have joined and all agents have keys, run kv cluster lock"
+
+
+async def _open_errors(client: Client) -> list[tuple[Path, ErrorRecord, bool]]:
+    """Return the place and the record of each open error, and whether it is acknowledged."""
+    async with client.tree(ACKNOWLEDGED) as rows:
+        acknowledgements = {row.path: Acknowledgement.from_value(row.value) async for row in rows}
+    errors = []
     async with client.tree(ERRORS) as rows:
         async for row in rows:
             record = ErrorRecord.from_value(row.value)
-            if record is not None and record.is_open and not _is_told_by_node(row.path, record, client.node):
-                by_agent.setdefault(record.subsystem, []).append(record)
-    for agent, records in by_agent.items():
+            if record is not None and record.is_open:
+                acknowledgement = acknowledgements.get(acknowledgement_of(row.path))
+                errors.append((row.path, record, acknowledgement is not None and acknowledgement.covers(record)))
+    return errors
+
+
+async def open_error_findings(client: Client) -> AsyncIterator[Finding]:
+    """Yield a finding for each agent that has open errors. Those that are acknowledged get an info of their own."""
+    by_agent: dict[tuple[str, bool], list[ErrorRecord]] = {}
+    for place, record, is_acknowledged in await _open_errors(client):
+        if not _is_told_by_node(place, record, client.node):
+            by_agent.setdefault((record.subsystem, is_acknowledged), []).append(record)
+    for (agent, is_acknowledged), records in by_agent.items():
         worst = max(records, key=lambda record: record.severity)
-        severity = "error" if worst.severity >= Severity.ERROR else "warning"
-        yield severity, "agents", f"{agent} has {counted(len(records), 'open error')}: {worst.message}", "see kv errors"
+        if is_acknowledged:
+            what = f"{agent} has {counted(len(records), 'acknowledged error')}: {worst.message}"
+            yield ADVICE, "agents", what, "see kv errors list --all"
+        else:
+            what = f"{agent} has {counted(len(records), 'open error')}: {worst.message}"
+            yield str(min(worst.severity, Severity.ERROR)), "agents", what, "see kv errors"
+
+
+async def acknowledged_messages(client: Client) -> set[str]:
+    """Return the messages of the acknowledged errors. The node's own findings repeat some of them."""
+    return {record.message for _, record, is_acknowledged in await _open_errors(client) if is_acknowledged}
 
 
 def _is_told_by_node(place: Path, record: ErrorRecord, node: str) -> bool:
