@@ -1,7 +1,8 @@
 """Collects in memory what an agent has to report. The ``reporter`` writes it to the tree.
 
 Only the owner that has opened an error closes it; see :mod:`kvagents.framework.tree.open_errors`. A record whose owner
-has ended, such as one of an earlier run, passes to the next owner that reports on its entry.
+has ended, such as one of an earlier run, passes to the next owner that reports on its entry. Where there may be no
+such owner, the plan closes it if it is about the configuration, and :meth:`Report.close_leftovers` if it is not.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from kvagents.framework.tree.outages import Outage, Outages
 from kvagents.framework.tree.pace import News, Pace
 from kvnode.core.path import Path
 from kvnode.data.clock import CLOCK, loop_time
-from kvnode.data.errors import ErrorBook, Severity
+from kvnode.data.errors import ErrorBook, ErrorRecord, Severity
 from kvnode.model.quality import AWAITED, CARRIED_OVER, NOT_AVAILABLE, Verdict, down_of, is_loss
 from kvnode.model.sources import Quality, Source
 
@@ -55,6 +56,8 @@ class Report(Watcher):
         self._wall = wall
         self._pace: Final = Pace()
         self._problems: dict[Path, Problem] = {}
+        self._leftovers: set[Path] = set()
+        """The records of an earlier run that are about no entry, binding or connection, but a condition of one."""
         self.book = ErrorBook(self.agent, root)
         self._errors: Final = OpenErrors()
         self._failed_in_attempt: Final[set[Path]] = set()
@@ -317,6 +320,23 @@ class Report(Watcher):
             log.info("works again", extra={"path": str(path)})
             self._recovered(path)
 
+    def _unowned(self) -> list[ErrorRecord]:
+        return [record for record in self.book.open() if self._errors.gravest(record.path) is None]
+
+    def close_leftovers(self) -> None:
+        """Close the errors of an earlier run about conditions that this run has had time to find, and has not."""
+        for record in self._unowned():
+            if record.path in self._leftovers and not self._awaits_evidence(record.path):
+                self._resolve_if_unowned(record.path)
+
+    def _awaits_evidence(self, path: Path) -> bool:
+        """Return True if only a reading or a command can show that an error is over, or if its device is away."""
+        if path[-1] == SILENCE:
+            return any(source.stale_after_s is not None for source in self.points.below(path.parent))
+        if path[-1] == COMMAND:
+            return True
+        return self.points.depends_on(path) or self.cause_at(path.parent) is not None
+
     def started(self, path: Path, owner: Hashable) -> None:
         """Note that a new attempt begins."""
         if owner == BINDING:
@@ -368,7 +388,8 @@ class Report(Watcher):
         for path, problem in current.items():
             if self._problems.get(path) != problem:
                 self.failed(path, problem.code, str(problem), owner=CONFIGURATION)
-        fixed = self._problems.keys() - current.keys()
+        inherited = {record.path for record in self._unowned() if _is_about_configuration(record)}
+        fixed = (self._problems.keys() | inherited) - current.keys()
         self._problems = current
         for path in fixed:
             if path in config:
@@ -395,6 +416,11 @@ class Report(Watcher):
             is_in_use = path in connections or is_below_any(path, tops)
             if not is_about_config and not is_in_use:
                 self.dropped(path)
+        self._leftovers = {
+            record.path
+            for record in self._unowned()
+            if not any(record.path in own for own in (config, tops, connections))
+        }
         self._outages.keep_below(tops)
         self.liveness.keep_below(tops, connections)
         for by_entry in (self._unavailable, self._routes, self._held_back or {}):
@@ -457,3 +483,8 @@ class Report(Watcher):
         if merged != self.facts:
             self.facts = merged
             self._pace.note(News.URGENT)
+
+
+def _is_about_configuration(record: ErrorRecord) -> bool:
+    """Recognise the record of a :class:`Problem`. Those have any code, but only their messages begin with the entry."""
+    return record.message.startswith(f"{record.path}: ")

@@ -121,6 +121,7 @@ class Reporter(Report):
         check_at = loop_time() + self._every_s
         while True:
             if loop_time() >= check_at:
+                self.close_leftovers()
                 self._report_silence()
                 for path, outage in list(self._outages.duplicates.items()):  # their owner may be gone
                     self.offline(path, *outage)

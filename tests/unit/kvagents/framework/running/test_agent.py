@@ -8,8 +8,10 @@ import anyio
 import pytest
 
 from kvagents.framework.errors import Failed
+from kvagents.framework.planning.config import Problem
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
+from kvnode.data.errors import ErrorBook
 from kvnode.model.sources import Source
 from tests.support.virtual_node import T0, VirtualNode, on_trio
 from tests.unit.kvagents.toy import Toy, running
@@ -329,3 +331,26 @@ async def test_sources_follow_what_is_fed(toy: Toy):
         kv.put("agent.toy.t.a", ABSENT)
         await anyio.sleep(1)
         assert kv.at("@.sources.here") is None
+
+
+async def test_a_restart_closes_the_errors_whose_causes_are_gone():
+    book = ErrorBook(Path(("toy", "t")), ROOT)
+    mistake = Problem(ROOT / ("a", "when"), "nothing provides home.dor", code="unprovided")
+    book.fail(mistake.path, mistake.code, str(mistake), T0)
+    for part in ("gone", "lasting", "silence", "command"):
+        book.fail(ROOT / ("a", part), "trouble", part, T0)
+    records = {str(book.place(path)): record for path, record in book.take_changed().items()}
+
+    class Troubled(Toy):
+        async def run(self, path, spec, link):
+            await anyio.sleep(30)
+            link.failed(path / "lasting", "trouble", "lasting")
+            await anyio.sleep_forever()
+
+    kv = VirtualNode({"agent.toy.t.a": {"says": "hi"}, **records})
+    async with running(kv, Troubled()):
+        await anyio.sleep(5)
+        assert sorted(kv.errors()) == ["command", "gone", "lasting", "silence"]
+        await anyio.sleep(120)
+        assert sorted(kv.errors()) == ["command", "lasting"]
+        assert kv.at(f"{ERRORS}.a.lasting")["opened"] == T0, "an acknowledgement still covers it"
