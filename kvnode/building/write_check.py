@@ -5,12 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.effects import Change
+from kvnode.core.policy import NEWEST, read
 from kvnode.core.state import State
 from kvnode.data.checking.budget import Budget
+from kvnode.model.about import ABOUT
 from kvnode.model.fencing import is_decision
 from kvnode.model.holds import Intent, Mark
 from kvnode.model.hosts import agent_of
+from kvnode.model.sources import SOURCES
 from kvnode.model.value_types import MAX_STEPS
 from kvnode.node.clients.gate import denied
 from kvnode.node.clients.validation import RequestError
@@ -19,11 +23,15 @@ from kvnode.security.rights import Rights
 
 from .type_guard import TypeGuard
 
+_SOURCES: Final = SOURCES.key
+_ABOUT: Final = ABOUT.key
+
 
 class HouseWriteCheck:
     """Checks the writes to one replica. The election sets `fenced` and `keeps_back`."""
 
     def __init__(self, state: State) -> None:
+        self._state: Final = state
         self._types: Final = TypeGuard(state)
         self.fenced: frozenset[str] = frozenset()
         """The agents that are active on another host."""
@@ -49,6 +57,21 @@ class HouseWriteCheck:
             self._check_types([as_read(change) for change in changes], rights, work)
         if self.keeps_back(changes, mono):
             raise RequestError("fenced", "this host has hung; its readings count only if no other host has newer ones")
+
+    def is_reading(self, key: bytes) -> bool:
+        """Return True if a path is declared as a point, or annotated as a device or a group."""
+        tree = self._state.tree
+        if _SOURCES + key in tree:
+            return True
+        if _ABOUT + key not in tree:
+            return False
+        try:
+            about = read(tree.get(_ABOUT + key), NEWEST, 0, unpack)
+        except ValueCodecError:
+            return False
+        if about is None or not isinstance(about.value, dict):
+            return False
+        return "type" in about.value or "members" in about.value
 
     def _check_fence(self, changes: Sequence[Change], author: str) -> None:
         """Refuse the decisions of an instance that has yet to learn that it is deposed."""

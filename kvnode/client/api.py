@@ -318,6 +318,7 @@ class Client:
         if_changed: bool = False,
         idempotent: bool = False,
         author: str | None = None,
+        raw: bool = False,
     ) -> Written:
         """Write a value, and return when `ack` is reached: ``lazy``, ``memory``, ``disk``, ``peer:N`` or ``all``.
         A dataclass or a msgspec struct is stored as a map.
@@ -331,10 +332,18 @@ class Client:
         `idempotent` lets the client resend the write after a broken connection. `expect` alone does not make that safe:
         the next node may not know of the first attempt, and then both are kept.
 
+        To switch a device, use :meth:`command`. Writing its reading logs a warning, and its agent puts the true one
+        back, unless the write is `raw`.
+
         Raises CasFailed, Refused, Unavailable, or AckTimeout (the value was written).
         """
         op = op_of(Put(path, value, expected(expect), milliseconds(expiry), if_changed=if_changed, ttl=ttl))
-        return (await self._write([op], ack, timeout, author, again=idempotent))[0]
+        answer = await self._submit([op], ack, timeout, author, again=idempotent)
+        if answer.is_reading and not raw:
+            from .stray_writes import review
+
+            await review(self, path_of(path), author or self._author)
+        return written_of(answer)[0]
 
     async def delete(
         self,
@@ -410,6 +419,11 @@ class Client:
     async def _write(
         self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool, run: str = ""
     ) -> list[Written]:
+        return written_of(await self._submit(ops, ack, timeout_s, author, again=again, run=run))
+
+    async def _submit(
+        self, ops: Sequence[p.Op], ack: str, timeout_s: float, author: str | None, *, again: bool, run: str = ""
+    ) -> p.Wrote:
         timeout_ms = max(int(timeout_s * 1000), 0)
         level, lazy = wire_level(ack)
         request = p.Batch(self._session.next_id(), tuple(ops), level, timeout_ms, author, lazy)
@@ -418,7 +432,7 @@ class Client:
             raise unexpected(answer)
         if self._on_written is not None:
             self._on_written(ops)
-        return written_of(answer)
+        return answer
 
     # -- built on compare-and-set and watches -----------------------------------------------------------------
 

@@ -54,6 +54,7 @@ class SetOptions(DeleteOptions, total=False):
     expiry: datetime | None
     ttl: float | None
     if_changed: bool
+    raw: bool
 
 
 class HistoryOptions(TypedDict, total=False):

@@ -357,11 +357,13 @@ class Wrote(Message, frozen=True, array_like=True, tag=97):
     """The dot and stamp of each write in the batch.
 
     `unchanged` lists the indexes of skipped writes. Their dots are those of the earlier writes of the same value.
+    `is_reading` marks a single write to a path that may show the reading of a device.
     """
 
     id: int
     writes: tuple[tuple[str, int, int], ...]
     unchanged: tuple[int, ...] = ()
+    is_reading: bool = False
 
 
 class Done(Message, frozen=True, array_like=True, tag=98):

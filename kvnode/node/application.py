@@ -66,6 +66,9 @@ class WriteCheck(Protocol):
         `as_read` turns an addition to a counter into a write of its total, and returns any other change as it is.
         """
 
+    def is_reading(self, key: bytes) -> bool:
+        """Return True if the path with this key may show the reading of a device. It is asked for each batch."""
+
 
 class HealthContributor(Protocol):
     """Adds the state of the application to that of the node."""

@@ -37,7 +37,19 @@ class PendingWrite:
     called once; it must not raise or block. `id` is for the caller's use.
     """
 
-    __slots__ = ("answered", "changes", "done", "due", "error", "group", "id", "level", "requested", "wrote")
+    __slots__ = (
+        "answered",
+        "changes",
+        "done",
+        "due",
+        "error",
+        "group",
+        "id",
+        "is_reading",
+        "level",
+        "requested",
+        "wrote",
+    )
 
     def __init__(
         self, changes: Sequence[Change], level: AckLevel, due: int, done: Callable[[PendingWrite], None], id: int = 0
@@ -46,6 +58,8 @@ class PendingWrite:
         self.changes = changes
         self.requested = _ALL
         """The changes that the client has asked for, if the node has added others."""
+        self.is_reading = False
+        """True if the first change goes to a path that may show the reading of a device."""
         self.level = level
         self.due = due
         self.done = done

@@ -12,6 +12,7 @@ import paho.mqtt.client as paho
 import pytest
 
 from kvnode.client import Outcome, Quality, Refused, sync
+from kvnode.client.advice import warn_once
 from kvnode.testing.processes import NodeProcess, environment, free_port
 from tests.agents.web.server import WebProcess
 from tests.integration.points.lamps import spawn, until
@@ -129,6 +130,26 @@ def test_a_stored_value_switches_nothing_and_hides_no_reading(house, tmp_path):
         rows = web.ask("POST", "batch", {"writes": writes}).data["written"]
         assert ["warning" in row for row in rows] == [True, False, False]
         house.waits("home.plug.switch", False)
+
+
+def test_a_value_that_python_stores_hides_no_reading_either(house, caplog):
+    plug = {"topic": "plug", "command_topic": "plug/set", "kind": "switch", "dest": "home.fan.switch", "src": True}
+    house.client.set("agent.mqtt.house.plug", plug)
+    house.client.set("@.about.home.fan", {"type": "switch"})
+    house.client.set("@.about.home.holiday", {"kind": "switch"})
+    house.client.set("mqtt.plug", "false")
+    house.start("agent", "run", "mqtt", "house")
+    for path in ("home.fan.switch", "home.fan"):
+        house.waits(path, False)
+        house.client.set(path, True)
+        assert f"nothing was switched: {path} shows" in caplog.text
+        house.waits(path, False)
+    caplog.clear()
+    warn_once.cache_clear()
+    house.client.set("home.holiday", True)
+    house.client.set("home.fan.switch", True, raw=True)
+    assert not caplog.messages
+    assert house.client.get("home.fan.switch").value is True
 
 
 def test_mqtt(house, chip):

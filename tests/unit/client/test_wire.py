@@ -60,7 +60,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (ip.Discard(7, (3,)), [94, 7, [3]]),
     (ip.Diagnose(7, True), [95, 7, True]),
     (ip.Metrics(7), [115, 7]),
-    (p.Wrote(7, ((INC, 3, 65536),)), [97, 7, [[INC, 3, 65536]], []]),
+    (p.Wrote(7, ((INC, 3, 65536),)), [97, 7, [[INC, 3, 65536]], [], False]),
     (p.Done(7, {"a": 1}), [98, 7, {"a": 1}]),
     (p.Fail(7, "code", "text", {"a": 1}), [99, 7, "code", "text", {"a": 1}]),
     (

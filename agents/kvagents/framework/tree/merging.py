@@ -85,6 +85,6 @@ def _is_order_known(readings: Sequence[Sibling], hosts: Mapping[str, Meeting]) -
 
 async def _replace(kv: Client, entry: Reading, value: Any, feeds: Mapping[Path, OpenFeed]) -> None:
     with suppress(CasFailed, Refused):  # a newer reading has settled it
-        await kv.set(entry.path, value, expect=entry.dots)
+        await kv.set(entry.path, value, expect=entry.dots, raw=True)
         if entry.path in feeds:
             feeds[entry.path].supersede(value)

@@ -58,7 +58,7 @@ class Unsynced:
             with suppress(KvError):
                 is_lost = is_fed(path) and await _may_be_lost(kv, path, reading)
                 if is_lost and self._readings.get(path) is reading:
-                    await kv.set(path, reading.value, ack="lazy", if_changed=True, idempotent=True)
+                    await kv.set(path, reading.value, ack="lazy", if_changed=True, idempotent=True, raw=True)
 
 
 async def _may_be_lost(kv: Client, path: Path, reading: _Reading) -> bool:
