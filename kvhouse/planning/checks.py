@@ -136,7 +136,8 @@ def check(
     doubts += [*device_warnings(entries, found), *_thermostats(found)]
     known = KnownNames()
     if is_complete:
-        known = known_names(found, entries, values=[*house.values, *declared], hosts={*house.hosts, platform.node()})
+        hosts = {*house.hosts, platform.node()}
+        known = known_names(found, entries, values=[*house.values, *declared], hosts=hosts, job_hosts=_job_hosts(house))
     said = {(problem.path, problem.key) for problem in (*problems, *doubts)}
     doubts += [warning for warning in lint(found, known) if (warning.path, warning.key) not in said]
     for problem in (*doubts, *_formulas_as_text(house, found)):
@@ -145,6 +146,14 @@ def check(
     for path, value in house.entries.items():
         warnings += star_mistakes(path, value)
     return Checked(house, found, foreign, [*warnings, *_unconnected(house, found, declared)])
+
+
+def _job_hosts(house: House) -> set[str]:
+    """Return the hosts that have a job agent, and the name of this machine, which may be one of them."""
+    hosts = {host for root in house.agents if root[1] == "job" for host in hosts_of(house, root)}
+    if hosts and platform.node() not in house.hosts:
+        hosts.add(platform.node())
+    return hosts
 
 
 def unconnected_paths(house: House, found: Survey) -> set[Path]:

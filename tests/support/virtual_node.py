@@ -77,7 +77,8 @@ class VirtualNode:
         self._clock = Clock(lambda: self.wall().timestamp())
         number = next(_NUMBERS)
         rng, store = random.Random(number), MemoryStore()
-        config = NodeConfig(f"n{number:06}", store="memory", socket="none")
+        self.name = f"n{number:06}"
+        config = NodeConfig(self.name, store="memory", socket="none")
         self._replica = replica = load_replica(config, store, NodeClock(self._clock).now(), rng.getrandbits)
         listeners = [self._clients.listener, self._peers.listener]
         self._node = Node(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, MutableMapping
+from collections.abc import Awaitable, Callable, MutableMapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from weakref import WeakValueDictionary
@@ -68,3 +68,5 @@ class Services:
     feeds: MutableMapping[Path, OpenFeed] = field(default_factory=WeakValueDictionary)
     """The feeds of the running bindings, by their points."""
     missed_since: datetime | None = None
+    here: Callable[[], Awaitable[str]] | None = None
+    """Returns the name of the first node that the agent was given."""

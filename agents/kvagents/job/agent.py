@@ -32,6 +32,7 @@ from kvagents.job.config import EACH, Spec, read_job
 from kvagents.job.process import find_program
 from kvagents.job.runner import serve
 from kvnode.core.path import Path
+from kvnode.model.sources import STATUS
 
 SCHEMA: Final = "agent-job"
 
@@ -62,9 +63,8 @@ class Job(AgentKind[Spec]):
         self._host: Final = platform.node()
 
     def plan(self, config: Config) -> Plan[Spec]:
-        """The jobs that this host may run."""
-        plan = plan_bindings(config, checker_for(SCHEMA), read_job, '{"program": "backup", "interval": "1d"}')
-        return Plan({path: spec for path, spec in plan.bindings.items() if spec.may_run_on(self._host)}, plan.problems)
+        """The jobs of all hosts."""
+        return plan_bindings(config, checker_for(SCHEMA), read_job, '{"program": "backup", "interval": "1d"}')
 
     def uses(self, path: Path, spec: Spec) -> Iterator[Use]:
         """A job's trigger and result. Its program may use any value."""
@@ -79,6 +79,10 @@ class Job(AgentKind[Spec]):
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Run one job whenever it is due. Unless it runs on each host, this host must hold its claim."""
+        if not await self._is_for_this_host(spec, link):
+            link.reporter.keep_only(path, ())
+            link.works(path)
+            await anyio.sleep_forever()
         find_program(link.machine.options.get("programs"), spec.program)  # without it, leave the job to other hosts
         if spec.where == EACH:
             await serve(spec, link, self._host)
@@ -91,3 +95,12 @@ class Job(AgentKind[Spec]):
                     link.works(path)  # the host that has the job reports its errors
                 await claim.until(drives=True)
                 await claim.while_it_drives(partial(serve, spec, link, self._host))
+
+    async def _is_for_this_host(self, spec: Spec, link: Link) -> bool:
+        """Match `where` with this machine, or else with its node, unless another machine has that name."""
+        if spec.may_run_on(self._host):
+            return True
+        if not spec.may_run_on(await link.own_node()):
+            return False
+        instances = await link.kv.children(STATUS / link.path[1:3])
+        return not any(spec.may_run_on(str(instance.path[-1])) for instance in instances)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from kvagents.framework import AttributeProblem, Config, read_path
+from kvagents.framework.planning.known_names import names_host
 from kvagents.framework.planning.moments import Moment, Place
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_times
 from kvnode.core.path import Path
@@ -36,7 +37,7 @@ class Spec:
 
     def may_run_on(self, host: str) -> bool:
         """Return whether `where` includes this host, by its full name or its first label."""
-        return self.where in (ANY, EACH, host.lower(), host.lower().partition(".")[0])
+        return self.where in (ANY, EACH) or names_host(self.where, host)
 
 
 def read_job(config: Config, path: Path) -> Spec | None:

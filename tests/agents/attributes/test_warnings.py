@@ -20,6 +20,10 @@ MQTT = "mqtt.house.a: {topic: t, dest: a.b, "
 COIL = "modbus: {host: m.example, register_type: coil}, modbus.house.a: {register: 1, src: a.b}, modbus.house.b: "
 RULE = "rules.house.a: {while: home.hall.temp < 20, "
 SERIAL = "modbus.house.a: {port: /dev/ttyS9, register: 1, dest: a.b, "
+BOILER = (
+    "heat: {dest: home.heat, outside: home.hall.temp}, heat.house.floor: {type: circuit, at: home.floor}, "
+    "heat.house.boiler: {type: boiler, at: home.boiler, "
+)
 MAIL = "notify.house.a: {mail: a@m.example, smtp: 'm.example:465', "
 
 
@@ -84,7 +88,14 @@ def warnings_of(agents):
         ("series: {pattern: home.hal.#}", "no value matches home.hal.#; did you mean home.hall?"),
         ("series: {pattern: home.hall}", "write home.hall.#"),
         ("homekit: {exclude: [home.hall.*]}", "is not a wildcard"),
-        ("homekit: {doors: home.gate}", "doors: nothing provides home.gate"),
+        ("homekit: {doors: home.hal.lmap}", "doors: nothing provides home.hal.lmap; did you mean home.hall.lamp?"),
+        ("series: {pattern: home.+.tmp, record: false}", "did you mean home.hall.temp?"),
+        ("series: {pattern: hall.#, record: false}", "did you mean home.hall?"),
+        ("series: {pattern: home/hall/#}", "did you mean home.hall.#?"),
+        (f"series: {{pattern: [{', '.join(f'home.room{n}.#' for n in range(50))}, home.hal.#]}}", "home.hall?"),
+        ("job.house.a: {program: a, interval: 60, where: house.lan}", "there is no host house.lan"),
+        (SERIAL + "src: true, flash: true, repeat: 30}", "repeat: with flash: true"),
+        (BOILER + "rest: 10}", "rest: a bare 10 means seconds; write 10min"),
         (ADOPTING + ", homekit: {exclude: home.hall.lampe}", "did you mean home.hall.lamp?"),
         ("cal.house.a: {zone: UTC, steps: [{set: home.hall.lmap}]}", "did you mean home.hall.lamp?"),
         (
@@ -121,6 +132,10 @@ def test_a_mistake_gets_a_warning(agents, expected):
         SERIAL + "baud: 14400, src: true, expr: 100 - value, inverse: 100 - value}",
         MAIL + "security: tls}",
         "series: {pattern: [home.+.temp, mqtt.#]}",
+        "series: {pattern: home.#}, series.house.private: {pattern: [home.people.#, home.+.camera], record: false}",
+        "homekit: {doors: home.gate, exclude: home.cellar.#}",
+        SERIAL + "src: true, flash: false, repeat: 30}",
+        BOILER + "rest: 10s, min_run: 600}",
     ],
 )
 def test_a_sound_configuration_gets_none(agents):
@@ -202,3 +217,33 @@ def test_an_import_warns_like_an_edit(node, kv_here, tmp_path):
     imported = kv_here("--node", node.address, "import", "csv", str(file))
     assert imported.code == 0
     assert "renew_within: has no effect without fail_safe" in imported.err
+
+
+@pytest.mark.integration
+def test_one_check_names_each_typo_once(node, kv_here):
+    def kv(*words):
+        return kv_here("--node", node.address, *words)
+
+    kv("set", "home.hall.temp", "20")
+    kv("set", "home.hall.lamp", "false")
+    rule = {"while": "home.hall.tmp > 25 and home.guests", "do": {"home.hall.lmap": True, "home.fan": True}}
+    kv("set", "agent.rules.a.warm", json.dumps(rule))
+    checked = kv("agent", "check", "rules", "a", "--format", "json")
+    assert checked.err == ""
+    assert [row["message"] for row in checked.json] == [
+        "nothing provides home.hall.tmp; did you mean home.hall.temp?",
+        "nothing provides home.hall.lmap; did you mean home.hall.lamp?",
+    ]
+    assert kv("doctor", "--format", "json").out.count("nothing provides") == 2
+
+
+def test_a_job_needs_a_host_with_a_job_agent():
+    def warnings(where):
+        house = {
+            "hosts": {"attic": {"job": {}}, "cellar": {}},
+            "agents": {"job.house.a": {"program": "a", "interval": 60, "where": where}},
+        }
+        return check(compile_house(merge({"house.yaml": json.dumps(house)}))).warnings
+
+    assert warnings("attic") == []
+    assert "cellar has no job agent" in warnings("cellar")[0]

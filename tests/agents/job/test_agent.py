@@ -234,3 +234,19 @@ async def test_an_edit_while_the_agent_is_stopped_makes_up_only_for_times_that_i
     async with hosts.agent("a"):
         await anyio.sleep(60)
         assert (len(hosts.runs), hosts.tree.error("job.house.a.one")) == (runs, None)
+
+
+async def test_where_may_name_the_node(hosts: Hosts):
+    hosts.job(where=hosts.tree.name, interval="1h")
+    async with hosts.agent("raspberrypi"):
+        await anyio.sleep(40)
+    assert [host for host, _ in hosts.runs] == ["raspberrypi"]
+
+
+async def test_the_job_of_a_machine_does_not_move_to_another_client_of_its_node(hosts: Hosts):
+    hosts.job(where=hosts.tree.name, interval="1min")
+    async with hosts.agent(hosts.tree.name):
+        await anyio.sleep(40)
+    async with hosts.agent("laptop"):
+        await anyio.sleep(200)
+    assert {host for host, _ in hosts.runs} == {hosts.tree.name}

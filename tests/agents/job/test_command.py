@@ -48,3 +48,14 @@ def test_jobs_are_run_and_listed_and_die_with_their_agent(secured: SecuredHouse,
         assert "right to write agent.job.house" in kv("job", "run", "good", user="guest", code=3).err
         agent.kill()
         assert alive.read() == ""  # the pipe ends when the service has died
+
+
+@pytest.mark.integration
+def test_a_job_runs_at_the_node_that_it_names(secured: SecuredHouse, script: Callable[..., FilePath]):
+    for name, where in (("here", "n"), ("never", "nowhere")):
+        secured.kv("set", f"agent.job.house.{name}", json.dumps({"program": "task", "where": where, "interval": "1h"}))
+    secured.start("job", "--programs", str(script("true").parent))
+    secured.wait_for("@.jobs.house.here", lambda record: record["runs"] == 1)
+    (warning,) = secured.kv("agent", "check", "job", "house", "--format", "json").json
+    assert warning["message"].startswith("there is no host nowhere")
+    assert warning["message"] in secured.kv("doctor", code=1).out

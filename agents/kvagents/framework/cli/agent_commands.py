@@ -36,13 +36,11 @@ from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
 from kvagents.framework.running.bindings import planned
 from kvagents.framework.running.run import agent_launch, machine_of, options_of
-from kvagents.framework.tree.reads import entries_below, values_below
+from kvagents.framework.tree.reads import entries_below
 from kvnode.core.path import ROOT as TREE
 from kvnode.core.path import Path, Pattern
 from kvnode.data.system.after_loop import AfterLoop
 from kvnode.data.text.plural import counted
-from kvnode.model.about import ABOUT
-from kvnode.model.sources import SOURCES
 
 
 def _run_command(kind: AgentKind[Any]) -> click.Command:
@@ -166,7 +164,7 @@ async def _check(
     console: Console, kind: str, name: str, entry: tuple[tuple[Path, str], ...], file: str | None, alone: bool
 ) -> int:
     """Check the configuration of agent NAME without running it. Prints the path and key of each problem, and exits with
-    1 unless all are warnings. It warns of attributes without an effect, and of names that match nothing.
+    1 unless all are warnings. It warns of attributes without an effect, and of names that look like typos.
     """
     with usage_errors(sorts=(registry.RegistryError,)):
         loaded = registry.load(kind)
@@ -179,8 +177,6 @@ async def _check(
     entries = {path: value for path, value in entries.items() if path not in given} | given
     plan = planned(loaded, Config(root, entries, others)).plan
     problems = [*plan.problems, *await _warnings(console, root, given, is_alone=alone)]
-    if not alone and not problems:
-        await _warn_of_unknown_paths(console, root, entries)
     console.show(
         {"PATH": "path", "KEY": lambda row: row["key"] or "-", "PROBLEM": "message"},
         [
@@ -202,25 +198,6 @@ async def _warnings(console: Console, root: Path, given: dict[Path, Any], *, is_
         return lint(survey(given), KnownNames())
     async with console.client() as client:
         return await lint_tree(client, root, given)
-
-
-async def _warn_of_unknown_paths(console: Console, root: Path, entries: dict[Path, Any]) -> None:
-    """Warn of each path that the agent needs, that has no value, and that no agent provides."""
-    from kvagents.framework.running.survey import survey
-
-    tops = {Path(use.pattern.prefix[:1]) for use in survey(entries).uses if use.is_needed} - {Path(("@",))}
-    if not tops:
-        return
-    existing: list[Path] = []
-    async with console.client() as client:
-        others = await values_below(client, ROOT)
-        for top in tops:
-            for below, skipped in ((top, 0), (SOURCES / top, len(SOURCES)), (ABOUT / top, len(ABOUT))):
-                async with client.tree(below, keys=True) as rows:
-                    existing += [Path(row.path[skipped:]) async for row in rows]
-    for use, hint in survey(others | entries).unprovided(existing):
-        if use.entry.is_below(root):
-            click.echo(f"kv: warning: {use.entry}: nothing provides {use.target}{hint}", err=True)
 
 
 async def _in_tree(console: Console, root: Path, reads: Sequence[str]) -> tuple[dict[Path, Any], dict[Path, Any]]:

@@ -23,6 +23,7 @@ from kvnode.model.units import unit_in_force
 ASCENDING: Final = "x-ascending"
 """The key of a schema's lists of attributes whose values must not decrease."""
 _BAUD_RATES: Final = ("300", "600", "1200", "2400", "4800", "9600", "19200", "38400", "57600", "115200")
+_MINUTE_S: Final = 60
 _SAMPLE: Final = 40
 _PATHS: Final = ("dest", "src", "state")
 _CONVERSIONS: Final = ("table", "expr", "scale", "offset")
@@ -36,6 +37,7 @@ def contradictions(config: Config, path: Path, schema: str) -> Iterator[Problem]
     yield from _measured_bit(config, path, schema)
     yield from _copied_inverse(config, path)
     yield from _mistyped_baud(config, path)
+    yield from _bare_minutes(config, path, schema)
 
 
 def duplicates(config: Config, bindings: Iterable[Path], schema: str) -> Iterator[Problem]:
@@ -102,6 +104,17 @@ def _mistyped_baud(config: Config, path: Path) -> Iterator[Problem]:
         return
     for meant in get_close_matches(str(baud), _BAUD_RATES, n=1, cutoff=0.85):
         yield Problem(path, f"{baud} is an unusual speed; did you mean {meant}?", "baud", MISFIT, is_warning=True)
+
+
+def _bare_minutes(config: Config, path: Path, schema: str) -> Iterator[Problem]:
+    """Find a protective time that has no unit, and is so short that minutes were probably meant."""
+    for key in read_schema(schema).get("x-protective", ()):
+        given = config.own(path).get(key)
+        seconds = _amount(given)
+        has_unit = not str(given).replace(".", "").isdecimal()
+        if seconds is not None and not has_unit and 0 < seconds < _MINUTE_S:
+            message = f"a bare {given} means seconds; write {given}min, or {given}s if you mean that"
+            yield Problem(path, message, key, MISFIT, is_warning=True)
 
 
 def _out_of_order(config: Config, path: Path, schema: str, keys: Sequence[str]) -> Iterator[Problem]:

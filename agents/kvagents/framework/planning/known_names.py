@@ -1,11 +1,13 @@
 """Finds the names in attributes that match nothing. Pure.
 
+A path may be named before it has a value, so it is reported only if it looks like a typo.
+
 ``x-names`` in a schema says what an attribute names; ``schema/README.md`` lists the sorts.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cached_property
@@ -13,9 +15,8 @@ from string import digits
 from typing import Any, Final
 
 from kvagents.framework.planning.convert import AttributeProblem
-from kvagents.framework.planning.hints import MOST_HINTS
 from kvagents.framework.planning.time_attributes import read_place
-from kvnode.core.path import Element, Path, PathError, Pattern
+from kvnode.core.path import Element, Path, PathError, Pattern, Wildcard
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.wildcards import star_advice
 from kvnode.model.channels import DEFAULT_EVENTS
@@ -24,6 +25,15 @@ NAMES: Final = "x-names"
 PATH_SORTS: Final = ("value", "target", "pattern", "devices")
 _ANY_HOST: Final = ("any", "each")
 _TYPO_SIMILARITY: Final = 0.75
+_MOST_COMPARISONS: Final = 200_000
+"""The search for typos ends after this many comparisons of two elements."""
+
+_Elements = tuple[Element, ...]
+
+
+def names_host(name: str, host: str) -> bool:
+    """Return True if `name` is the name of a host, or its first label, in any case."""
+    return name.lower() in (host.lower(), host.lower().partition(".")[0])
 
 
 def names_in(value: Any, rule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -96,10 +106,12 @@ class KnownNames:
     """The subtrees in which agents may yet create values."""
     hosts: Collection[str] = ()
     find_devices: Callable[[], Collection[Path]] = tuple
-    _hints_left: int = MOST_HINTS
+    job_hosts: Collection[str] = ()
+    """Those of the hosts that have a job agent, if that is known."""
+    _comparisons_left: int = _MOST_COMPARISONS
 
     def mismatch(self, sort: str, text: str) -> str:
-        """Say why a name matches nothing, or return an empty text."""
+        """Say why a name seems to be wrong, or return an empty text."""
         if sort in _BY_SPELLING:
             return _BY_SPELLING[sort](text)
         if sort in ("node", "host"):
@@ -113,54 +125,72 @@ class KnownNames:
                 return ""
             if sort in ("pattern", "devices"):
                 return self._pattern_mismatch(Pattern(text))
-            return self._path_mismatch(Path.parse(text), may_be_new=sort == "target")
+            return self._path_mismatch(Path.parse(text))
         except PathError:  # the plan reports it
             return ""
 
     def _host_mismatch(self, sort: str, name: str) -> str:
-        if not self.hosts or name in self.hosts:
+        if not self.hosts:
             return ""
-        labels = {host.lower().partition(".")[0] for host in self.hosts}
-        if sort == "host" and name.lower().partition(".")[0] in (*_ANY_HOST, *labels):
+        if sort == "node" and name in self.hosts:
             return ""
+        if sort == "host":
+            if any(names_host(name, host) for host in (*_ANY_HOST, *(self.job_hosts or self.hosts))):
+                return ""
+            if any(names_host(name, host) for host in self.hosts):
+                return f"{name} has no job agent, so the job does not run"
         hint = did_you_mean(name, self.hosts) or f"; known are {', '.join(sorted(self.hosts))}"
         return f"there is no {sort} {name}{hint}"
 
-    def _path_mismatch(self, path: Path, *, may_be_new: bool) -> str:
+    def _path_mismatch(self, path: Path) -> str:
         if path in self._children:
             return ""
         if advice := _dest_mismatch(str(path)):
             return advice
         hint = self._hint(path)
-        if not hint and (may_be_new or self._may_appear(path)):
-            return ""
-        return f"nothing provides {path}{hint}"
+        return f"nothing provides {path}{hint}" if hint else ""
 
     def _pattern_mismatch(self, pattern: Pattern) -> str:
         if any(map(pattern.matches, self.values)):
             return ""
         if pattern.is_exact and self._children.get(pattern.prefix):
             return f"no value matches {pattern.text}; for the values below it, write {pattern.text}.#"
-        hint = self._hint(pattern.prefix)
-        if not hint and self._may_appear(pattern.prefix):
-            return ""
-        return f"no value matches {pattern.text}{hint}"
+        if "/" in pattern.text and "." not in pattern.text:
+            return _dest_mismatch(pattern.text)
+        hint = self._hint(pattern.prefix) or self._hint(pattern.elements)
+        return f"no value matches {pattern.text}{hint}" if hint else ""
 
-    def _may_appear(self, path: Path) -> bool:
-        return any(path.is_below(top) or top.is_below(path) for top in self.open_subtrees)
+    def _hint(self, elements: Sequence[Element | Wildcard]) -> str:
+        """Suggest a known path that differs only in its spelling, or by a first element that was left out."""
+        literals = [element for element in elements if not isinstance(element, Wildcard)]
+        meant = next(self._similar((), elements), None)
+        if meant is not None:
+            return "" if set(literals) <= set(meant) else f"; did you mean {Path(meant)}?"
+        for top in sorted(self._children[()], key=str):
+            if (top, *literals) in self._children:
+                return f"; did you mean {Path((top, *literals))}?"
+        return ""
 
-    def _hint(self, path: Path) -> str:
-        """Suggest a known path that differs in the spelling of one element."""
-        if path in self._children or not self._hints_left:
-            return ""
-        self._hints_left -= 1
-        depth = next(depth for depth in range(len(path)) if path[: depth + 1] not in self._children)
-        candidates = {str(name): (*path[:depth], name, *path[depth + 1 :]) for name in self._children[path[:depth]]}
-        known = [name for name, candidate in candidates.items() if candidate in self._children]
-        close = get_close_matches(str(path[depth]).lower(), known, n=1, cutoff=_TYPO_SIMILARITY)
-        if not close or close[0].rstrip(digits) == str(path[depth]).rstrip(digits):  # lamp2 is not a typo for lamp1
-            return ""
-        return f"; did you mean {Path(candidates[close[0]])}?"
+    def _similar(self, start: _Elements, rest: Sequence[Element | Wildcard]) -> Iterator[_Elements]:
+        """Yield the known paths that go on from `start` with elements like these. A wildcard stands for one."""
+        if all(isinstance(element, Wildcard) for element in rest):
+            yield start
+            return
+        for child in self._spellings(rest[0], self._children[start]):
+            yield from self._similar((*start, child), rest[1:])
+
+    def _spellings(self, element: Element | Wildcard, known: Collection[Element]) -> Sequence[Element]:
+        """Return the `known` elements that may be meant, the likeliest first."""
+        if not isinstance(element, Wildcard) and element in known:
+            return [element]
+        self._comparisons_left -= len(known)
+        if self._comparisons_left < 0:
+            return []
+        if isinstance(element, Wildcard):
+            return sorted(known, key=str)
+        stem = str(element).rstrip(digits)  # lamp2 is not a typo for lamp1
+        by_text = {str(name).lower(): name for name in known if str(name).rstrip(digits) != stem}
+        return [by_text[text] for text in get_close_matches(str(element).lower(), by_text, cutoff=_TYPO_SIMILARITY)]
 
     @cached_property
     def _children(self) -> Mapping[tuple[Element, ...], Collection[Element]]:

@@ -54,7 +54,12 @@ def lint(survey: Survey, known: KnownNames) -> list[Problem]:
 
 
 def known_names(
-    survey: Survey, entries: Mapping[Path, Any], *, values: Collection[Path], hosts: Collection[str]
+    survey: Survey,
+    entries: Mapping[Path, Any],
+    *,
+    values: Collection[Path],
+    hosts: Collection[str],
+    job_hosts: Collection[str] = (),
 ) -> KnownNames:
     """Join the paths that the agents of a survey provide with those that the `entries` declare, and other `values`."""
     paths = {*values, *survey.points}
@@ -71,7 +76,9 @@ def known_names(
     for root, planned in survey.plans.items():
         for spec in planned.plan.bindings.values():
             paths.update(survey.kinds[root].computed(spec))
-    return KnownNames(paths, subtrees, hosts, find_devices=cache(partial(_device_paths, survey, entries)))
+    return KnownNames(
+        paths, subtrees, hosts, find_devices=cache(partial(_device_paths, survey, entries)), job_hosts=job_hosts
+    )
 
 
 def _device_paths(survey: Survey, entries: Mapping[Path, Any]) -> list[Path]:

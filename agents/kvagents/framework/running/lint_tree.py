@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import platform
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Final
 
 from kvagents.framework.planning.config import Problem
+from kvagents.framework.planning.known_names import KnownNames
 from kvagents.framework.planning.use import WRITES, Use
 from kvagents.framework.running.edits import read_surroundings
 from kvagents.framework.running.lint import known_names, lint, named_paths
 from kvagents.framework.running.survey import Survey, survey
-from kvagents.framework.tree.reads import entries_below, value_at
+from kvagents.framework.tree.reads import value_at
 from kvnode.client import Client, Refused
 from kvnode.core.path import ROOT, Path, PathError, Pattern
 from kvnode.model.applied import RECORD
@@ -20,7 +22,7 @@ from kvnode.model.literals import UNKNOWN_NAME
 from kvnode.model.sources import STATUS
 
 MOST_NEIGHBOURS: Final = 1000
-"""If a name is missing, this many paths of each top-level subtree are read as candidates for a suggestion."""
+"""If a name is missing, this many paths beside it, and of each top-level subtree, are read to find a typo."""
 MOST_TOPS: Final = 20
 _NOT_VALUES: Final = frozenset({"@", "agent", "inv", "mqtt", "web"})
 _RULES: Final = Path(("agent", "rules"))
@@ -29,7 +31,10 @@ _RULES: Final = Path(("agent", "rules"))
 class Linter:
     """Plans the agents in `entries`, and finds the warnings at, below and above `top`. Pure."""
 
-    def __init__(self, entries: Mapping[Path, Any], top: Path, *, is_house: bool) -> None:
+    def __init__(
+        self, entries: Mapping[Path, Any], top: Path, *, is_house: bool, job_hosts: Collection[str] = ()
+    ) -> None:
+        self._job_hosts: Final = job_hosts
         self._entries: Final = entries
         self._top: Final = top
         self._is_house: Final = is_house
@@ -40,7 +45,7 @@ class Linter:
 
     def names(self) -> set[str]:
         """Return the paths and patterns that entries name and no agent provides. The tree may have them."""
-        names = {*named_paths(self._surveyed), *(str(use.target) for use in self._rule_inputs(self._surveyed))}
+        names = {*named_paths(self._surveyed), *(str(use.target) for use in self._needs(self._surveyed))}
         return names - set(map(str, self._surveyed.points))
 
     def warnings(self, values: set[Path], hosts: set[str]) -> list[Problem]:
@@ -51,27 +56,39 @@ class Linter:
         return warnings
 
     def _warnings(self, surveyed: Survey, values: set[Path], hosts: set[str]) -> list[Problem]:
-        known = known_names(surveyed, self._entries, values=values, hosts=hosts)
-        warnings = lint(surveyed, known)
-        for use in self._rule_inputs(surveyed):
-            if message := known.mismatch("target", str(use.target)):
-                warnings.append(Problem(use.entry, message, code=UNKNOWN_NAME, is_warning=True))
+        known = known_names(surveyed, self._entries, values=values, hosts=hosts, job_hosts=self._job_hosts)
+        warnings = dict.fromkeys([*lint(surveyed, known), *self._misspelt_needs(surveyed, known, values)])
         return [warning for warning in warnings if warning.path.is_below(self._top) or self._top.is_below(warning.path)]
 
-    def _rule_inputs(self, surveyed: Survey) -> list[Use]:
-        """Return the paths that rules read and nothing writes. In a house, their own plan checks these."""
-        if self._is_house:
-            return []
-        written = {use.target for use in surveyed.uses if use.mode == WRITES}
-        of_rules = (use for use in surveyed.uses if use.entry.is_below(_RULES) and use.entry.is_below(self._top))
-        return [use for use in of_rules if use.is_needed and use.target not in written]
+    def _misspelt_needs(self, surveyed: Survey, known: KnownNames, values: set[Path]) -> Iterator[Problem]:
+        """Warn of the typos among the needed paths. That a rule sets a path does not vouch for its spelling there."""
+        needs = self._needs(surveyed)
+        if not needs:
+            return
+        providers = replace(surveyed, uses=[use for use in surveyed.uses if not use.is_needed])
+        settable = known_names(providers, self._entries, values=values, hosts=())
+        for use in needs:
+            names = settable if use.mode == WRITES else known
+            if message := names.mismatch("target", str(use.target)):
+                yield Problem(use.entry, message, code=UNKNOWN_NAME, is_warning=True)
+
+    def _needs(self, surveyed: Survey) -> list[Use]:
+        """Return the needed paths that no schema names, such as those of rules. In a house, rules check their own."""
+        named = set(named_paths(surveyed))
+        needs = []
+        for use in surveyed.uses:
+            if use.is_needed and use.entry.is_below(self._top):
+                is_checked = self._is_house if use.entry.is_below(_RULES) else str(use.target) in named
+                if not is_checked:
+                    needs.append(use)
+        return needs
 
 
 async def lint_tree(kv: Client, top: Path, given: Mapping[Path, Any] | None = None) -> list[Problem]:
     """Return the warnings at, below and above `top`, as if the `given` entries were written. Raises KvError."""
     entries = await read_surroundings(kv) | dict(given or {})
     record = await house_record(kv)
-    linter = Linter(entries, top, is_house=bool(record))
+    linter = Linter(entries, top, is_house=bool(record), job_hosts=await _job_hosts(kv))
     return linter.warnings(*await look_up(kv, linter.names(), record))
 
 
@@ -92,13 +109,22 @@ async def _hosts(kv: Client, of_house: Iterable[str]) -> set[str]:
     """Return the names of the nodes, and of the machines that run jobs. It is empty if the user may not see them."""
     try:
         nodes = {str(child.path[-1]) for top in ("@.nodes", "@.partial") for child in await kv.children(top)}
-        statuses = await entries_below(kv, STATUS / ("job",))
     except Refused:
         return set()
     if not nodes:
         return set()
-    machines = {str(status["host"]) for status in statuses.values() if isinstance(status, dict) and "host" in status}
-    return {*nodes, *machines, *of_house, platform.node()}
+    return {*nodes, *await _job_hosts(kv), *of_house, platform.node()}
+
+
+async def _job_hosts(kv: Client) -> set[str]:
+    """Return the names of the machines on which a job agent has run, and of their nodes."""
+    names = set()
+    with suppress(Refused):
+        async with kv.tree(STATUS / ("job",)) as rows:
+            async for row in rows:
+                if isinstance(row.value, dict) and "host" in row.value:
+                    names |= {str(row.value["host"]), row.node}
+    return names
 
 
 async def _stored_near(kv: Client, names: Collection[str]) -> set[Path]:
@@ -112,6 +138,8 @@ async def _stored_near(kv: Client, names: Collection[str]) -> set[Path]:
             stored.update(matches)
             if not matches:
                 tops.add(Path(pattern.prefix[:1]))
+                if len(pattern.prefix) > 2:
+                    tops.add(pattern.prefix.parent)
     if tops:  # the mistake may be in the first element
         with suppress(Refused):
             children = await kv.children(ROOT, limit=MOST_TOPS)
