@@ -399,7 +399,10 @@ def _tell_possible_setpoints(groups: list[Group], entries: Mapping[Path, Any]) -
     commanded = {taken["address"] for entry in entries.values() if isinstance(entry, dict) for taken in commands(entry)}
     possible = [group for group in possible_setpoints(groups) if address_text(group.address) not in commanded]
     for group in possible:
-        click.echo(f"may be a setpoint: {address_text(group.address)} {'/'.join(group.names)}", err=True)
+        line = f"may be a setpoint: {address_text(group.address)} {'/'.join(group.names)}"
+        if group.objects and (text := group.objects[0].text.strip()):
+            line += f" ({text})"
+        click.echo(line, err=True)
     if possible:
         advice = "name the setpoints among them with --setpoints PATTERN, as in 'Consigne*' or '3/1/*'"
         click.echo(f"these temperatures stay read-only; {advice}", err=True)

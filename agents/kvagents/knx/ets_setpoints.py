@@ -23,18 +23,16 @@ _FLOATS: Final = ("9", "9.001")
 
 
 def is_named(group: Group, pattern: str) -> bool:
-    """Return True if the pattern matches an address, its name, or its whole name as in ``Heating/Targets/Hall``.
-
-    ``|`` separates alternatives. One without ``*`` or ``?`` is a whole address, or any part of the whole name.
-    """
-    address = address_text(group.address)
-    whole_name = _folded("/".join(group.names))
-    texts = (address, _folded(group.names[-1]), whole_name)
+    """Return True if the pattern matches an address, its name, its whole name, or the texts of all its objects."""
     for alternative in filter(None, map(str.strip, _folded(pattern).split("|"))):
-        if re.search("[*?]", alternative):
-            if any(fnmatchcase(text, alternative.replace("[", "[[]")) for text in texts):
-                return True
-        elif alternative == address or alternative in whole_name:
+        glob = alternative.replace("[", "[[]")
+        if fnmatchcase(address_text(group.address), glob):
+            return True
+        if not re.search("[*?]", glob):
+            glob = f"*{glob}*"
+        if any(fnmatchcase(_folded(name), glob) for name in (group.names[-1], "/".join(group.names))):
+            return True
+        if group.objects and all(fnmatchcase(_folded(linked.text), glob) for linked in group.objects):
             return True
     return False
 

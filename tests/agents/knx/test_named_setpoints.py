@@ -42,6 +42,15 @@ def test_objects_decide_unless_they_leave_a_doubt(objects, verdict):
     assert (groups[0].is_set, bool(possible_setpoints(groups))) == (verdict == "set", verdict == "listed")
 
 
+def test_a_pattern_may_match_the_objects_of_an_unnamed_address():
+    thermostat = linked("WT", "Consigne")
+    groups = [
+        Group(1, ("Adresse 1",), None, True, objects=(thermostat,)),
+        Group(2, ("Adresse 2",), None, True, objects=(thermostat, linked("T", "Mesure", "1.1.2"))),
+    ]
+    assert [group.is_set for group in with_states(groups, "consigne")] == [True, False]
+
+
 def test_the_flags_of_a_project_reveal_a_setpoint(tmp_path):
     house = HOUSE.replace("DPST-1-1", "DPST-9-1").replace('"Lamp"', '"Consigne"')
     (setpoint,) = (group for group in read_file(project(tmp_path / "a.knxproj", house)) if group.is_set)
