@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from kvagents.framework import AttributeProblem, Config, read_path
-from kvagents.framework.planning.known_names import names_host
 from kvagents.framework.planning.moments import Moment, Place
 from kvagents.framework.planning.time_attributes import read_place, read_seconds, read_times
 from kvnode.core.path import Path
+from kvnode.data.text.host_port import names_host
 
 ANY: Final = "any"
 EACH: Final = "each"

@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from kvagents.framework import IDENTITY, ConversionError, Converter
 from kvagents.framework.past.track import SECOND, micros
-from kvagents.framework.planning.deadband import is_number
 from kvagents.series.catalogue import Catalogue, recordable
 from kvagents.series.meaning import About
 from kvagents.series.rule import Rule
@@ -200,9 +199,9 @@ class Recording:
 
 def _converted(converter: Converter, value: Any) -> Any:
     """Convert a value. One pattern covers values of all types, so ``digits`` leaves texts and booleans as they are."""
-    if converter.digits is not None and (converter.expr or not is_number(value)):
+    if converter.digits is not None and (converter.expr or isinstance(value, (str, bool))):
         unrounded = replace(converter, digits=None).to_tree(value)
-        if not is_number(unrounded):
+        if isinstance(unrounded, (str, bool)):
             return unrounded
     return converter.to_tree(value)
 

@@ -23,3 +23,8 @@ def split_host(text: str, default_port: int | None = None) -> tuple[str, int]:
 def join_host(host: str, port: int) -> str:
     """Format a host and a port. An IPv6 address is put in brackets."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def names_host(name: str, host: str) -> bool:
+    """Return True if `name` is the name of a host, or its first label, in any case."""
+    return name.lower() in (host.lower(), host.lower().partition(".")[0])

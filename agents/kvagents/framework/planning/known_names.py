@@ -17,6 +17,7 @@ from typing import Any, Final
 from kvagents.framework.planning.convert import AttributeProblem
 from kvagents.framework.planning.time_attributes import read_place
 from kvnode.core.path import Element, Path, PathError, Pattern, Wildcard
+from kvnode.data.text.host_port import names_host
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.wildcards import star_advice
 from kvnode.model.channels import DEFAULT_EVENTS
@@ -29,11 +30,6 @@ _MOST_COMPARISONS: Final = 200_000
 """The search for typos ends after this many comparisons of two elements."""
 
 _Elements = tuple[Element, ...]
-
-
-def names_host(name: str, host: str) -> bool:
-    """Return True if `name` is the name of a host, or its first label, in any case."""
-    return name.lower() in (host.lower(), host.lower().partition(".")[0])
 
 
 def names_in(value: Any, rule: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
