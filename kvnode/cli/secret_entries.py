@@ -1,6 +1,6 @@
 """The places that hold secrets, in the tree and on a host's disk. Pure.
 
-A dump to share leaves them out, a support bundle omits their texts, and the removal of a stolen host names them.
+A dump to share leaves them out, and the removal of a stolen host names them.
 
 Unlike the filters for logs, this must not suspect every ``pin`` or ``key``: an entry that it names is left out whole.
 """

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 from datetime import UTC, datetime
 
@@ -208,6 +209,15 @@ def test_marked_secrets_are_not_shared_and_a_theft_names_them(home):
         assert text in said
     assert "MARKED" not in said
     assert "eva" not in said
+
+
+def test_a_bundle_does_not_quote_a_mistyped_secret(home, tmp_path):
+    write(home, SECRETS | {"agent.notify.house.tina_phone": {"ntfy": ["MARKED-topic"]}})
+    wait_for(lambda: "tina_phone" in home.kv("doctor", code=None).out, "the error")
+    home.kv(f"doctor --bundle {tmp_path}/bundle.tar.gz", code=1)
+    content = gzip.decompress((tmp_path / "bundle.tar.gz").read_bytes())
+    assert b"tina_phone" in content
+    assert [line for line in content.splitlines() if b"MARKED" in line] == []
 
 
 def test_a_plan_warns_of_a_device_that_leaves_its_exception(home):

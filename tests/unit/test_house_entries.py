@@ -20,6 +20,7 @@ from kvagents.framework.planning.config import Config
 from kvagents.framework.running.start_options import apply_options
 from kvagents.framework.running.survey import survey
 from kvagents.hass.adopted import config as hass
+from kvagents.knx.ets_memory import pattern_in_tree
 from kvagents.modbus.descriptions import describe, read_yaml
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.config import AdoptionRequest, requests_in
@@ -409,6 +410,10 @@ def test_a_computed_value_has_an_origin_but_is_no_point() -> None:
     assert (found.origin(spare).agent, found.origin(spare).value()) == ("rules/house", value)
     assert not found.is_point(spare)
     assert Source.from_value(value) is None, "the rules of 0.6.0 would refuse to compute it"
+
+
+def test_the_pattern_of_an_ets_import() -> None:
+    assert pattern_in_tree(values_in("knx-setpoints.jsonl"), P("agent.knx.house")) == "Consigne*"
 
 
 def test_a_grant_on_devices_and_the_last_use_of_a_login() -> None:

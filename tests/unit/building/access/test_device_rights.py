@@ -9,6 +9,7 @@ import pytest
 from kvnode.building.access.renamed_grants import changed_rights, followed_rules
 from kvnode.codec import client_messages as p
 from kvnode.codec.values import pack
+from kvnode.model.device_model.doors import DOOR
 from kvnode.security.people import people_called
 from kvnode.security.statements import GRANT, USER
 from tests.unit.building.access.gates import KEY, LAMP, P, Person, point, trust_with
@@ -285,3 +286,11 @@ def test_a_child_overrules_no_active_rule_and_describes_nothing(wanted):
     assert mia.writes("orders.heater", False)
     assert not mia.writes("orders.heater", True)
     assert not mia.writes("@.about.home.camera", {"area": "Attic"})
+
+
+def test_the_family_cannot_rewire_a_door():
+    door = point("home.garage.relay", "switch") | point("home.garage.contact", "open", False)
+    door["@.about.home.garage"] = {"type": DOOR, "entrance": True}
+    eva = Person(user=ADULT, family=["write #"], more=door)
+    assert not eva.writes("@.about.home.garage", {"type": "switch", "entrance": True})
+    assert "relay and contacts" in eva.refusal
