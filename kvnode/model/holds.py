@@ -36,6 +36,8 @@ LAPSE: Final = "lapse"
 """A wish names this beside its choices if a rule that has lost its inputs may replace it when they are back."""
 ENDED: Final = "ended"
 """A wish names this beside its choices when no rule backs it any more. The device then stays as it is."""
+RESTORES: Final = "restores"
+"""A wish names this beside its choices if it undoes what its rule has borrowed."""
 _MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|hold (?P<hold>\d{1,9})|release)\]\Z")
 
 
@@ -178,6 +180,8 @@ class Decision:
     """True while a door has yet to be sent the value of its safety hold, or any output its `goal` after one."""
     lost: str | None = None
     """The ID of the last command, if the device has since lost its value, as with its power."""
+    origins: list[Any] | None = None
+    """The agent's notes on how to undo the last commands, where sending the old value would not do that."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -210,6 +214,7 @@ _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(_FLAGS, bool),
     **dict.fromkeys(("hold", "command_age"), (int, float)),
     "via": Path,
+    "origins": list,
 }
 
 

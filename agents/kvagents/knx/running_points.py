@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from kvagents.framework import Link, WatchItem
@@ -31,6 +31,13 @@ class Runner(Protocol):
         """Handle a write to an address that the point listens to. If it `is_manual`, it counts as a wall switch."""
 
 
+class ModeWrite(NamedTuple):
+    """The last command for an operating mode, and whether it asked for another mode than the reported one."""
+
+    time: float
+    is_change: bool
+
+
 class RunningPoints:
     """Passes telegrams on to the points that listen to them. It follows the tree for as long as any point runs."""
 
@@ -38,6 +45,8 @@ class RunningPoints:
         self._key_errors: Final = KeyErrors(unreadable)
         self.answers: Final = Answers(bus)
         self.needs = Needs()
+        self.mode_writes: Final[dict[Path, ModeWrite]] = {}
+        """By the thermostat or the room that has the mode."""
         self._need_entries: Final[dict[Path, Any]] = {}
         self._runners: Final[dict[Path, Runner]] = {}
         self._groups: Final[dict[Path, tuple[Path, ...]]] = {}

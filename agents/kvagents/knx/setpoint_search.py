@@ -12,8 +12,10 @@ position that should give the goal, and looks at the setpoint:
 * It has moved as expected, or less. The search goes on from there.
 * It has not moved. The thermostat is at its limit, or ignores the control in this mode. A step in the other direction
   shows which. In the second case the control is put back, or it would take effect at the next change of mode.
-* It has moved too far, or the wrong way. If an earlier answer has fitted, someone else has done that, and the search
-  ends. Otherwise its assumptions were wrong, and it starts once more without them.
+* It has moved too far, or the wrong way. If an earlier answer has fitted, something else has done that, and the search
+  ends. Otherwise its assumptions were wrong, and it starts once more without them. A single step is taken back.
+
+A temperature is first sent as it is. A search follows only if the answer shows that there is a base.
 
 For example, a thermostat at 21 °C has a count of 0, and 23 °C is wanted. A count of 1 gives 21.5 °C, so 4 is next.
 """
@@ -53,7 +55,7 @@ class Control(Enum):
 
 
 class Disturbed(Exception):
-    """Something else has changed the setpoint, such as a person at the dial."""
+    """Something else has changed the setpoint, such as a change of mode or a person at the dial."""
 
 
 class Unreached(Exception):
@@ -81,6 +83,10 @@ class Assumptions:
     """The last one that anyone has written. The thermostat may have dropped it since."""
     follows: bool = False
     """True if the setpoint is known to follow the control in the present mode."""
+    is_plain: bool = False
+    """True if the thermostat is known to take the setpoint itself in the present mode."""
+    former_setpoint: float | None = None
+    """The setpoint before the last change that no command has caused."""
     min_shift_k: float = -math.inf
     max_shift_k: float = math.inf
 
@@ -106,6 +112,11 @@ class SetpointSearch:
         """True once an answer has been as expected."""
         self._has_moved = False
         self._may_start_over = control is not Control.STEPS
+        self._found_shift_k: float | None = None
+        self.is_plain = False
+        """True once the thermostat has turned out to take the setpoint itself."""
+        self.origin = assumptions.position
+        """The position at which the search has found the control, once that is known."""
 
     @property
     def follows(self) -> bool:
@@ -115,13 +126,54 @@ class SetpointSearch:
     async def reach(self, goal: float) -> None:
         """Come as close to `goal` as the thermostat allows. Raises :class:`Unreached` and :class:`Disturbed`."""
         try:
-            if self._assumptions.position is None:
-                await self._locate(goal)
-            await self._approach(goal)
+            if self._assumptions.position is None and self._control is Control.CELSIUS:
+                self.is_plain = await self._send_as_it_is(goal)
+            elif self._assumptions.position is None:
+                self._found_shift_k = -await self._locate(goal)
+            if not self.is_plain:
+                await self._approach(goal)
             self._check_arrival(goal)
         except Unreached:
             await self._go_back(goal)
             raise
+        if self.origin is None:
+            self.origin = self._measured_origin()
+
+    def _measured_origin(self) -> float | None:
+        if self.is_plain:
+            return self._start
+        if self._found_shift_k is None:
+            return round(self._start + self._position - self._thermostat.setpoint, 2)
+        if not self._found_shift_k:
+            return 0.0
+        return None if self._gain is None else round(self._found_shift_k / self._gain, 2)
+
+    async def _send_as_it_is(self, goal: float) -> bool:
+        """Send a temperature. Returns False if the answer shows a base, so that it has to be corrected."""
+        known = self._assumptions
+        self._position = goal
+        may_be_there = goal in (known.last_position, known.former_setpoint) and not known.is_plain
+        if is_same(goal, self._start) or self._is_known_to_stay(goal):
+            await self._turn(goal, expects_change=False)
+        elif not await self._turn(goal) and abs(goal - self._start) > ROUNDING_K:
+            if may_be_there:
+                return False  # the control was at the goal already, and a mode has moved the setpoint
+            if not await self._turn(goal):  # the telegram may have been lost
+                raise Unreached("it is at its limit, or does not follow in its present mode")
+        if known.is_plain and self._is_on_the_way(goal):
+            return True
+        return abs(goal - self._thermostat.setpoint) <= ROUNDING_K
+
+    def _is_known_to_stay(self, goal: float) -> bool:
+        """Return True if a plain thermostat may round the goal away, or has stopped at its limit before."""
+        known = self._assumptions
+        if not known.is_plain or known.last_position is None:
+            return False
+        refused_k = math.copysign(1, goal - self._start) * (known.last_position - self._start)
+        return abs(goal - self._start) < ROUNDING_K or refused_k >= 2 * ROUNDING_K
+
+    def _is_on_the_way(self, goal: float) -> bool:
+        return min(self._start, goal) <= self._thermostat.setpoint <= max(self._start, goal)
 
     async def _turn(self, position: float, *, expects_change: bool = True) -> float:
         """Write a position, and return by how much the setpoint has moved."""
@@ -132,11 +184,11 @@ class SetpointSearch:
         self._has_moved = True
         return moved_k
 
-    async def _locate(self, goal: float) -> None:
-        """Write a position, in order to know it. Most thermostats that take a temperature are at the goal then."""
+    async def _locate(self, goal: float) -> float:
+        """Write a position, in order to know it. Returns by how much the setpoint has moved."""
         is_absolute = self._control is Control.CELSIUS
         self._position = goal if is_absolute else 0.0
-        await self._turn(self._position, expects_change=is_absolute and abs(goal - self._start) >= ROUNDING_K)
+        return await self._turn(self._position, expects_change=is_absolute)
 
     async def _approach(self, goal: float) -> None:
         stalls = 0
@@ -154,6 +206,9 @@ class SetpointSearch:
             is_untested = self._control is Control.CELSIUS and not self.follows
             if not is_untested and await self._move(target, goal):
                 stalls = 0
+            elif self._is_at_plain_limit(goal):
+                self.is_plain = True
+                break
             elif self.follows:
                 stalls += 1
                 stride = 1.0  # the telegram may have been lost, or the thermostat may refuse what is out of range
@@ -166,15 +221,12 @@ class SetpointSearch:
 
     def _is_rounded(self, error_k: float) -> bool:
         """Return True if a thermostat has been sent the right number, and has made a nearby one of it."""
-        if self._control.is_stepped or abs(error_k) >= ROUNDING_K:
-            return False
-        if self._control is Control.CELSIUS and self._assumptions.position is None:
-            return self.follows or self._takes_setpoint_itself()
-        return self._has_fitted
+        return self._has_fitted and not self._control.is_stepped and abs(error_k) < ROUNDING_K
 
-    def _takes_setpoint_itself(self) -> bool:
-        last = self._assumptions.last_position
-        return last is not None and abs(last - self._start) < ROUNDING_K
+    def _is_at_plain_limit(self, goal: float) -> bool:
+        """Return True if a temperature has stopped short of the goal, and no correction has had an effect."""
+        is_uncorrected = self._control is Control.CELSIUS and self._position == goal and not self._has_fitted
+        return is_uncorrected and self._has_moved and self._is_on_the_way(goal)
 
     def _aim(self, goal: float, stride: float) -> float:
         """Return the position that should give the goal, as far as the limits and the `stride` allow."""
@@ -212,7 +264,7 @@ class SetpointSearch:
             self._gain = None if self._control.is_stepped else 1.0
             await self._locate(goal)
         elif self._control is Control.STEPS and abs(moved_k) > LARGEST_STEP_K:
-            raise Disturbed
+            raise Unreached("one step has made it jump, as if it had left its mode")
         else:
             raise Unreached("it moves the wrong way" if moved_k * distance < 0 else "it moves too far")
         return True
@@ -243,8 +295,9 @@ class SetpointSearch:
 
     def _check_arrival(self, goal: float) -> None:
         setpoint = self._thermostat.setpoint
-        is_on_the_way = min(self._start, goal) <= setpoint <= max(self._start, goal)
-        if not is_on_the_way and abs(goal - setpoint) >= 2 * ROUNDING_K:
+        miss_k = abs(goal - setpoint)
+        is_further = miss_k > abs(goal - self._start) + RESOLUTION_K and not self.is_plain
+        if is_further or (miss_k >= 2 * ROUNDING_K and not self._is_on_the_way(goal)):
             raise Unreached(f"it comes no closer than {setpoint:g} °C")
 
     async def _go_back(self, goal: float) -> None:
@@ -258,13 +311,13 @@ class SetpointSearch:
         elif self._has_moved and self._has_fitted:
             with suppress(Unreached):
                 await self._approach(self._start)
-        else:
+        elif self._written != self._likely_origin(goal):
             await self._turn(self._likely_origin(goal), expects_change=False)
 
     def _likely_origin(self, goal: float) -> float:
         """Guess where the control was. A thermostat that takes the setpoint itself may just be slow."""
         last = self._assumptions.last_position
-        if self._control is Control.CELSIUS and (last is None or self._takes_setpoint_itself()):
+        if self._control is Control.CELSIUS and (last is None or self._assumptions.is_plain):
             return goal
         return last or 0.0
 

@@ -36,6 +36,9 @@ class Thermostat:
     """If False, a change of mode clears the shift."""
     night_celsius: float | None = None
     """If set, the night has a setpoint of its own, which follows neither the comfort setpoint nor the shift."""
+    wakes: bool = False
+    """If True, any write ends the night mode."""
+    range_celsius: tuple[float, float] = (7, 35)
 
     comfort: float = 21.0
     shift_k: float = 0.0
@@ -73,8 +76,11 @@ class Thermostat:
             value = Datapoint(self.dpt).decode(payload)
         except ValueError:
             return {}
+        if self.wakes and self.mode == "night":
+            self.mode = "comfort"
         if self.dpt == "9.001":
-            self.comfort = min(max(value, 7), 35)
+            lowest, highest = self.range_celsius
+            self.comfort = min(max(value, lowest), highest)
             shift_k = 0.0
         elif self.dpt == "1.007":
             shift_k = self.shift_k + (self.step_k if value else -self.step_k)

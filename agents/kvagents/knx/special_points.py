@@ -19,7 +19,7 @@ from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.listening import Effect
 from kvagents.knx.point import ANSWER_S, ServedPoint
 from kvagents.knx.running_points import points_on
-from kvagents.knx.setpoint import ServedSetpoint
+from kvagents.knx.setpoint import ServedMode, ServedSetpoint
 from kvnode.client import KvError
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.sources import Quality
@@ -247,4 +247,6 @@ def served(point: KnxPoint, link: Link, bus: KnxConnection) -> ServedPoint | Tim
         return TimedBlind(point, link, bus)
     if point.shift is not None or _is_reported_setpoint(point):
         return ServedSetpoint(point, link, bus)
+    if point.datapoint.number == "20.102" and point.output is not None:
+        return ServedMode(point, link, bus)
     return ResettingPoint(point, link, bus) if point.reset_after_s else ServedPoint(point, link, bus)

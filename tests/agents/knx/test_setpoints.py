@@ -11,15 +11,17 @@ import pytest
 from xknx.telegram import GroupAddress, Telegram
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse, GroupValueWrite
 
-from kvagents.knx.datapoints import Datapoint
+from kvagents.knx.datapoints import Datapoint, address_number
 from kvagents.knx.simulated_thermostat import COMMAND, Thermostat
-from kvnode.model.holds import Decision, Intent, Mark
+from kvnode.model.holds import RESTORES, Decision, Intent, Mark
 from tests.agents.knx.test_points import Wire, point, running, wire
 from tests.support.virtual_node import anyio_backend
 
 __all__ = ["anyio_backend", "wire"]
 pytestmark = [pytest.mark.anyio, pytest.mark.slow]
 SCHEDULE = "rules/house.week"
+RESTORE = "rules/house.airing"
+MODE = address_number("3/0/5")
 SHIFTS = [("1.007", False), ("6.010", True), ("6.010", False), ("9.002", True), ("9.002", False)]
 every_shift = pytest.mark.parametrize(("dpt", "has_status"), SHIFTS)
 every_control = pytest.mark.parametrize(("dpt", "has_status"), [*SHIFTS, ("9.001", False)])
@@ -43,6 +45,17 @@ class Room:
                 entry["shift"]["state_address"] = "3/0/4"
         self.kv = point("9.001", dest="v", src="set", **entry)
 
+    def with_mode(self) -> Room:
+        self.kv.put(
+            "agent.knx.t.mode", {"address": "3/0/5", "dpt": "20.102", "dest": "mode", "src": "set_mode", "read": False}
+        )
+        return self
+
+    async def report_every(self, period_s: float) -> None:
+        while True:
+            self.say(self.thermostat.states())
+            await anyio.sleep(period_s)
+
     @asynccontextmanager
     async def served(self) -> AsyncIterator[Room]:
         async def receive(telegram: Telegram) -> None:
@@ -58,6 +71,10 @@ class Room:
             await anyio.sleep(0.02)
             if self.is_readable and address in self.thermostat.states():
                 self.say({address: self.thermostat.states()[address]}, GroupValueResponse)
+            return
+        if address == MODE:
+            await anyio.sleep(self.delay_s)
+            await self.change_mode("comfort" if request.value.value == (1,) else "night")
             return
         assert address == COMMAND
         self.writes.append(Datapoint(self.thermostat.dpt).decode(request.value))
@@ -81,9 +98,11 @@ class Room:
         await anyio.sleep(20)
 
     async def ask(self, celsius: float, author: str | None = None, wait_s: float = 45) -> tuple[float, str]:
-        if author == SCHEDULE:
+        if author in (SCHEDULE, RESTORE):
             decision = Decision.from_record(self.kv.at("@.commands.knx.t.set"))
             known_choices = (decision.choice,) if decision and decision.choice else ()
+            if author == RESTORE:
+                known_choices += (RESTORES,)
             author = Mark(Intent.WISH, known_choices).on(author)
         self.kv.put("set", celsius, author=author)
         await anyio.sleep(wait_s)
@@ -187,7 +206,7 @@ async def test_a_control_without_effect_is_put_back(wire, dpt, has_status, mode)
     async with room_with(wire, dpt, has_status, night_celsius=12, frost_celsius=12) as room:
         await room.ask(22)
         await room.change_mode(mode)
-        assert await room.ask(18.5, SCHEDULE) == (12, "failed")
+        assert await room.ask(18.5, SCHEDULE, wait_s=55) == (12, "failed")
         assert ["does not follow" in message for message in room.kv.errors()] == [True]
         await room.change_mode("comfort")
         assert room.thermostat.setpoint == 22
@@ -222,7 +241,7 @@ async def test_a_dead_thermostat_is_an_error(wire, dpt, has_status):
     async with room_with(wire, dpt, has_status) as room:
         room.lost = set(range(100))
         room.is_readable = False
-        assert await room.ask(23) == (21, "failed")
+        assert await room.ask(23, wait_s=55) == (21, "failed")
         assert room.kv.at("@.errors.knx.t.x.command")["code"] == "no_answer"
 
 
@@ -239,7 +258,8 @@ async def test_a_person_at_the_dial_ends_the_search(wire, author, is_on_the_bus,
             room.say(room.thermostat.states())
         writes = len(room.writes)
         await anyio.sleep(120)
-        assert (len(room.writes), room.outcome, room.kv.errors()) == (writes, "overruled", [])
+        assert (len(room.writes), room.outcome) == (writes, "overruled" if is_on_the_bus else "failed")
+        assert ["something else" in message for message in room.kv.errors()] == ([] if is_on_the_bus else [True])
         assert room.kv.at("v") == room.thermostat.setpoint
 
 
@@ -268,5 +288,5 @@ async def test_a_search_is_finished_after_a_restart(wire, dpt, author):
             await anyio.sleep(0.01)
     assert room.thermostat.setpoint not in (18, 20)
     async with room.served():
-        await anyio.sleep(30)
+        await anyio.sleep(45)
         assert (room.thermostat.setpoint, room.kv.errors()) == (20, [])

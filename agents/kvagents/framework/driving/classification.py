@@ -92,7 +92,8 @@ def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
         return Origin.ANSWER if elapsed_s < max(SETTLE_S, habits.patience_s) else None
     if _is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, habits.asleep_s):
         return Origin.PROGRESS
-    return Origin.ANSWER if elapsed_s < SETTLE_S else None
+    is_being_set = habits.is_temperature and part.writing is not None  # that can take many telegrams
+    return Origin.ANSWER if elapsed_s < SETTLE_S or is_being_set else None
 
 
 def _follows_another_part(part: PartState, now: float) -> bool:

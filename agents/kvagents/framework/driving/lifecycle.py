@@ -88,7 +88,7 @@ def replace_device(device: DeviceState, key: Path, traits: Traits, record: Recor
     is_held = decision.hold or decision.safety or decision.safety_due
     goal = decision.goal if is_held or traits.is_set_at_start else None
     lost = None if traits.has_run_out(record.time, device.wall) else record.dot or None
-    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=lost))
+    return replace(record, decision=replace(decision, goal=goal, sent=None, found=None, lost=lost, origins=None))
 
 
 def _link_parts(device: DeviceState) -> None:

@@ -230,6 +230,8 @@ class PartState:
     error: str | None = None
     lost_command: str | None = None
     """The ID of an ordinary command whose value the device has lost. Only its writer knows if it is still wanted."""
+    origins: list[Any] | None = None
+    """The binding's notes on how to undo the last commands. The machine only keeps them in the record."""
 
     @property
     def is_leased(self) -> bool:

@@ -21,6 +21,7 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     part.reports.value = saved.found
     part.outdated = saved.outdated
     part.lost_command = saved.lost
+    part.origins = saved.origins
     if saved.safety is not None or saved.safety_due:
         part.lost_to = Loss.SAFETY_HOLD
     part.may_hold_lease = record.time is not None
@@ -48,7 +49,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
     elif delivery is not None and delivery.phase is Phase.AWAITED and part.saved.decision is not None:
         reported = part.saved.decision.found  # nor must a moving blind
     lost = part.lost_command if part.lost_command == part.record.dot else None
-    facts = choice, safety, is_safety_due, is_busy, part.outdated, last_value, sent, reported, lost
+    facts = choice, safety, is_safety_due, is_busy, part.outdated, last_value, sent, reported, lost, part.origins
     if facts == part.noted:
         return
     part.noted = facts
@@ -70,6 +71,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         command_age=min(traits.rules.command_age_s, DEFAULT_COMMAND_AGE_S) if traits.takes_wishes else None,
         safety_due=is_safety_due,
         lost=lost,
+        origins=part.origins,
     )
     part.record = Record(part.record.time, part.record.dot, part.record.last, decision)
 

@@ -1,0 +1,173 @@
+"""Setting a thermostat makes nothing worse, whatever its mode does meanwhile. In virtual time."""
+
+from __future__ import annotations
+
+import random
+
+import anyio
+import pytest
+
+from kvagents.knx.setpoint_search import RESOLUTION_K
+from kvagents.knx.simulated_thermostat import Thermostat
+from kvnode.client import ABSENT
+from tests.agents.knx.test_points import wire
+from tests.agents.knx.test_setpoints import RESTORE, SCHEDULE, SHIFTS, Room, every_control, room_with
+from tests.support.virtual_node import anyio_backend
+
+__all__ = ["anyio_backend", "wire"]
+pytestmark = [pytest.mark.anyio, pytest.mark.slow]
+
+
+@every_control
+@pytest.mark.parametrize(("delay_s", "is_mode_first"), [(0.1, True), (0.3, False), (4, True)])
+async def test_a_setpoint_waits_for_its_mode(wire, dpt, has_status, delay_s, is_mode_first):
+    async with Room(wire, Thermostat(dpt, reports_shift=has_status, mode="night")).with_mode().served() as room:
+        room.delay_s = delay_s
+        if is_mode_first:
+            room.kv.put("set_mode", "comfort")
+        await room.ask(20, SCHEDULE, wait_s=0.01)
+        if not is_mode_first:
+            room.kv.put("set_mode", "comfort")
+        await anyio.sleep(40)
+        assert (room.thermostat.setpoint, room.outcome, room.kv.errors()) == (20, "done", [])
+        assert dpt != "9.001" or room.writes == [20]
+
+
+@every_control
+async def test_restore_undoes_a_loan_across_a_change_of_mode_and_a_restart(wire, dpt, has_status):
+    room = Room(wire, Thermostat(dpt, reports_shift=has_status, shift_k=1))
+    async with room.served():
+        await room.ask(18, SCHEDULE)
+        await room.change_mode("night")
+    async with room.served():
+        assert await room.ask(22, RESTORE) == (19, "sent")
+        await room.ask(16, SCHEDULE)
+        assert await room.ask(22, RESTORE) == (19, "sent")
+        await room.change_mode("comfort")
+        assert (room.thermostat.setpoint, room.kv.errors()) == (22, [])
+
+
+@every_control
+async def test_nested_loans_are_undone_one_by_one(wire, dpt, has_status):
+    async with room_with(wire, dpt, has_status) as room:
+        await room.ask(19, SCHEDULE)
+        await room.ask(12, SCHEDULE)
+        assert await room.ask(19, RESTORE) == (19, "done")
+        await room.change_mode("night")
+        assert await room.ask(21, RESTORE) == (18, "sent")
+        assert room.kv.errors() == []
+
+
+@every_control
+@pytest.mark.parametrize("keeps_shift", [True, False])
+async def test_a_loan_from_the_night_is_undone_by_day_or_reported(wire, dpt, has_status, keeps_shift):
+    async with room_with(wire, dpt, has_status, mode="night", keeps_shift=keeps_shift) as room:
+        await room.ask(16, SCHEDULE)
+        await room.change_mode("comfort")
+        await room.ask(18, RESTORE)
+        is_unknowable = dpt == "1.007"  # nothing shows whether the mode has cleared the steps
+        assert room.thermostat.setpoint == (19 if is_unknowable and keeps_shift else 21)
+        assert len(room.kv.errors()) == is_unknowable
+
+
+@every_control
+async def test_the_end_of_a_safety_hold_undoes_it(wire, dpt, has_status):
+    async with room_with(wire, dpt, has_status) as room:
+        room.kv.put("@.holds.set.window", {"value": 17})
+        await anyio.sleep(20)
+        assert room.thermostat.setpoint == 17
+        await room.change_mode("night")
+        room.kv.put("@.holds.set.window", ABSENT)
+        await anyio.sleep(30)
+        await room.change_mode("comfort")
+        assert (room.thermostat.setpoint, room.kv.errors()) == (21, [])
+
+
+async def test_a_step_that_ends_the_night_is_taken_back_and_reported(wire):
+    async with room_with(wire, "1.007", False, mode="night", wakes=True) as room:
+        assert await room.ask(17, SCHEDULE, wait_s=150) == (21, "failed")
+        assert room.writes == [False, True]
+        assert ["left its mode" in message for message in room.kv.errors()] == [True]
+
+
+@pytest.mark.parametrize("wishes", [(21, 23, 22.7, 18), (50, 60, 45, 20, 55), (4, 8, 15, -18)], ids=str)
+@pytest.mark.parametrize("is_periodic", [True, False])
+async def test_a_plain_setpoint_is_sent_once_whatever_it_heats(wire, wishes, is_periodic):
+    room = Room(wire, Thermostat("9.001", comfort=wishes[0], range_celsius=(-30, 90), sends_changes=not is_periodic))
+    async with room.served(), anyio.create_task_group() as tasks:
+        if is_periodic:
+            room.is_readable = False
+            tasks.start_soon(room.report_every, 30)
+            await anyio.sleep(1)
+        for wish in wishes[1:]:
+            assert await room.ask(wish, SCHEDULE, wait_s=60) in ((wish, "done"), (22.7, "sent"))
+        assert (room.writes, room.kv.errors()) == (list(wishes[1:]), [])
+        tasks.cancel_scope.cancel()
+
+
+async def test_a_setpoint_can_be_taken_back_before_it_is_reported(wire):
+    async with room_with(wire, "9.001", False, sends_changes=False) as room:
+        room.is_readable = False
+        await room.ask(25, wait_s=2)
+        assert await room.ask(21, wait_s=15) == (21, "done")
+        assert room.writes == [25, 21]
+
+
+async def test_the_comfort_temperature_can_be_had_at_night(wire):
+    async with room_with(wire, "9.001", False) as room:
+        await room.change_mode("night")
+        assert await room.ask(21) == (21, "done")
+
+
+def random_room(wire, dice: random.Random) -> Room:
+    dpt, has_status = dice.choice([*SHIFTS, ("9.001", False), ("9.001", False)])
+    thermostat = Thermostat(
+        dpt,
+        step_k=dice.choice([0.1, 0.5, 1]),
+        limit_k=dice.choice([2, 3, 5]),
+        night_reduction_k=dice.choice([1, 2, 4]),
+        reports_shift=has_status,
+        sends_changes=dice.random() < 0.7,
+        keeps_shift=dice.random() < 0.6,
+        night_celsius=dice.choice([None, None, None, 17]),
+        wakes=dice.random() < 0.25,
+        range_celsius=dice.choice([(7, 35), (18, 24)]),
+        shift_k=dice.choice([0, 0, -2, 1]),
+        mode=dice.choice(["comfort", "night"]),
+    )
+    room = Room(wire, thermostat).with_mode()
+    room.delay_s = dice.choice([0.02, 0.1, 0.3, 1, 2.5, 4, 8]) * dice.uniform(0.8, 1.2)
+    room.lost = {dice.randrange(1, 30)}
+    return room
+
+
+@pytest.mark.parametrize(
+    "seed", [*range(40), *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(40, 500))]
+)
+async def test_a_command_leaves_the_thermostat_no_further_from_the_wish_or_opens_an_error(wire, seed):
+    dice = random.Random(seed)
+    async with random_room(wire, dice).served() as room, anyio.create_task_group() as tasks:
+        thermostat = room.thermostat
+        if dice.random() < 0.3:
+            room.is_readable = dice.random() < 0.5
+            tasks.start_soon(room.report_every, dice.choice([10, 30]))
+        for _ in range(3):
+            wish = dice.randrange(160, 250, dice.choice([1, 5, 10])) / 10
+            if dice.random() < 0.3:
+                await room.change_mode(dice.choice(["comfort", "night", "frost"]))
+                await anyio.sleep(dice.uniform(10, 40))
+            untouched = Thermostat(**vars(thermostat))
+            if dice.random() < 0.4:
+                untouched.change_mode(dice.choice(["comfort", "night"]))
+                room.kv.put("set_mode", "comfort" if untouched.mode == "comfort" else "economy")
+                await anyio.sleep(dice.choice([0, 0.1, 1]))
+            await room.ask(wish, dice.choice([SCHEDULE, None]), wait_s=0)
+            writes = None
+            while writes != len(room.writes) and len(room.writes) < 400:
+                writes = len(room.writes)
+                await anyio.sleep(55)
+            story = f"{untouched} was set to {wish}, and went through {room.setpoints} after {room.writes}"
+            is_no_further = abs(thermostat.setpoint - wish) <= abs(untouched.setpoint - wish) + RESOLUTION_K
+            assert is_no_further or room.kv.errors(), story
+            assert room.outcome != "overruled", story
+        tasks.cancel_scope.cancel()
