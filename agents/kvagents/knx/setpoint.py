@@ -25,8 +25,8 @@ from kvagents.knx.running_points import ModeWrite, points_on
 from kvagents.knx.setpoint_origins import Origin, after_move, read_origins, with_origin
 from kvagents.knx.setpoint_search import ROUNDING_K, Assumptions, Control, Disturbed, SetpointSearch, Unreached, is_same
 from kvagents.knx.state_reader import StateReader
-from kvnode.data.errors import Severity
 from kvnode.core.path import Path
+from kvnode.data.errors import Severity
 from kvnode.model.holds import RESTORES
 from kvnode.model.outcomes import Outcome
 
@@ -66,7 +66,7 @@ class _Command:
     """The setpoint on which the last write acts."""
     changes: list[float] = field(default_factory=list)
     """The setpoints that have been reported since the last write."""
-    slowest_answer_s: float | None = None
+    has_answer: bool = False
     may_owe_answer: bool = False
     """True if the wait for the last answer was too short for a slow thermostat."""
     writes: int = 0
@@ -117,6 +117,8 @@ class ServedSetpoint(ServedPoint):
         self._former_setpoint: float | None = None
         """The setpoint before the last change, if no command has caused that."""
         self._changed_at = -math.inf
+        self._delay_s = 0.0
+        """The longest time that an answer has taken, up to `SLOWEST_S`."""
         self._command: _Command | None = None
 
     def begin(self) -> Callable[[], None]:
@@ -238,9 +240,12 @@ class ServedSetpoint(ServedPoint):
         if own is not None and anyio.current_time() < own.time + SLOWEST_S:
             sent_at = own.time
             until = sent_at + (SLOWEST_S if own.is_change else USUAL_S)
+        await anyio.sleep_until(sent_at + self._delay_s + QUIET_S)
         if anyio.current_time() < until:
             await self._await_report(lambda: self._changed_at >= sent_at, until - anyio.current_time())
             await anyio.sleep(READ_S)
+        if anyio.current_time() < sent_at + 2 * SLOWEST_S:
+            self._heard_at.clear()  # so that setpoint and shift are read anew
 
     async def _send_unseen(self, value: Any, goal: float) -> Any:
         """Send a temperature to a thermostat whose setpoint is unknown."""
@@ -507,12 +512,13 @@ class ServedSetpoint(ServedPoint):
             patience_s = CYCLE_S
         moved_k = await self._await_answer(command, patience_s)
         reported = self._reported_position(command.control)
-        if reported and position_before is not None:  # a shift of 0 may be a mode's doing
-            lowest, highest = sorted((position_before, position))
-            command.is_operated |= not lowest - ROUNDING_K <= reported <= highest + ROUNDING_K
         command.is_operated |= self._is_overruled()
         if command.is_operated or _has_changed_twice(command):
             raise Disturbed
+        if moved_k and reported is not None and position_before is not None:
+            lowest, highest = sorted((position_before, position))
+            if not lowest - ROUNDING_K <= reported <= highest + ROUNDING_K:
+                raise Disturbed
         is_shifted = command.control is not Control.CELSIUS
         if is_shifted and abs(moved_k) > NEARBY_K and self._may_be_protecting(command.goal):
             raise Disturbed
@@ -531,15 +537,17 @@ class ServedSetpoint(ServedPoint):
         if may_be_owed_answer and await self._wait(lambda: len(command.changes) > 1, USUAL_S + 2 * READ_S):
             command.before = command.changes.pop(0)
             answered_at = anyio.current_time()
-        command.slowest_answer_s = max(command.slowest_answer_s or 0.0, answered_at - sent_at)
+        command.has_answer = True
+        self._delay_s = min(max(self._delay_s, answered_at - sent_at), SLOWEST_S)
         await anyio.sleep(QUIET_S)
         return self.setpoint - command.before
 
     def _patience_s_for(self, command: _Command, *, expects_change: bool) -> float:
-        if command.slowest_answer_s is not None:
-            return min(2 * command.slowest_answer_s + READ_S, SLOWEST_S)
+        measured_s = min(2 * self._delay_s + READ_S, SLOWEST_S)
+        if command.has_answer:
+            return measured_s
         is_shifted = self._status is not None and self._status[1] != 0
-        return SLOWEST_S if expects_change or is_shifted else USUAL_S
+        return SLOWEST_S if expects_change or is_shifted else max(USUAL_S, measured_s)
 
     @property
     def _part(self) -> PartState:

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from kvagents.framework.driving.parts import SETTLE_S, ExpectedChange, PartState, SharedWrite, Travel
 from kvagents.framework.planning.deadband import is_number
-from kvagents.framework.planning.habits import TRAVEL_S, USUAL_TRAVEL_S
+from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S, USUAL_TRAVEL_S
 
 GROUP_S: Final = 15.0
 """The time in which the members of a group report a value that the group was given. They take turns on a slow bus."""
@@ -92,8 +92,13 @@ def _after_a_write(part: PartState, before: Any, now: float) -> Origin | None:
         return Origin.ANSWER if elapsed_s < max(SETTLE_S, habits.patience_s) else None
     if _is_closer(reports.value, before, reports.expected) and elapsed_s < max(TRAVEL_S, habits.asleep_s):
         return Origin.PROGRESS
-    is_being_set = habits.is_temperature and part.writing is not None  # that can take many telegrams
-    return Origin.ANSWER if elapsed_s < SETTLE_S or is_being_set else None
+    return Origin.ANSWER if elapsed_s < SETTLE_S or _is_being_searched(part, now) else None
+
+
+def _is_being_searched(part: PartState, now: float) -> bool:
+    """Return True while a thermostat may answer the many telegrams of one write, also of one that has failed."""
+    has_just_failed = part.error == "out_of_range" and now < part.tried_at + PATIENCE_S["setpoint"]
+    return part.traits.habits.is_temperature and (part.writing is not None or has_just_failed)
 
 
 def _follows_another_part(part: PartState, now: float) -> bool:

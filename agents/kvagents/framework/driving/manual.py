@@ -32,6 +32,9 @@ def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) 
     is_lone_action = part.traits.rules.is_action and len(device.parts) == 1
     if is_lone_action or part.traits.turn is not None:
         return
+    has_newer_wish = part.delivery is not None and part.delivery.cause is Cause.WISH
+    if has_newer_wish and part.traits.habits.is_temperature and not command.mark.hold_s:
+        return  # a thermostat's write takes long, and has given way to that wish
     is_renewal = command.holder is not None and command.holder == choices.current.by and not choices.is_held
     if not is_renewal:
         hold_s = min(command.mark.hold_s, MAX_HOLD_S)
