@@ -151,9 +151,12 @@ def _of_rule(output: Demands, wired: Wired) -> Iterator[Cause]:
 
 
 def _of_interrupted_run(output: Demands, wired: Wired, begin: float, end: float) -> Iterator[Cause]:
-    """A run sets its output again after a power cut, and after a wall switch that looks like one."""
+    """A run sets its output again after a power cut. A wall switch looks like one only during a wider fault."""
     for move in _edges(output.main):
-        is_loss = move.cause == "power" or (move.cause == "hand" and _is_unnoticed(output, move.time))
+        faults = output.route.between(move.time, wired.route.deadline(move.time))
+        is_only_device = all(fault.places == {output.channel.device} for fault in faults)
+        is_mistaken = move.cause == "hand" and _is_unnoticed(output, move.time) and not is_only_device
+        is_loss = move.cause == "power" or is_mistaken
         if is_loss and begin < move.time < end:
             yield Cause("interrupted run", move.time, wired.route.deadline(end), True)
 

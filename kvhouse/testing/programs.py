@@ -65,11 +65,14 @@ class Place:
 
     def _awaits_time_server(self) -> bool:
         """Return True if it has just booted, and nothing has set its clock since. It cannot know if that is right."""
+        return self._lacks_time_source() and self._loop.now < (self._booted_at or 0.0) + SERVER_WAIT_S
+
+    def _lacks_time_source(self) -> bool:
         if self._booted_at is None:
             return False
         uptime_s = self._loop.now - self._booted_at
         is_confirmed = self.has_time_server and not self.clock_error_s and uptime_s >= FIRST_ANSWER_S
-        if is_confirmed or self.clock_error_s != self._error_at_boot_s or uptime_s >= SERVER_WAIT_S:
+        if is_confirmed or self.clock_error_s != self._error_at_boot_s:
             self._booted_at = None
         return self._booted_at is not None
 
@@ -83,6 +86,7 @@ class Place:
             partial(loop.slept_s, self.name),
             lambda: loop.now,
             self._awaits_time_server,
+            self._lacks_time_source,
         )
         token = OWNER.set(owner)
         try:

@@ -93,6 +93,10 @@ def system_time_source() -> TimeSource:
 def _system_awaits_server() -> bool:
     if _system_uptime() >= SERVER_WAIT_S:
         return False
+    return _system_lacks_source()
+
+
+def _system_lacks_source() -> bool:
     return system_time_source() is TimeSource.NONE
 
 
@@ -199,13 +203,14 @@ class Clock:
     `wall` returns the time since 1970 UTC, and `suspended` the total time that the machine has slept. The steady clock
     adds that to the event loop's clock, so it follows a loop that runs in virtual time. `uptime` is a steady clock
     that needs no event loop, for finding steps in any thread. While `awaits_server` returns True, the wall clock may
-    still show the time of a power cut.
+    still show the time of a power cut. If it `lacks_source` after that wait, no time server has answered.
     """
 
     wall: Callable[[], float]
     suspended: Callable[[], float] = lambda: 0.0
     uptime: Callable[[], float] | None = None
     awaits_server: Callable[[], bool] = lambda: False
+    lacks_source: Callable[[], bool] = lambda: False
     _steps: list[StepDetector] = field(default_factory=list, init=False, repr=False, compare=False)
     _lookouts: WeakKeyDictionary[object, dict[float, _Lookout]] = field(
         default_factory=WeakKeyDictionary, init=False, repr=False, compare=False
@@ -310,7 +315,9 @@ class _Current(Clock):
 
 
 _HARDWARE: Final = (
-    Clock(_system_wall, suspension_meter(_system_suspended), _system_uptime, _system_awaits_server)
+    Clock(
+        _system_wall, suspension_meter(_system_suspended), _system_uptime, _system_awaits_server, _system_lacks_source
+    )
     if hasattr(time, "CLOCK_BOOTTIME")
     else Clock(_system_wall, uptime=time.monotonic)
 )
@@ -321,6 +328,7 @@ SYSTEM: Final[Clock] = _Current(
     lambda: _current.get().wall(),
     lambda: _current.get().suspended(),
     awaits_server=lambda: _current.get().awaits_server(),
+    lacks_source=lambda: _current.get().lacks_source(),
 )
 """The clocks of this machine. Without ``CLOCK_BOOTTIME``, a suspension looks like a step of the wall clock."""
 

@@ -38,6 +38,8 @@ ENDED: Final = "ended"
 """A wish names this beside its choices when no rule backs it any more. The device then stays as it is."""
 RESTORES: Final = "restores"
 """A wish names this beside its choices if it undoes what its rule has borrowed."""
+MID_RUN: Final = "midrun"
+"""A wish names this beside its choices if it switches on for a part of a sequence. Only its rule may resume that."""
 _MARK: Final = re.compile(r" \[(?:(?P<wish>wish)(?: after (?P<after>[\w,]+))?|hold (?P<hold>\d{1,9})|release)\]\Z")
 
 
@@ -182,6 +184,8 @@ class Decision:
     """The ID of the last command, if the device has since lost its value, as with its power."""
     origins: list[Any] | None = None
     """The agent's notes on how to undo the last commands, where sending the old value would not do that."""
+    unexplained: bool = False
+    """True if the value was `lost` while only the device was out of reach, so that a person may have changed it."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -206,7 +210,7 @@ class Decision:
 
 _KEYS: Final = tuple(field.name for field in fields(Decision))
 _values_of: Final = attrgetter(*_KEYS)
-_FLAGS: Final = ("busy", "fail_safe", "safety_due")
+_FLAGS: Final = ("busy", "fail_safe", "safety_due", "unexplained")
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(("choice", "by", "safety", "outdated", "lost"), str),
     **dict.fromkeys(("since", "until"), datetime),

@@ -43,16 +43,13 @@ def count_starts(bus: str, valve: str, rule: str, steps: str) -> int:
 @pytest.mark.parametrize(
     ("steps", "starts"),
     [
-        (cut(1), 2),
-        (cut(5), 2),
-        (cut(40), 2),
         (cut(20, "bus pi"), 2),
         ("replace home.valve", 2),
         (f"turn home.valve false\nrun 10 s\n{cut(20)}", 1),
         (cut(170), 1),
         (cut(170, "bus pi"), 1),
     ],
-    ids=["1 s", "5 s", "40 s", "blackout", "new plug", "stopped by hand", "past its end", "long blackout"],
+    ids=["blackout", "new plug", "stopped by hand", "past its end", "long blackout"],
 )
 def test_a_watering_goes_on_until_its_end(bus: str, valve: str, trigger: str, steps: str, starts: int) -> None:
     assert count_starts(bus, valve, f"{trigger}: home.go, {WATERING}", f"{steps}\n{ENDING}") == starts
@@ -87,3 +84,53 @@ def test_a_watering_goes_on_after_its_fail_safe_value(bus, trigger, valve, steps
 def test_a_watering_goes_on_when_the_node_is_back(trigger: str, valve: str, away_s: int, starts: int) -> None:
     steps = f"kill node@pi\nrun {away_s} s\nexpect real home.valve = false\nstart node@pi\n{ENDING}"
     assert count_starts("modbus", valve, f"{trigger}: home.go, {WATERING}", steps) == starts
+
+
+BY_HAND = "cut bus\nrun 30 s\nturn home.valve false\nrun 10 s\nheal"
+FIRST_STEP = "when: home.go, do: [home.valve: true, 20 min, home.valve: false]"
+LATER_STEP = "when: home.go, do: [5 s, home.valve: true, 20 min, home.valve: false]"
+CUT_SHORT = "expect real home.valve = false\nexpect error missed at rules.house"
+each_step = pytest.mark.parametrize("rule", [FIRST_STEP, LATER_STEP], ids=["first step", "later step"])
+
+
+def blackout(length: str, clock: str = "right") -> str:
+    return f"power off bus pi\nrun {length}\nclock of pi is {clock}\npower on bus pi\nrun 30 s"
+
+
+@each_step
+@pytest.mark.parametrize("bus", ["mqtt", "modbus"])
+@pytest.mark.parametrize("loss", [BY_HAND, cut(5)], ids=["by hand", "power cut"])
+def test_a_run_is_cut_short_if_only_its_device_was_away(rule: str, bus: str, loss: str) -> None:
+    steps = f"{loss}\nrun 60 s\n{CUT_SHORT}\n{blackout('20 s')}"
+    assert count_starts(bus, "", rule, steps) == 1
+
+
+@pytest.mark.parametrize("bus", ["mqtt", "modbus"])
+@pytest.mark.parametrize("valve", ["", LIMITED], ids=["plain", "renew_within"])
+@pytest.mark.parametrize("seconds", [1, 40])
+def test_an_active_rule_resumes_its_run(bus: str, valve: str, seconds: int) -> None:
+    assert count_starts(bus, valve, f"while: home.go, {WATERING}", f"{cut(seconds)}\n{ENDING}") == 2
+
+
+@each_step
+@pytest.mark.parametrize("bus", ["mqtt", "modbus"])
+@pytest.mark.parametrize(
+    "outage",
+    [
+        f"{blackout('9 h', '9 h behind')}\nrun 5 min",
+        f"{blackout('9 h', '1970-01-01')}\nrun 5 min",
+        f"shut down pi\n{blackout('9 h', '9 h behind')}\nrun 5 min",
+        blackout("15 min"),
+        f"{blackout('15 min', '15 min behind')}\nclock of pi is right\nrun 15 s",
+    ],
+    ids=["no clock", "1970", "shut down", "long", "clock set later"],
+)
+def test_a_run_is_cut_short_unless_the_blackout_is_known_to_be_short(rule: str, bus: str, outage: str) -> None:
+    assert count_starts(bus, "", rule, f"{outage}\n{CUT_SHORT}") == 1
+
+
+@each_step
+@pytest.mark.parametrize("bus", ["mqtt", "gpio"])
+def test_a_run_goes_on_after_a_short_blackout_late_in_it(rule: str, bus: str) -> None:
+    steps = f"run 12 min\n{blackout('2 min', '2 min behind')}\nclock of pi is right\nrun 20 s\nexpect no errors"
+    assert count_starts(bus, "", rule, steps) == 2

@@ -48,7 +48,7 @@ def test_an_event_that_ended_without_power_is_over(clock: str) -> None:
 
 
 @pytest.mark.parametrize("clock", CLOCKS_AT_BOOT)
-def test_the_run_of_a_load_goes_on_after_a_long_power_cut(clock: str) -> None:
+def test_the_run_of_a_load_is_over_after_a_long_power_cut(clock: str) -> None:
     play(f"""
         hosts pi
         {SITE}
@@ -57,9 +57,7 @@ def test_the_run_of_a_load_goes_on_after_a_long_power_cut(clock: str) -> None:
         within 30 s expect real washer.on = true
         run 10.5 min
         {power_cut(clock)}
-        run 4 min
-        expect real washer.on = true
-        within 90 s expect real washer.on = false
+        within 15 s expect real washer.on = false
     """)
 
 

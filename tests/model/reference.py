@@ -67,6 +67,8 @@ class Output:
         self.step: Bid | None = None
         """The first step of a run, until another value replaces it."""
         self.has_lost_step = False
+        self.is_loss_known = False
+        """True if a blackout or a fail-safe value explains that. Otherwise it may be a person's doing."""
         self.sent: list[Any] = []
 
     @property
@@ -333,7 +335,11 @@ class Rules:
         output, step = self.output, self.output.step
         if not output.has_lost_step or not output.is_reachable:
             return
-        output.has_lost_step = False
+        is_loss_known = output.is_loss_known
+        output.has_lost_step = output.is_loss_known = False
+        if step is not None and not is_loss_known and step.rule not in self.active:
+            output.step = None
+            return
         is_mid_run = step is not None and (step in self.running or step.rule in self.active)
         if is_mid_run and not (output.is_held or output.moves_door(step.value) or output.has(step.value)):
             output.send(step.value)
@@ -512,6 +518,7 @@ class Model:
     def _on_blackout(self) -> None:
         self.output.has_power = True
         self._lose_value()
+        self.output.is_loss_known = self.output.has_lost_step
 
     def _lose_value(self) -> None:
         output, device = self.output, self.setup.device
@@ -524,7 +531,7 @@ class Model:
         output, fail_safe = self.output, self.setup.device.fail_safe
         if fail_safe is not None and output.is_reachable and not output.has_danger:
             output.send(fail_safe)
-            output.has_lost_step = output.step is not None
+            output.has_lost_step = output.is_loss_known = output.step is not None
         output.has_agent = not output.has_agent
         output.is_owed_rest |= output.has_danger
         if self.is_unseen and not output.has_danger and not output.is_owed_rest:

@@ -285,4 +285,4 @@ async def test_a_run_without_power_ends_with_its_request():
         await home.read({"home.dishwasher.request": False}, 45)
         assert home.devices.moves == []
         await home.read({"home.dishwasher.on": False}, 45)
-        assert (home.devices.moves, home.kv.errors()) == ([(DISHWASHER, False)], [])
+        assert (home.devices.moves, home.kv.errors()) == ([(DISHWASHER, None), (DISHWASHER, False)], [])

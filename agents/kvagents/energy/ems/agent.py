@@ -16,6 +16,7 @@ from kvagents.energy.ems.loads import Need
 from kvagents.energy.ems.memory import NEED
 from kvagents.energy.ems.quarters import ENERGIES, PRICES, THROTTLED
 from kvagents.energy.ems.safe_states import SITE
+from kvagents.energy.ems.situation import BootClock
 from kvagents.energy.kind import EnergyKind
 from kvagents.energy.outputs import Conditions, DeviceLeases
 from kvagents.energy.site import SCHEMA, Car, Load, Site, SiteDevice, read_site
@@ -109,11 +110,14 @@ class Ems(EnergyKind[Site, _Handover]):
                     state = BindingState(link, spec.dest / ("need", part.name), stored, NEED)
                     state.on_facts = partial(_take_need, controller, part.name, link)
                     outputs.needs[part.name] = stack.enter_context(state.merging())
+                clock = BootClock.AWAITED if SYSTEM.awaits_server() else BootClock.ACCEPTED
                 while controller.on_trial == _on_trial(spec, link):
                     next_cycle = anyio.current_time() + spec.cycle_s
                     image = inputs.image(max_ages, units)
                     if link.kv.is_connected:
-                        await outputs.write(controller.step(image, SYSTEM.steady(), link.wall().timestamp()), image)
+                        clock = _boot_clock(clock)
+                        decision = controller.step(image, SYSTEM.steady(), link.wall().timestamp(), clock)
+                        await outputs.write(decision, image)
                         ledger.write_transitions()
                     await anyio.sleep_until(next_cycle)
             tasks.cancel_scope.cancel()
@@ -131,6 +135,14 @@ class Ems(EnergyKind[Site, _Handover]):
     def _end(self, handover: _Handover, link: Link) -> None:
         if not self.hand_on(link, handover):
             handover.leases.release()
+
+
+def _boot_clock(before: BootClock) -> BootClock:
+    if before is not BootClock.AWAITED:
+        return BootClock.ACCEPTED
+    if SYSTEM.awaits_server():
+        return BootClock.AWAITED
+    return BootClock.UNCONFIRMED if SYSTEM.lacks_source() else BootClock.ACCEPTED
 
 
 def _on_trial(site: Site, link: Link) -> frozenset[str]:

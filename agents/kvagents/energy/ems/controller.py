@@ -16,7 +16,7 @@ from kvagents.energy.ems.estimate import MAX_METER_PERIOD_S, DrawSpan, Rest, rea
 from kvagents.energy.ems.loads import LoadControl, Need
 from kvagents.energy.ems.quarters import THROTTLED, Quarters
 from kvagents.energy.ems.safe_states import SITE, safe_states
-from kvagents.energy.ems.situation import HiddenSun, Order, Situation, fault_of
+from kvagents.energy.ems.situation import BootClock, HiddenSun, Order, Situation, fault_of
 from kvagents.energy.ems.storage import StorageControl
 from kvagents.energy.ems.throttling import PROBE_W, SunForHeat, Throttling
 from kvagents.energy.plan import SUN_FOR_HEAT, Advice, EnergyPlan, Slot
@@ -145,9 +145,9 @@ class SiteController:
             if consumer.part.name == name:
                 consumer.need = need
 
-    def step(self, image: Image, now: float, wall: float) -> Decision:
+    def step(self, image: Image, now: float, wall: float, clock: BootClock = BootClock.ACCEPTED) -> Decision:
         """Run one cycle. `now` is monotonic time and `wall` Unix time, both in seconds."""
-        situation = self._situation(image, now, wall)
+        situation = self._situation(image, now, wall, clock)
         owed = self._follow_jump(situation) if situation.jump_s else {}
         for car in self._cars:
             car.observe(situation, is_owed=car.part.name in owed)
@@ -209,7 +209,7 @@ class SiteController:
                 consumer.need = consumer.need._replace(by=owed[consumer.part.name])
         return owed
 
-    def _situation(self, image: Image, now: float, wall: float) -> Situation:
+    def _situation(self, image: Image, now: float, wall: float, clock: BootClock) -> Situation:
         site = self._site
         meter = self._site.grid
         before, wall_before = self._clocks or (now - site.cycle_s, wall - site.cycle_s)
@@ -266,6 +266,7 @@ class SiteController:
             battery_keeps_car=not blind and any(soc >= part.buffer_soc for part, soc in levels),
             battery_starts_car=not blind and any(soc >= part.start_soc for part, soc in levels),
             hidden=hidden,
+            clock=clock,
         )
 
     def _charge_room(self, image: Image) -> float:

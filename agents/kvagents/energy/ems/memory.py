@@ -67,6 +67,7 @@ def _larger(own: Entry, other: Entry) -> dict[str, Any]:
 
 
 NEED: Final = Memory(
-    facts={"started": _progress, "energy": _progress, "ran": _run_time, "done": _run_time}, decisions=("by", "goal")
+    facts={"started": _progress, "energy": _progress, "ran": _run_time, "done": _run_time, "cut": _run_time},
+    decisions=("by", "goal"),
 )
 PERIOD: Final = Memory(facts={"accounts": _accounts, RUN: _run}, decisions=("currency",))

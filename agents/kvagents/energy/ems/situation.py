@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import Any
 
 from kvagents.energy.plan import Advice, Slot
@@ -20,6 +21,16 @@ class HiddenSun:
     power: float = 0.0
     car_step: float = 0.0
     battery_step: float = 0.0
+
+
+class BootClock(Enum):
+    """Says whether the wall clock can tell how long the host was off."""
+
+    AWAITED = auto()
+    """The host has just booted, and waits for its time server."""
+    UNCONFIRMED = auto()
+    """That wait has ended in this cycle, without an answer."""
+    ACCEPTED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +69,7 @@ class Situation:
     hidden: HiddenSun = field(default_factory=HiddenSun)
     on_trial: frozenset[str] = frozenset()
     """The parts whose commands a trial holds back."""
+    clock: BootClock = BootClock.ACCEPTED
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,6 +77,9 @@ class Sender:
             part.overrule(old.command, "the output has taken its fail-safe value")
         if old is not None and old.attempts and old.value != delivery.value:
             delivery.overtakes = old.value
+        if delivery.cause is Cause.COMMAND and part.is_leased and delivery.command is not None:
+            is_on = part.traits.is_read and part.reports.value is True
+            delivery.keeps_on = is_on and delivery.value is True and delivery.command.is_automatic
         part.delivery = delivery
         part.repeat_at = math.inf
         part.is_repeat_paused = False
@@ -210,6 +213,8 @@ class Sender:
                 return math.inf
         if delivery.cause in PROTECTIVE or name == STOP:
             return at
+        if delivery.keeps_on and part.reports.away is not None:
+            return math.inf
         if part.awaits_hosts and part.reports.value and predates_power_cut(part, delivery):
             return math.inf  # a device that is on may be held on
         if _may_be_taken_back(part, delivery) and part.returns <= MAX_RETURNS:

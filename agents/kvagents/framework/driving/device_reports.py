@@ -132,13 +132,16 @@ def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> 
     is_owed = any(sibling.is_owed_its_value for sibling in device.parts.values())
     if not part.traits.is_set_at_start and not is_owed:
         _end_retries(device)
+    if is_free and part.has_delivered_step:
+        request_slot.drop(part)
     is_restoring = reconcile.restore(device, was_away=True) or is_owed
     if part.is_left_on:
         part.slots.last_value.value = False
         part.lost_to = Loss.OUTAGE
     elif is_free and not is_restoring and not part.traits.is_restored:
         if part.newest is None or part.newest.value == part.slots.last_value.value:
-            part.lost_command = part.record.dot or None
+            has_lost_power = device.now < part.reports.blackout_until or part.traits.forgets
+            part.note_loss(part.record.dot or None, is_explained=has_lost_power)
         request_slot.leave_at(part, part.reports.value)
 
 
@@ -190,7 +193,8 @@ def _end_retries(device: DeviceState) -> None:
         delivery = part.delivery
         if delivery is None or part.slots.has_standing_request:
             continue
-        if delivery.attempts or part.traits.habits.name == TILT:  # a tilt that waits is older than this change
+        has_waited = delivery.keeps_on or part.traits.habits.name == TILT  # so it is older than this change
+        if delivery.attempts or has_waited:
             device.sender.give_up(part, wishes.AT_THE_DEVICE)
 
 

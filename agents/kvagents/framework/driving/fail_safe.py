@@ -59,7 +59,7 @@ def note_lost_command(device: DeviceState, part: PartState) -> None:
         return
     returns_anyway = command.lease_s is not None or rules.restore
     if not returns_anyway and not part.traits.has_run_out(command.written, device.wall):
-        part.lost_command = command.dot
+        part.note_loss(command.dot, is_explained=True)
 
 
 def fall_back(part: PartState) -> None:

@@ -17,7 +17,7 @@ from kvagents.framework.planning.habits import Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
-from kvnode.model.holds import Decision, SafetyHold
+from kvnode.model.holds import MID_RUN, Decision, SafetyHold
 from kvnode.model.outcomes import Last, Outcome, Result
 
 SETTLE_S: Final = 5.0
@@ -110,6 +110,8 @@ class Delivery:
     """The value of an earlier delivery, which the device may yet report."""
     loss: Loss | None = None
     """Why the device has lost the value, if this gives it back."""
+    keeps_on: bool = False
+    """True for a controller's lease on a switch that is on. After an outage, the controller sees the reading first."""
 
 
 @dataclass(eq=False, slots=True)
@@ -229,7 +231,9 @@ class PartState:
     """Why the device has lost its value. It stays set until the value is sent again."""
     error: str | None = None
     lost_command: str | None = None
-    """The ID of an ordinary command whose value the device has lost. Only its writer knows if it is still wanted."""
+    """The ID of a command or a step whose value the device has lost. Only its writer knows if it is still wanted."""
+    is_loss_unexplained: bool = False
+    """True if that may be a person's doing as well as a loss of power."""
     origins: list[Any] | None = None
     """The binding's notes on how to undo the last commands. The machine only keeps them in the record."""
 
@@ -259,6 +263,15 @@ class PartState:
         if delivery is None:
             return self.lost_to is Loss.SAFETY_HOLD and not self.slots.is_locked
         return delivery.loss is Loss.SAFETY_HOLD and delivery is not self.applied
+
+    @property
+    def has_delivered_step(self) -> bool:
+        """True if the request is a step of a sequence that the device has had, and that ``restore`` does not keep."""
+        request = self.slots.request
+        if request is None or request.command is None or self.traits.is_restored:
+            return False
+        is_delivered = self.delivery is None and self.record.dot == request.command.dot
+        return is_delivered and MID_RUN in request.command.mark.after
 
     def result(self, command: Command | None) -> Result | None:
         """Return the recorded result of a command."""
@@ -290,6 +303,12 @@ class PartState:
         """Note the end of an outage of the device, of its binding, or of the link to the rules."""
         self.returned_at = now
         self.returns += 1
+
+    def note_loss(self, command: str | None, *, is_explained: bool) -> None:
+        """Note the ID of a command whose value the device has lost. The first loss of it counts."""
+        if command != self.lost_command:
+            self.lost_command = command
+            self.is_loss_unexplained = not is_explained
 
     def note_executed(self, command: Command | None) -> None:
         """Keep a restart from executing a command again. Where that does no harm, renewals spare the disk."""

@@ -85,6 +85,8 @@ def restore(device: DeviceState, *, was_away: bool) -> bool:
             continue
         if traits.habits.needs_cause(slots.own_value):
             continue
+        if was_away and traits.is_read and part.has_delivered_step:
+            continue  # its report will show whether it has lost that
         restores_command = was_away and traits.is_restored and slots.request is not None
         if device.choices.is_held or slots.has_standing_request or restores_command:
             is_restoring = True

@@ -21,6 +21,7 @@ def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     part.reports.value = saved.found
     part.outdated = saved.outdated
     part.lost_command = saved.lost
+    part.is_loss_unexplained = saved.unexplained
     part.origins = saved.origins
     if saved.safety is not None or saved.safety_due:
         part.lost_to = Loss.SAFETY_HOLD
@@ -71,6 +72,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         command_age=min(traits.rules.command_age_s, DEFAULT_COMMAND_AGE_S) if traits.takes_wishes else None,
         safety_due=is_safety_due,
         lost=lost,
+        unexplained=lost is not None and part.is_loss_unexplained,
         origins=part.origins,
     )
     part.record = Record(part.record.time, part.record.dot, part.record.last, decision)

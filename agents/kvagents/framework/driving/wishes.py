@@ -22,7 +22,7 @@ from kvagents.framework.driving.delivery import SENT
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Loss, PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
-from kvnode.model.holds import DEVICE
+from kvnode.model.holds import DEVICE, MID_RUN
 from kvnode.model.outcomes import Outcome, Result
 
 BRIEF_READ_S: Final = 0.5
@@ -92,8 +92,12 @@ def judge(device: DeviceState) -> None:
         elif is_reading:
             if _is_urgent(device, part, wish):
                 _shorten_reading(device)
-        elif not has_the_slot:
+        elif not has_the_slot and not _is_lost_step(part, wish):
             _grant(device, part, wish)
+
+
+def _is_lost_step(part: PartState, wish: Command) -> bool:
+    return wish.dot == part.lost_command and MID_RUN in wish.mark.after
 
 
 def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:

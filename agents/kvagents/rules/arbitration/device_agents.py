@@ -176,6 +176,10 @@ class DeviceAgents:
         decided_at = self.decided_at(command)
         return decided_at is None or decided_at < present.time
 
+    def is_loss_explained(self, command: Path) -> bool:
+        """Return False if a person may have changed the device while it was out of reach."""
+        return not any(record.decision.unexplained for record in self._of(command))
+
     def take_wishes(self, command: Path) -> bool:
         """Return False if an output takes a wish as an ordinary command, as one with ``renew_within`` does."""
         return all(record.decision.command_age is not None for record in self._of(command))

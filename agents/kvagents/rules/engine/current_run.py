@@ -22,6 +22,8 @@ class CurrentRun:
     """When the first of them is due."""
     awaits_time_server: bool = False
     """True if that time is from before a boot, and may have passed long ago."""
+    predates_start: bool = False
+    """True if an earlier instance of the agent has begun the run."""
     given: Mapping[str, Any] = field(default_factory=dict)
     """The run's variables, such as ``value`` and ``answer``."""
     done_elsewhere: frozenset[Path] = frozenset()

@@ -54,6 +54,10 @@ class Gaps:
         self._unseen_since: dict[Path, datetime] = {}
         """For each value that is not live, when it last was."""
         self._live_since: dict[Path, datetime] = {}
+        self._lost_at: dict[Path, datetime] = {}
+        """For each value that has not always been live, when this instance last began to lack it."""
+        self.downtime = timedelta()
+        """The time between the instance before this one and this one, as far as the clock shows it."""
         self._watched_until: datetime | None = None
         self._old_news_until: datetime | None = None
         self._standstill: tuple[datetime, datetime] | None = None
@@ -62,6 +66,7 @@ class Gaps:
 
     def begin(self, watched_until: datetime | None, now: datetime) -> None:
         """Note when the instance before this one last watched the inputs. None means that this is unknown."""
+        self.downtime = now - (watched_until or now)
         is_known = watched_until is not None and watched_until <= now and not self._facts.awaits_time_server
         self._watched_until = watched_until if is_known else now - UNKNOWN_AGE
         if now - self.watched_until(now) > MINUTE:
@@ -81,6 +86,9 @@ class Gaps:
         """Keep the lengths of the gaps across a step of the clock."""
         self._unseen_since = {path: step.past(time) for path, time in self._unseen_since.items()}
         self._live_since = {path: time + step.size for path, time in self._live_since.items()}
+        self._lost_at = {path: time + step.size for path, time in self._lost_at.items()}
+        if step.is_first_setting:
+            self.downtime += step.size
         self._watched_until = self._watched_until and step.past(self._watched_until)
         self._old_news_until = self._old_news_until and self._old_news_until + step.size
         if self._standstill is not None:
@@ -90,6 +98,11 @@ class Gaps:
         """Return True if a value has been live without a break `since`."""
         is_interrupted = self._standstill is not None and self._standstill[1] > since
         return path in self._live_since and self._live_since[path] <= since and not is_interrupted
+
+    def absence(self, path: Path, *, since: datetime, now: datetime) -> timedelta:
+        """Return the length of the last gap that this instance has seen in a value, if that has ended `since`."""
+        end = self._live_since.get(path, now)
+        return max(end - max(self._lost_at.get(path, end), since), timedelta())
 
     # -- values --------------------------------------------------------------------------------------------------
 
@@ -101,6 +114,7 @@ class Gaps:
             return
         self._live_since.pop(path, None)
         if path not in self._unseen_since:
+            self._lost_at[path] = now
             self._unseen_since[path] = _last_known_at(fact, self.watched_until(now) if before is None else now)
 
     def note_change(self, path: Path, before: Fact, fact: Fact, old: Any, now: datetime) -> SeenChange:

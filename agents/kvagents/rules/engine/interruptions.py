@@ -34,6 +34,7 @@ from kvagents.rules.engine.steps import Steps
 from kvagents.rules.parsing.rule import DEFAULT_LATE_S, Earlier, Send, Step, Write, are_levels
 from kvnode.core.path import Path
 from kvnode.model.literals import Misfit
+from kvnode.model.sources import Quality
 
 Dropped = Mapping[Path, Setting]
 
@@ -76,6 +77,25 @@ class Interruptions:
         """Give up a run whose next step is too late, now that the time is known."""
         if running.run.step_at is not None and running.is_too_late(running.run.step_at, self._facts, now):
             self.resume(running, question_of(running.state), now)
+
+    def end_after_unmeasured_outage(self, running: Running, now: datetime) -> None:
+        """Give up a run that would have to set a device again, although no clock says how long the host was off."""
+        state = running.state
+        if not running.run.predates_start or not running.run.steps or state.active:
+            return
+        outputs = [str(path) for path, setting in state.footprint.items() if self._may_be_lost(path, setting)]
+        if outputs:
+            self._steps.abandon(running, now)
+            self._steps.interrupt(running, now)
+            state.forget_undone()
+            why = "no time server has said how long the power was off"
+            running.trouble = Trouble(MISSED, f"the run of {', '.join(outputs)} was cut short: {why}")
+
+    def _may_be_lost(self, path: Path, setting: Setting) -> bool:
+        if not setting.is_temporary:
+            return False
+        is_away = self._facts[path].trouble == Quality.LOST
+        return is_away or setting.undone is not None or self._outputs.device_agents.has_lost(setting.command)
 
     def take_back(self, running: Running, values: Mapping[Path, Any], now: datetime) -> None:
         """Correct the outputs that an outdated run has changed. Doors stay as they are."""

@@ -103,6 +103,7 @@ class Steps:
             state.wants = {path: want for path, want in state.wants.items() if want is not old_wants.get(path)}
         state.runs = [trace(running, did, why, self._facts, now, given), *state.runs][:MAX_RUNS]
         run.begin(steps, now, given, done_elsewhere)
+        run.predates_start = False
         run.late_by = late_by
         run.scheduled_at = scheduled_at
         run.did = did if only is None else None

@@ -178,7 +178,7 @@ def test_a_load_runs_once_and_is_never_interrupted(cause, after_s):
     assert not rig.run({"washer/request": True})["washer.set.on"]
     assert rig.run(cause, after_s)["washer.set.on"]
     rig.restart()
-    rig.now += 3600
+    rig.now += 300
     assert rig.run({"grid/power": None}, 1780)["washer.set.on"]
     assert not rig.run({"grid/power": -5000}, 120)["washer.set.on"]
 
@@ -202,7 +202,7 @@ def test_a_run_from_before_a_boot_with_an_old_clock_ends_on_time():
     controller = SiteController(rig.site, rig.image(), rig.now - 86_400)
     steps = [(0, -86_400), *((at, 0) for at in range(10, 1900, 10))]
     states = [controller.step(rig.image(), at, rig.now + at + error_s).orders[1].state for at, error_s in steps]
-    assert states == ["running"] * 180 + ["idle"] * 10
+    assert states == ["waiting"] + ["running"] * 180 + ["idle"] * 9
 
 
 @pytest.mark.parametrize("boot_time", [NOW + 10, 0])
