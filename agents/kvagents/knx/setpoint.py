@@ -23,7 +23,16 @@ from kvagents.knx.datapoints import Datapoint, Payload, address_text
 from kvagents.knx.point import ANSWER_S, ServedPoint
 from kvagents.knx.running_points import ModeWrite, points_on
 from kvagents.knx.setpoint_origins import Origin, after_move, read_origins, with_origin
-from kvagents.knx.setpoint_search import ROUNDING_K, Assumptions, Control, Disturbed, SetpointSearch, Unreached, is_same
+from kvagents.knx.setpoint_search import (
+    LARGEST_REDUCTION_K,
+    ROUNDING_K,
+    Assumptions,
+    Control,
+    Disturbed,
+    SetpointSearch,
+    Unreached,
+    is_same,
+)
 from kvagents.knx.state_reader import StateReader
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
@@ -67,8 +76,8 @@ class _Command:
     changes: list[float] = field(default_factory=list)
     """The setpoints that have been reported since the last write."""
     has_answer: bool = False
-    may_owe_answer: bool = False
-    """True if the wait for the last answer was too short for a slow thermostat."""
+    unanswered_s: float = 0.0
+    """For how long the last write was awaited in vain. A slow thermostat may still owe that answer."""
     writes: int = 0
     is_operated: bool = False
     """True if a telegram has shown that someone else has moved the control."""
@@ -362,13 +371,18 @@ class ServedSetpoint(ServedPoint):
         if shift is None:
             if self._unconfirmed is not None and not follows:
                 return Assumptions()
-            is_mirrored = self._last_position is not None and abs(self._last_position - self.setpoint) < ROUNDING_K
-            if is_mirrored or (follows and self._is_plain):
+            if self._shows_position() or (follows and self._is_plain):
                 return replace(assumptions, position=None, is_plain=True)
             return replace(assumptions, former_setpoint=self._former_setpoint)
         if (reported := self._reported_position(control)) is not None:
             position = reported
         return replace(assumptions, position=position, gain=shift.step, min_shift_k=shift.min, max_shift_k=shift.max)
+
+    def _shows_position(self) -> bool:
+        """Return True if the thermostat reports the very temperature that it was last sent."""
+        if self._control is not Control.CELSIUS or self._last_position is None:
+            return False
+        return abs(self._last_position - self.setpoint) < ROUNDING_K
 
     def _reported_position(self, control: Control) -> float | None:
         """Return the position according to the status. Some thermostats take a count, but report kelvin."""
@@ -417,7 +431,7 @@ class ServedSetpoint(ServedPoint):
     async def _undo(self, goal: float) -> bool:
         """Put back what the agent has changed. Returns True if that need not result in the `goal`."""
         origin = self._origin_of_write()
-        if origin is None:
+        if origin is None or (origin.position is None and self._control is Control.CELSIUS):
             if not self._is_at(goal):
                 await self._reach(goal)
                 self._doubt_undoing()
@@ -427,11 +441,10 @@ class ServedSetpoint(ServedPoint):
         if origin.position is not None:
             await self._put_back(origin.position, unmoved)
             return not is_same(unmoved, goal)
-        if self._is_plain or self._unconfirmed is not None:
-            await self._reach(goal)
-            return False
         if self._has_jumped_to_protection(goal):
             raise self._await_end_of_protection(goal)
+        if abs(unmoved - origin.setpoint) <= ROUNDING_K:  # an open window may have hidden a step
+            unmoved = origin.setpoint
         lowest, highest = sorted((self.setpoint, origin.setpoint))  # a change of mode may have undone it already
         cautious = min(max(unmoved, lowest), highest)
         await self._reach(cautious)
@@ -453,7 +466,7 @@ class ServedSetpoint(ServedPoint):
             raise _silent(self._point.state_address)
 
     def _doubt_undoing(self) -> None:
-        if not self._is_plain:
+        if not self._shows_position():
             message = f"restore has left the thermostat at {self.setpoint:g} °C: check that this suits its mode"
             self._link.failed(self._point.path / RESTORE, "read_back", message, Severity.WARNING)
 
@@ -519,8 +532,8 @@ class ServedSetpoint(ServedPoint):
             lowest, highest = sorted((position_before, position))
             if not lowest - ROUNDING_K <= reported <= highest + ROUNDING_K:
                 raise Disturbed
-        is_shifted = command.control is not Control.CELSIUS
-        if is_shifted and abs(moved_k) > NEARBY_K and self._may_be_protecting(command.goal):
+        is_jump = abs(moved_k) > (NEARBY_K if self._may_be_protecting(command.goal) else LARGEST_REDUCTION_K)
+        if is_jump and _is_protective(self.setpoint) and command.control is not Control.CELSIUS:
             raise Disturbed
         return moved_k
 
@@ -529,12 +542,13 @@ class ServedSetpoint(ServedPoint):
         await self._await_report(lambda: bool(command.changes) or command.is_operated, min(patience_s, SLOWEST_S))
         await self._await_cycle(lambda: bool(command.changes) or command.is_operated, patience_s - SLOWEST_S)
         if not command.changes:
-            command.may_owe_answer = patience_s == USUAL_S
+            command.unanswered_s = min(patience_s, SLOWEST_S)
             return 0.0
         answered_at = anyio.current_time()
-        may_be_owed_answer = command.may_owe_answer and answered_at > sent_at + READ_S / 2
-        command.may_owe_answer = False
-        if may_be_owed_answer and await self._wait(lambda: len(command.changes) > 1, USUAL_S + 2 * READ_S):
+        may_be_owed_answer = command.unanswered_s > 0 and answered_at > sent_at + READ_S / 2
+        gap_s = command.unanswered_s + 2 * READ_S
+        command.unanswered_s = 0.0
+        if may_be_owed_answer and await self._wait(lambda: len(command.changes) > 1, gap_s):
             command.before = command.changes.pop(0)
             answered_at = anyio.current_time()
         command.has_answer = True

@@ -115,8 +115,7 @@ class SetpointSearch:
         self._found_shift_k: float | None = None
         self.is_plain = False
         """True once the thermostat has turned out to take the setpoint itself."""
-        self.origin = assumptions.position
-        """The position at which the search has found the control, once that is known."""
+        self._has_arrived = False
 
     @property
     def follows(self) -> bool:
@@ -136,14 +135,18 @@ class SetpointSearch:
         except Unreached:
             await self._go_back(goal)
             raise
-        if self.origin is None:
-            self.origin = self._measured_origin()
+        self._has_arrived = True
 
-    def _measured_origin(self) -> float | None:
-        if self.is_plain:
-            return self._start
+    @property
+    def origin(self) -> float | None:
+        """The position at which the search has found the control, if that is known by now."""
+        if self._assumptions.position is not None:
+            return self._assumptions.position
+        if self._control is Control.CELSIUS and self._has_arrived:
+            reduction_k = 0.0 if self.is_plain else self._position - self._thermostat.setpoint
+            return round(self._start + reduction_k, 2)
         if self._found_shift_k is None:
-            return round(self._start + self._position - self._thermostat.setpoint, 2)
+            return None
         if not self._found_shift_k:
             return 0.0
         return None if self._gain is None else round(self._found_shift_k / self._gain, 2)

@@ -9,10 +9,11 @@ import pytest
 
 from kvagents.knx.setpoint_search import RESOLUTION_K
 from kvagents.knx.simulated_thermostat import Thermostat
+from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from tests.agents.knx.test_points import wire
 from tests.agents.knx.test_setpoints import RESTORE, SCHEDULE, SHIFTS, Room, every_control, room_with
-from tests.support.virtual_node import anyio_backend
+from tests.support.virtual_node import anyio_backend, running
 
 __all__ = ["anyio_backend", "wire"]
 pytestmark = [pytest.mark.anyio, pytest.mark.slow]
@@ -83,6 +84,43 @@ async def test_the_end_of_a_safety_hold_undoes_it(wire, dpt, has_status):
         assert (room.thermostat.setpoint, room.kv.errors()) == (21, [])
 
 
+@every_control
+@pytest.mark.parametrize("borrowed", [8, 12])
+@pytest.mark.parametrize("after_s", [0.02, 0.5, 20])
+async def test_a_loan_is_undone_if_the_thermostat_sees_the_window_too(wire, dpt, has_status, borrowed, after_s):
+    async with room_with(wire, dpt, has_status) as room:
+        await room.ask(borrowed, SCHEDULE, wait_s=after_s)
+        await room.change_mode("frost")
+        await anyio.sleep(60)
+        await room.ask(21, RESTORE, wait_s=after_s)
+        await room.change_mode("comfort")
+        await anyio.sleep(30)
+        assert (room.thermostat.setpoint, room.kv.errors()) == (21, [])
+
+
+@pytest.mark.parametrize(("is_replaced", "comfort"), [(False, 21), (True, 19)])
+async def test_a_rule_restores_what_it_has_found_or_what_another_has_set(wire, is_replaced, comfort):
+    async with room_with(wire, "9.001", False) as room:
+        kv = room.kv
+        kv.put("agent.knx.t.x", kv.at("agent.knx.t.x") | {"dest": "home.setpoint", "src": True})
+        await anyio.sleep(10)
+        kv.put("home.window", True)
+        kv.put("home.bedtime", False)
+        kv.put(
+            "agent.rules.house.airing",
+            {"while": "home.window", "do": {"home.setpoint": 12}, "else": {"restore": "home.setpoint"}},
+        )
+        kv.put("agent.rules.house.sleep", {"when": "home.bedtime", "do": {"home.setpoint": 16}})
+        async with running(Rules(), kv):
+            await anyio.sleep(20)
+            assert (room.thermostat.setpoint, kv.errors()) == (12, [])
+            kv.put("home.bedtime", is_replaced)
+            await room.change_mode("night")
+            kv.put("home.window", False)
+            await anyio.sleep(30)
+            assert (room.thermostat.comfort, kv.errors()) == (comfort, [])
+
+
 async def test_a_step_that_ends_the_night_is_taken_back_and_reported(wire):
     async with room_with(wire, "1.007", False, mode="night", wakes=True) as room:
         assert await room.ask(17, SCHEDULE, wait_s=150) == (21, "failed")
@@ -142,7 +180,7 @@ def random_room(wire, dice: random.Random) -> Room:
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(40), *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(40, 500))]
+    "seed", [*range(20), *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(20, 500))]
 )
 async def test_a_command_leaves_the_thermostat_no_further_from_the_wish_or_opens_an_error(wire, seed):
     dice = random.Random(seed)
