@@ -113,7 +113,7 @@ def test_an_active_rule_resumes_its_run(bus: str, valve: str, seconds: int) -> N
 
 
 @each_step
-@pytest.mark.parametrize("bus", ["mqtt", "modbus"])
+@pytest.mark.parametrize("bus", ["mqtt", pytest.param("modbus", marks=pytest.mark.proof)])
 @pytest.mark.parametrize(
     "outage",
     [
