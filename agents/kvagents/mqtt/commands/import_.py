@@ -9,6 +9,7 @@ import asyncclick as click
 from anyio import to_thread
 
 from kvagents.framework.cli.console import Console, command
+from kvagents.mqtt.files import ConfigurationFiles, read_logins
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
@@ -36,8 +37,9 @@ async def import_(console: Console, file: str, agent: str, replace: bool, undo: 
 
     if replace and undo:
         raise click.UsageError("--replace and --undo exclude each other")
+    files = ConfigurationFiles()
     try:
-        found = await to_thread.run_sync(lambda: read_conf(FilePath(file).read_bytes(), _included))
+        found = await to_thread.run_sync(lambda: read_conf(files.read(FilePath(file)), files.included))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"{file}: {error.strerror if isinstance(error, OSError) else error}") from None
     for name, entry in list(found.bridges.items()):
@@ -91,17 +93,13 @@ def _drop_bad_topics(name: str, entry: dict[str, Any], found: Imported) -> None:
         del found.bridges[name]
 
 
-def _included(folder: str) -> dict[str, bytes]:
-    return {file.name: file.read_bytes() for file in FilePath(folder).iterdir() if file.suffix == ".conf"}
-
-
 def _rights(file: str) -> list[tuple[str, str]]:
     """Return the output rows for an ACL file."""
     from kvagents.mqtt.mosquitto_acl import Acl, read_acl
     from kvagents.mqtt.mosquitto_conf import text_of
 
     try:
-        text = text_of(FilePath(file).read_bytes())
+        text = text_of(read_logins(FilePath(file)))
         Acl(text)
         commands, left = read_acl(text)
     except (OSError, ValueError) as error:

@@ -16,6 +16,7 @@ import asyncclick as click
 from kvagents.framework.cli.console import Console
 from kvagents.framework.cli.systemd import folder_of, is_secured
 from kvagents.mqtt.commands.serve import launch
+from kvagents.mqtt.files import read_logins
 from kvagents.mqtt.io.client import ClientError
 from kvagents.mqtt.io.migration import copy_from_tree, copy_to_tree, opened_database
 from kvagents.mqtt.mosquitto_acl import Acl
@@ -174,7 +175,7 @@ def _check_ports(options: Options) -> None:
 
 def _checked(key: str, file: FilePath) -> bytes:
     """Read one of mosquitto's files. Raises UsageError if the broker would refuse it."""
-    data = file.read_bytes()
+    data = read_logins(file)
     try:
         if key == "users":
             parse_password_file(data)

@@ -12,6 +12,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, Console, parameters
 from kvagents.framework.cli.listing import Rows, listing
+from kvagents.mqtt.files import read_logins
 from kvagents.mqtt.passwords import (
     SALT_BYTES,
     Hash,
@@ -35,7 +36,7 @@ user: Final = AgentGroup(
 
 def _read(path: FilePath, *, missing_ok: bool = False) -> dict[str, Hash]:
     try:
-        return parse_password_file(path.read_bytes())
+        return parse_password_file(read_logins(path))
     except FileNotFoundError:
         if missing_ok:
             return {}

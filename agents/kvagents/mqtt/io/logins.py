@@ -13,6 +13,7 @@ from typing import Final
 from anyio import CapacityLimiter, to_thread
 
 from kvagents.mqtt.codec import Connect
+from kvagents.mqtt.files import read_logins
 from kvagents.mqtt.passwords import SALT_BYTES, Hash, PasswordFileError, parse_password_file
 from kvnode.data.system.backoff import backoff_s
 
@@ -45,7 +46,7 @@ class PasswordFile:
         stamp = (found.st_mtime_ns, found.st_size)
         if stamp != self._stamp:
             self._verified.clear()
-            self._users = parse_password_file(self._path.read_bytes())
+            self._users = parse_password_file(read_logins(self._path))
             self._stamp = stamp
         return self._users
 

@@ -5,7 +5,6 @@ The folder also holds passwords and tokens. Only the files that are named here a
 
 from __future__ import annotations
 
-import errno
 import json
 from collections.abc import Callable
 from functools import partial
@@ -14,6 +13,7 @@ from typing import Any, Final
 
 from kvagents.rules.home_assistant.definitions import GROUPED, HELPERS, Definitions
 from kvagents.rules.home_assistant.registries import Records, add_registries
+from kvnode.data.system.small_files import read_at_most
 
 MAX_BYTES: Final = 64 << 20
 VERSIONS: Final = {
@@ -31,11 +31,7 @@ NEWER: Final = "is newer than this importer knows"
 
 def read_limited(file: FilePath) -> bytes:
     """Read a whole file. Raises OSError, also if it is too large."""
-    with file.open("rb") as stream:
-        data = stream.read(MAX_BYTES + 1)
-    if len(data) > MAX_BYTES:
-        raise OSError(errno.EFBIG, f"it is too large; the limit is {MAX_BYTES >> 20} MiB")
-    return data
+    return read_at_most(file, MAX_BYTES)
 
 
 def add_stored(definitions: Definitions, folder: FilePath) -> list[str]:
