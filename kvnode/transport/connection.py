@@ -17,6 +17,7 @@ import anyio
 
 MAX_QUEUED_BYTES: Final = 16 * 1024 * 1024
 """The limit on queued output. An empty queue accepts one frame of any size."""
+CLOSED_BY_PEER: Final = "closed by the other side"
 LOW_WATER_BYTES: Final = 256 * 1024
 """Below this a queue counts as drained."""
 MAX_WRITE_BYTES: Final = 256 * 1024
@@ -204,7 +205,7 @@ class Connection(ABC):
             data = await self._input()
             if data:
                 return data
-            self.close("closed by the other side")
+            self.close(CLOSED_BY_PEER)
         except BROKEN as err:
             self.close(reason(err))
         finally:

@@ -8,6 +8,8 @@ device has to be the truth.
 
     python -m tests.agents.mqtt.histories 1000          so many histories
     python -m tests.agents.mqtt.histories --trace 17    one, told
+
+With ``--new-ids`` at the end, the devices take a new client id for each connection.
 """
 
 from __future__ import annotations
@@ -118,9 +120,11 @@ def switch_on(device: Device) -> None:
     device.connect()
 
 
-def history(seed: int, *, trace: bool = False) -> tuple[set[str], World]:
+def history(seed: int, *, trace: bool = False, new_ids: bool = False) -> tuple[set[str], World]:
     """One history; gives what is wrong at its end."""
     world = World(seed, trace=trace)
+    for device in world.devices:
+        device.takes_new_ids = new_ids
     at = 20.0
     for _ in range(world.rng.choice((1, 2, 3, 5, 8))):
         world.run(at)
@@ -150,15 +154,26 @@ def verdicts(world: World) -> list[str]:
         shown = {int(version.value) if (version := node.shown(state)) else 0 for node in up}
         if len(up) == len(world.nodes) and (len(shown) > 1 or min(shown) < device.stored):
             wrong.append("an older value is retained")
-    return wrong
+    return wrong + conflicts(world)
 
 
-def survey(seeds: range) -> str:
+def conflicts(world: World) -> list[str]:
+    """Name the brokers' own records, and the topics of wills, that would ask a person for a decision."""
+    left = []
+    for node in world.nodes.values():
+        for path, versions in node.tree.items():
+            is_own = path[0] == "@" or any(version.author.startswith("will") for version in versions)
+            if node.up and is_own and any(version.value != versions[0].value for version in versions):
+                left.append(f"a conflict at {path}")
+    return left
+
+
+def survey(seeds: range, *, new_ids: bool) -> str:
     wrong: Counter[str] = Counter()
     first: dict[str, int] = {}
     flaps, seen = 0, Counter[str]()
     for seed in seeds:
-        found, world = history(seed)
+        found, world = history(seed, new_ids=new_ids)
         flaps += any(device.flaps for device in world.devices)
         seen += world.seen
         for text in found:
@@ -170,6 +185,6 @@ def survey(seeds: range) -> str:
 
 if __name__ == "__main__":
     if sys.argv[1] == "--trace":
-        history(int(sys.argv[2]), trace=True)
+        history(int(sys.argv[2]), trace=True, new_ids="--new-ids" in sys.argv)
     else:
-        sys.stdout.write(survey(range(int(sys.argv[1]))) + "\n")
+        sys.stdout.write(survey(range(int(sys.argv[1])), new_ids="--new-ids" in sys.argv) + "\n")

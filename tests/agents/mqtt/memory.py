@@ -14,7 +14,7 @@ class MemoryUpstream:
     def __init__(self) -> None:
         self.broker: Broker | None = None
         self.kept: dict[str, Message] = {}
-        self.is_full = False
+        self.is_full = self.is_loading = False
         self.holds = False
         self.open: list[Answer] = []
         self.ends: list[tuple[str, bool]] = []
@@ -52,6 +52,8 @@ class MemoryUpstream:
     def retained(self, levels: tuple[str, ...]) -> Iterator[Message | None]:
         for message in list(self.kept.values()):
             yield message if fits(levels, message.topic) else None
+
+    def review_wills(self, is_allowed: object) -> None: ...
 
     def tick(self, now: float) -> None: ...
 

@@ -131,6 +131,7 @@ class Device(Client):
     def __init__(self, world: World, name: str) -> None:
         super().__init__(world, name)
         self.on, self.value, self.stored, self.sent, self.flaps, self.number = True, 0, 0, 0, 0, 0
+        self.takes_new_ids = False
         self.open_readings: dict[int, int] = {}
         self.keep_alive = world.rng.choice((10, 15, 30, 60))
         world.after(world.rng.uniform(1, 5), self.connect)
@@ -142,7 +143,8 @@ class Device(Client):
         host = self.world.hosts[self.world.rng.choice(sorted(self.world.hosts))]
         if host.up:
             will = Will(f"{self.name}/avail", b"offline", 1, True)
-            self.open(host, Connect(4, self.name, True, self.keep_alive, will=will))
+            client = f"{self.name}-{self.world.now:.3f}" if self.takes_new_ids else self.name
+            self.open(host, Connect(4, client, True, self.keep_alive, will=will))
         else:
             self.world.after(1, self.connect)
 

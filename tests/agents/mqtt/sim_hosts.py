@@ -33,7 +33,7 @@ class Port:
         self._call(lambda: self.node.write(writes, author), then, self.disk)
 
     def send(self, path: Path, value: Any, author: str, then: Then | None) -> None:
-        self._call(lambda: self.node.event(path, value) or True, then or (lambda outcome, why: None), 0)
+        self._call(lambda: self.node.event(path, value, author) or True, then or (lambda outcome, why: None), 0)
 
     def _call(self, call: Callable[[], bool], then: Then, delay: float) -> None:
         self._count += 1
@@ -71,6 +71,7 @@ class Host:
         self.world, self.node, self.run = world, node, 0
         self.dead = False
         self.kept: dict[str, Any] = {}
+        self.stamps: dict[str, int] = {}
         self.subscribers = [Subscriber(world, self, "clean"), Subscriber(world, self, "stored")]
         self.start()
 
@@ -79,10 +80,11 @@ class Host:
         self.up, self.stopped, self.port = True, False, None
         self.later: list[tuple[str, Callable[..., None], tuple[Any, ...]]] = []
         view = TreeView(TypedValues(lambda kind: None, lambda: None), lambda: self.world.now)  # type: ignore[arg-type]
+        self.downtime = view.downtime
+        self.downtime.restore(self.stamps, 0.0)
         self.upstream = TreeUpstream(view, f"{self.node.name}{self.run}", self.world.now, self._problem)
         self.broker = self.upstream.broker = Broker(self.upstream, Limits(), lambda: "made-up")
         for client, session in self.kept.items():
-            session.is_behind = True
             self.broker.restore(session)
             self.world.say(self.node.name, "restores", client)
         self.world.after(self.world.rng.uniform(0, 1), self._tick, self.run)
@@ -95,6 +97,7 @@ class Host:
     def kill(self) -> None:
         if self.up:
             self.up = self.stopped = False
+            self.downtime.mark_saved(self.downtime.unsaved())
             self.kept = {name: s for name, s in self.broker.sessions.items() if s.expiry_s}
             for session in self.kept.values():
                 session.connection = None

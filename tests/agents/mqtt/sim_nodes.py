@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Any, Protocol
 
-from kvnode.client import ABSENT, Change, Del, EventItem, Put
+from kvnode.client import ABSENT, Change, Del, EventItem, Put, Sibling
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 
@@ -48,6 +48,9 @@ class Version:
     value: Any
     author: str
 
+    def fields(self) -> tuple[Any, ...]:
+        return self.path, self.value, self.dot, int(self.stamp * 1000 * 65_536), self.author, None, None
+
     def covers(self, other: Version) -> bool:
         return self.seen.get(other.dot.inc, 0) >= other.dot.tick
 
@@ -74,13 +77,13 @@ class SimNode:
     def change(self, path: Path) -> Change:
         version = self.shown(path)
         assert version is not None
-        return Change(path, version.value, version.dot, int(version.stamp * 1000) << 16, version.author, None, None)
+        others = tuple(Sibling(*other.fields()) for other in self.tree[path] if other is not version)
+        return Change(*version.fields(), conflict=bool(others) and version.value is not ABSENT, others=others)
 
     def write(self, writes: Sequence[Put | Del], author: str) -> bool:
         """All or none."""
         for write in writes:
-            version = self.shown(Path(write.path))
-            live = frozenset() if version is None or version.value is ABSENT else {version.dot}
+            live = {version.dot for version in self.tree[Path(write.path)] if version.value is not ABSENT}
             if write.expect is not None and (write.expect or frozenset()) != live:
                 return False
         made = [self._made(write, author) for write in writes if not self._stands(write)]
@@ -121,9 +124,9 @@ class SimNode:
             if link.up and link.other(self) is not source:
                 link.send(self, link.other(self).take, passed_on, self)
 
-    def event(self, path: Path, value: Any) -> None:
+    def event(self, path: Path, value: Any, author: str) -> None:
         self.count += 1
-        self.hear(EventItem(path, value, "", self.name, self.count, self.run), None)
+        self.hear(EventItem(path, value, author, self.name, self.count, self.run), None)
 
     def hear(self, event: EventItem, source: SimNode | None) -> None:
         session = f"{event.node}.{event.session}"

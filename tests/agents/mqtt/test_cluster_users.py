@@ -135,7 +135,7 @@ async def test_only_a_token_made_for_it_may_cross_the_network_unencrypted(peer, 
     trust.sign(ADMIN_KEY, USER, "lamp", {}, 5)
     trust.sign(ADMIN_KEY, LOGIN, "lamp.device", login | {"clear": clear}, 5)
     problems = []
-    server = SimpleNamespace(broker=SimpleNamespace(connections=()), flush=lambda: None)
+    server = SimpleNamespace(broker=SimpleNamespace(connections=()), review=lambda *changes: None)
     users = ClusterUsers(server, lambda *problem: problems.append(problem), lambda: 0.0)
 
     async def update(take, known, wait):
@@ -153,7 +153,7 @@ async def test_only_a_token_made_for_it_may_cross_the_network_unencrypted(peer, 
 async def test_a_new_token_works_at_once_and_wrong_ones_share_a_request() -> None:
     trust, _ = cluster("a")
     trust.sign(ADMIN_KEY, USER, "lamp", {}, 5)
-    server = SimpleNamespace(broker=SimpleNamespace(connections=()), flush=lambda: None)
+    server = SimpleNamespace(broker=SimpleNamespace(connections=()), review=lambda *changes: None)
     users = ClusterUsers(server, lambda *problem: None, lambda: 0.0)
     requests = []
 

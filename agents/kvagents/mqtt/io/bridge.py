@@ -31,14 +31,16 @@ from kvagents.mqtt.io.client import ClientError, LoginRefused, MqttClient, Versi
 from kvagents.mqtt.own_events import OwnEvents
 from kvagents.mqtt.session import Message
 from kvagents.mqtt.session.topics import before_wildcard
+from kvagents.mqtt.tree.authors import event_marks
 from kvagents.mqtt.tree.large import is_head
 from kvagents.mqtt.tree.paths import EXACT, TYPED, TopicError, path_of, topic_of
 from kvagents.mqtt.tree.payloads import exact_value, payload_of
-from kvagents.mqtt.tree.records import AT_MOST_ONCE, event_message, event_value, meta_of, parsed, read_meta
+from kvagents.mqtt.tree.records import event_message, event_value, meta_of, parsed, read_meta
 from kvagents.mqtt.tree.view import RETAINED
 from kvnode.client import AckTimeout, Change, Del, EventItem, KvError, NotFound, Put, Uptodate
 from kvnode.core.path import Path
 from kvnode.model.hosts import agent_of
+from kvnode.model.outcomes import unmarked
 
 log: Final = logging.getLogger(__name__)
 
@@ -131,10 +133,12 @@ class _Bridge:
         if not isinstance(item, (Change, EventItem)) or (topic := topic_of(item.path)) is None:
             return
         if isinstance(item, EventItem):
-            is_overdue = AT_MOST_ONCE in item.author and item.age > 0  # it has waited for the agent's start
-            may_leave = item.author != self._author and not is_overdue and not self._is_held_back(item)
-            if may_leave and (packet := self._packet(event_message(topic, item.value))):
-                self._outbox.add_live(packet, is_once=AT_MOST_ONCE in item.author)
+            message = event_message(topic, item.value, item.author)
+            message.retain = False  # it had nothing to clear here, and must clear nothing there
+            is_overdue = not message.qos and item.age > 0  # it has waited for the agent's start
+            is_own = unmarked(item.author) == unmarked(self._author)
+            if not (is_own or is_overdue or self._is_held_back(item)) and (packet := self._packet(message)):
+                self._outbox.add_live(packet, is_once=not message.qos)
         elif any(exchange.to_there(topic) for exchange in self._spec.exchanges):
             if topic in self._here and self._here[topic].dot == item.dot:
                 return  # a repeated snapshot
@@ -165,7 +169,8 @@ class _Bridge:
         for exchange in self._spec.exchanges:
             if there := exchange.to_there(message.topic):
                 more = parsed(message.properties)
-                return Publish(there, message.payload, exchange.qos, message.retain, properties=more)
+                qos = exchange.qos if message.retain else min(exchange.qos, message.qos)
+                return Publish(there, message.payload, qos, message.retain, properties=more)
         return None
 
     def _report(self, problem: str | None) -> None:
@@ -343,7 +348,7 @@ class _Bridge:
                 size = 0
             size += length
             if not packet.retain:
-                await self._events.send(self._link, path, event_value(message), self._author)
+                await self._events.send(self._link, path, event_value(message), self._author + event_marks(message))
             elif packet.payload:
                 if meta := meta_of(message):
                     writes[RETAINED / path[1:]] = Put(RETAINED / path[1:], meta, if_changed=True)

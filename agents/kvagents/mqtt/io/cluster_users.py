@@ -60,7 +60,6 @@ class ClusterUsers:
         own: OwnLogins | None = None,
     ) -> None:
         self._own: Final = own or OwnLogins(LoginPolicy())
-        self._own.on_names = self._disconnect
         self._values: Final = values or TypedValues(lambda kind: None, SYSTEM.now)
         self._household: Final = Household(self._values.points)
         self._server: Final = server
@@ -115,21 +114,15 @@ class ClusterUsers:
         trust = set_of(statements)
         self._trust, self._rights = trust, {}
         self.take_over()
+        outdated = []
         for connection in list(self._server.broker.connections):
             if connection.connect is None or self._is_own(connection.user):
                 continue
             user = connection.user
             login = self._matched.get(self._digest(user, connection.connect.password or b""))  # none with a certificate
-            if trust.value(USER, user) is None or (login is not None and login not in logins_of(trust, user)):
-                connection.fail(Reason.NOT_AUTHORIZED, "the login was withdrawn")
-        self._server.flush()
-
-    def _disconnect(self, names: set[str]) -> None:
-        """End the connections whose names now stand for another login."""
-        for connection in list(self._server.broker.connections):
-            if connection.connect is not None and connection.user in names:
-                connection.fail(Reason.NOT_AUTHORIZED, "the login was withdrawn")
-        self._server.flush()
+            if login is not None and login not in logins_of(trust, user):
+                outdated.append(connection)
+        self._server.review(lambda user: not self._is_own(user) and trust.value(USER, user) is None, outdated)
 
     def _is_own(self, user: str) -> bool:
         return self._own.policy.is_own(user)

@@ -68,7 +68,8 @@ class NodeLink:
         upstream.demand.through(self._stream.add)
         upstream.post = self._post
         upstream.broker.on_filter = lambda parsed: upstream.uses(parsed.levels[0])
-        upstream.broker.is_replay_paused = lambda: upstream.demand.is_awaited
+        self.loaded: Final = anyio.Event()
+        """Set once the retained messages and the entries of clients have been read."""
 
     async def run(self) -> None:
         """Follow the tree and send queued jobs until cancelled."""
@@ -94,11 +95,15 @@ class NodeLink:
 
     async def _follow(self) -> None:
         async with self._stream as stream:
+            is_loaded = False
             while True:
                 found = await stream.take()
                 self._upstream.broker.now = self._clock()
                 self._upstream.apply(found)
                 self._flush()
+                if not is_loaded and not self._upstream.is_loading:
+                    is_loaded = True
+                    self.loaded.set()
 
     # -- to the node -------------------------------------------------------------------------------------------
 

@@ -1,6 +1,9 @@
-"""Finds the logins that a broker refuses again and again. Pure: times are in seconds of a steady clock.
+"""Finds the logins that a broker has locked out. Pure: times are in seconds of a steady clock.
 
 Anyone can try any name, so all of them share one error, and only the latest are remembered.
+
+One refusal may be a typing mistake. But Home Assistant tries only once, so the first one counts if the client has a
+will, as only programs and devices do, or if the secret of its login has been changed.
 """
 
 from __future__ import annotations
@@ -9,6 +12,8 @@ from typing import Final, NamedTuple
 
 REPEATED: Final = 3
 FORGET_S: Final = 3600.0
+FORGET_CHANGED_S: Final = 7 * 86_400.0
+"""A client that has given up after a change of its secret is still locked out, however long it is silent."""
 MAX_REMEMBERED: Final = 200
 MAX_NAMED: Final = 5
 MAX_NAME: Final = 40
@@ -16,7 +21,7 @@ MAX_NAME: Final = 40
 
 class _Attempts(NamedTuple):
     refused: int
-    last_at: float
+    forget_at: float
     client: str
 
 
@@ -25,13 +30,21 @@ class Refusals:
 
     def __init__(self) -> None:
         self._attempts: dict[tuple[str, str], _Attempts] = {}
+        self._changed: Final[set[str]] = set()
 
-    def refused(self, user: str, client: str, host: str, now: float) -> bool:
-        """Count a refusal. Return True if that login is refused repeatedly."""
+    def secret_changed(self, user: str) -> None:
+        """Note that a password or token of this user is no longer valid."""
+        self._changed.add(user)
+
+    def refused(self, user: str, client: str, host: str, now: float, *, has_will: bool = False) -> bool:
+        """Count a refusal. Return True if that login is locked out."""
         login = user[:MAX_NAME], host
         before = self._attempts.pop(login, None)
-        count = before.refused + 1 if before is not None and now < before.last_at + FORGET_S else 1
-        self._attempts[login] = _Attempts(count, now, client[:MAX_NAME])
+        count = before.refused + 1 if before is not None and now < before.forget_at else 1
+        if has_will or user in self._changed:
+            count = REPEATED
+        forget_s = FORGET_CHANGED_S if user in self._changed else FORGET_S
+        self._attempts[login] = _Attempts(count, now + forget_s, client[:MAX_NAME])
         if len(self._attempts) > MAX_REMEMBERED:
             del self._attempts[next(iter(self._attempts))]
         return count >= REPEATED
@@ -48,10 +61,10 @@ class Refusals:
         return bool(mended)
 
     def message(self, now: float) -> str | None:
-        """Describe the logins that are refused repeatedly, if there are any."""
+        """Describe the logins that are locked out, if there are any."""
         logins = []
         for (user, host), attempts in sorted(self._attempts.items()):
-            if attempts.refused >= REPEATED and now < attempts.last_at + FORGET_S:
+            if attempts.refused >= REPEATED and now < attempts.forget_at:
                 logins.append(f"the login {user!r} from {host}" if user else f"a client without a login from {host}")
         if not logins:
             return None

@@ -63,7 +63,9 @@ class BrokerReporter:
         self._reporter: Reporter | None = None
         self._reported: dict[tuple[str, str], float] = {}
         self._tls_host: str | None = None
-        self._refusals: Final = Refusals()
+        self.refusals: Final = Refusals()
+        self._login_error: str | None = ""
+        """The message last recorded for them. At the start, one of an earlier run may be open."""
 
     def problem(self, client: str, code: str, message: str, severity: Severity = Severity.ERROR) -> None:
         """See :data:`kvagents.mqtt.tree.wills.Problem`."""
@@ -78,6 +80,8 @@ class BrokerReporter:
             log.warning("%s", message, extra={"client": client})
         else:
             self._reporter.failed(self._root / ("client", client), code, message, severity)
+            if code == LOGIN_REFUSED:
+                self._login_error = message
 
     def is_metered(self, path: Path) -> bool:
         """Return True if writes to a path are known to cross a metered link."""
@@ -97,14 +101,27 @@ class BrokerReporter:
             self.mended(UNEXPECTED_TLS)
 
     def on_login(self, packet: Connect, peer: str, is_valid: bool) -> None:
-        """Keep one error open for the logins that are refused repeatedly."""
+        """Keep one error open for the logins that are locked out."""
         now = SYSTEM.steady()
         login = packet.username or "", packet.client_id, host_in(peer)
-        is_news = self._refusals.admitted(*login) if is_valid else self._refusals.refused(*login, now)
-        if is_news and (message := self._refusals.message(now)):
+        if is_valid:
+            is_news = self.refusals.admitted(*login)
+        else:
+            is_news = self.refusals.refused(*login, now, has_will=packet.will is not None)
+        if is_news:
+            self._report_logins()
+
+    def _report_logins(self) -> None:
+        if message := self.refusals.message(SYSTEM.steady()):
             self.problem(LOGIN_REFUSED, LOGIN_REFUSED, message)
-        elif is_news:
+        else:
             self.mended(LOGIN_REFUSED)
+            self._login_error = None
+
+    def _update_login_error(self) -> None:
+        """Catch up on the refusals that came too early or too quickly to be reported, or have been forgotten."""
+        if self.refusals.message(SYSTEM.steady()) != self._login_error:
+            self._report_logins()
 
     def mended(self, client: str) -> None:
         """Close a client's error, since what was refused has now been accepted."""
@@ -133,6 +150,7 @@ class BrokerReporter:
             ):
                 while True:
                     close_past_refusals(reporter, started, SYSTEM.now())
+                    self._update_login_error()
                     facts = {"clients": len(self._broker.connections), "sessions": len(self._broker.sessions)}
                     reporter.tell_facts({**facts, **places, "pid": os.getpid()})
                     await anyio.sleep(until_next(STATUS_EVERY_S))
@@ -185,7 +203,7 @@ def close_past_refusals(reporter: Reporter, started: datetime, now: datetime) ->
     """Close the errors of clients that have not recurred since the start, or lately. A client may never come back."""
     for record in reporter.book.open():
         since = now - EXPOSED_FOR if record.code == "denied" else max(started, now - QUIET_FOR)
-        if record.path[3:4] == ("client",) and record.last < since:
+        if record.path[3:4] == ("client",) and record.last < since and record.code != LOGIN_REFUSED:
             reporter.works(record.path)
 
 

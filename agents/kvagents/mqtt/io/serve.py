@@ -82,6 +82,7 @@ class Parts:
     def __init__(self, options: Options, kv: Client, login: Login | None, *, wants_login: bool) -> None:
         clock = SYSTEM.steady
         self._view: Final = TreeView(TypedValues(_type_of_kind, SYSTEM.now), clock)
+        self.downtime: Final = self._view.downtime
         upstream = TreeUpstream(
             self._view, secrets.token_hex(4), clock(), self._problem, host=options.name, grace_s=options.will_grace_s
         )
@@ -95,6 +96,7 @@ class Parts:
         self.report: Final = BrokerReporter(self.broker, self.server.flush, self.server.clients_changed)
         upstream.is_metered = self.report.is_metered
         self.server.on_login = self.report.on_login
+        self.server.on_secret_changed = self.report.refusals.secret_changed
         upstream.mended = self.report.mended
         self.broker.on_unexpected_tls = self.report.unexpected_tls
         self.broker.on_admitted = self.report.admitted
@@ -158,14 +160,17 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
         parts.broker.acl = logins if options.acl else None
         stack.push_async_callback(parts.report.say_goodbye, options.nodes, identity)
         async with anyio.create_task_group() as tasks:
+            if options.data is not None:
+                keeper = SessionKeeper(
+                    SessionFile(options.data), parts.broker, SYSTEM.steady, SYSTEM.wall, downtime=parts.downtime
+                )
+                await _load(keeper, options.data)
+                tasks.start_soon(keeper.run)
+            logins.watch_over(parts.server)
             tasks.start_soon(logins.follow)
             tasks.start_soon(logins.publish, kv, options.name)
             if logins.policy.cluster_users:
                 tasks.start_soon(parts.cluster_users(logins, now=options.cluster_users or identity is not None).run, kv)
-            if options.data is not None:
-                keeper = SessionKeeper(SessionFile(options.data), parts.broker, SYSTEM.steady, SYSTEM.wall)
-                await _load(keeper, options.data)
-                tasks.start_soon(keeper.run)
             if options.certificate is not None and context is not None:
                 tasks.start_soon(renew, options.certificate, context)
             if own:
@@ -174,7 +179,7 @@ async def serve(options: Options, *, task_status: TaskStatus[list[Address]] = an
             tasks.start_soon(parts.publish_statistics)
             tasks.start_soon(report_health, kv)
             tasks.start_soon(parts.report.run, kv, options.name, _places(options, own))
-            tasks.start_soon(parts.server.run, listeners, CONNECTIONS)
+            tasks.start_soon(parts.server.run, listeners, CONNECTIONS, parts.link.loaded)
             task_status.started([listener.address for listener in listeners])
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import math
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from functools import partial
 from typing import Any, Final, Protocol
 
@@ -18,12 +18,15 @@ from kvnode.data.clock import until_next
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.transport.base import Connection as Wire
 from kvnode.transport.base import ConnectionClosed, Listener
+from kvnode.transport.connection import CLOSED_BY_PEER
 
 from .listeners import certified_name, is_overheard
 
 log: Final = logging.getLogger(__name__)
 
 TICK_S: Final = 1.0
+LOAD_S: Final = 3.0
+"""The longest that the first clients wait for a broker to read the tree. They are served without a node too."""
 LOW_WATER: Final = 4
 """A congested client resumes once its backlog falls to the limit divided by this number."""
 
@@ -56,6 +59,7 @@ class Server:
         self.next_due: Callable[[float], float] = lambda now: math.inf
         """Returns the next time at which the broker has work that should not wait for a regular tick."""
         self.on_login: Callable[[Connect, str, bool], None] = lambda packet, peer, is_valid: None
+        self.on_secret_changed: Callable[[str], None] = lambda user: None
         self.clients_changed: Final = Wakeup()
         self._wires: dict[Connection, Wire] = {}
         self._closing: dict[Connection, anyio.Event] = {}
@@ -69,12 +73,15 @@ class Server:
         self._held = False
         """True while publishers are waiting for room upstream."""
 
-    async def run(self, listeners: list[Listener], most: int) -> None:
+    async def run(self, listeners: list[Listener], most: int, loaded: anyio.Event | None = None) -> None:
         """Serve clients until cancelled, with a limit on concurrent connections per listener."""
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._start_all, tasks)
             tasks.start_soon(self._tick)
             tasks.start_soon(self._replay_all)
+            if loaded is not None:
+                with anyio.move_on_after(LOAD_S):
+                    await loaded.wait()
             for listener in listeners:
                 tasks.start_soon(partial(listener.serve, self._serve, max_connections=most))
 
@@ -96,11 +103,21 @@ class Server:
             elif congested and connection not in self._draining:
                 self._draining.add(connection)
                 self._soon(self._wait_for_reader, connection, wire)
-        if self.broker.replaying and not self.broker.is_replay_paused():
+        if self.broker.replaying and not self.broker.upstream.is_loading:
             self._replay.set()
         if self._held and not self.broker.upstream.is_full:
             self._held = False
             self._room.set()
+
+    def review(self, is_removed: Callable[[str], bool], outdated: Iterable[Connection] = ()) -> None:
+        """Apply a change of logins or rights. As in mosquitto, a client with an `outdated` secret leaves no will."""
+        self.broker.now = self._clock()
+        self.broker.review(is_removed)
+        for connection in outdated:
+            if not connection.over:
+                self.on_secret_changed(connection.user)
+                connection.fail(Reason.NOT_AUTHORIZED, "the login was withdrawn", will=False)
+        self.flush()
 
     def _soon(self, call: Callable[..., Coroutine[Any, Any, None]], connection: Connection, wire: Wire) -> None:
         self._deferred.append(partial(call, connection, wire))
@@ -157,7 +174,7 @@ class Server:
                 self.flush()
         except ConnectionClosed as end:
             self.broker.now = self._clock()
-            connection.end(str(end), will=True)
+            connection.lost(str(end), self.broker.now, is_closed_by_client=str(end) == CLOSED_BY_PEER)
         finally:
             self.flush()
             del self._wires[connection]
@@ -172,6 +189,7 @@ class Server:
         local.
         """
         user: str | None = certified_name(wire)
+        connection.is_certified = bool(user)
         reason, why = Reason.BAD_USER_OR_PASSWORD, "wrong user name or password"
         if not user and self.login is not None:
             try:

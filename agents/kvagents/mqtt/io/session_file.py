@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 import sqlite3
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
 from pathlib import Path as FilePath
 from typing import Final, NamedTuple
@@ -19,6 +19,7 @@ from anyio import to_thread
 
 from kvagents.mqtt.session import Broker, Message, Session
 from kvagents.mqtt.session.session import Granted, Outgoing
+from kvagents.mqtt.tree.downtime import Downtime
 from kvnode.data.clock import GAP_S, SETTLE_S, STEP_S, until_next
 
 log: Final = logging.getLogger(__name__)
@@ -31,6 +32,8 @@ CREATE TABLE clients (client TEXT PRIMARY KEY, record BLOB NOT NULL) WITHOUT ROW
 CREATE TABLE messages (client TEXT, number INTEGER, packet_id INTEGER NOT NULL, item BLOB,
                        PRIMARY KEY (client, number)) WITHOUT ROWID;
 """
+_RETAINED_TABLE: Final = "CREATE TABLE IF NOT EXISTS retained (topic TEXT PRIMARY KEY, stamp INTEGER) WITHOUT ROWID"
+"""Earlier releases ignore this table, so the file keeps its version."""
 _pack: Final = msgspec.msgpack.encode
 
 
@@ -72,10 +75,14 @@ class SessionFile:
 
     def __init__(self, folder: FilePath) -> None:
         self.path: Final = folder / NAME
+        self.stamps: dict[str, int] = {}
+        """The stamps of the retained messages, as :meth:`load` has found them."""
+        self.written_at_s = 0.0
 
     def load(self) -> list[tuple[str, bytes, list[tuple[int, int, bytes | None]]]]:
         """Return all clients with their messages. An unreadable file is renamed. Raises OSError."""
         self.path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self.written_at_s = max((file.stat().st_mtime for file in self.path.parent.glob(f"{NAME}*")), default=0.0)
         try:
             return self._load()
         except sqlite3.DatabaseError as error:
@@ -88,6 +95,7 @@ class SessionFile:
 
     def _load(self) -> list[tuple[str, bytes, list[tuple[int, int, bytes | None]]]]:
         with closing(self._open()) as db:
+            self.stamps = dict(db.execute("SELECT topic, stamp FROM retained"))
             found = []
             for client, record in db.execute("SELECT client, record FROM clients").fetchall():
                 query = "SELECT number, packet_id, item FROM messages WHERE client = ? ORDER BY number"
@@ -104,15 +112,21 @@ class SessionFile:
                 raise sqlite3.DatabaseError(f"a newer version wrote it (format {version})")
             if not version:
                 db.executescript(f"BEGIN; {_TABLES} PRAGMA user_version = {VERSION}; COMMIT;")
+            db.execute(_RETAINED_TABLE)
         except BaseException:
             db.close()
             raise
         return db
 
-    def write(self, changed: Iterable[Rows]) -> None:
+    def write(self, changed: Iterable[Rows], stamps: Mapping[str, int | None]) -> None:
         """Write the changes in one transaction. Raises sqlite3.Error."""
         with closing(self._open()) as db:
             db.execute("BEGIN")
+            for topic, stamp in stamps.items():
+                if stamp is None:
+                    db.execute("DELETE FROM retained WHERE topic = ?", (topic,))
+                else:
+                    db.execute("INSERT OR REPLACE INTO retained VALUES (?, ?)", (topic, stamp))
             for rows in changed:
                 if rows.record is None:
                     db.execute("DELETE FROM clients WHERE client = ?", (rows.client,))
@@ -140,8 +154,15 @@ class SessionKeeper:
     """Saves and restores a broker's sessions. `wall` is the wall clock and `clock` the broker's monotonic clock."""
 
     def __init__(
-        self, file: SessionFile, broker: Broker, clock: Callable[[], float], wall: Callable[[], float]
+        self,
+        file: SessionFile,
+        broker: Broker,
+        clock: Callable[[], float],
+        wall: Callable[[], float],
+        *,
+        downtime: Downtime | None = None,
     ) -> None:
+        self._downtime: Final = downtime or Downtime()
         self._file: Final = file
         self._broker: Final = broker
         self._clock: Final = clock
@@ -168,10 +189,12 @@ class SessionKeeper:
                     self._restore(client, record, rows)
             except (msgspec.MsgspecError, ValueError) as error:
                 log.error("a session cannot be read", extra={"client": client, "error": str(error)})
+        self._downtime.restore(self._file.stamps, self._file.written_at_s)
 
     def _restore(self, client: str, record: _Record, rows: list[tuple[int, int, bytes | None]]) -> None:
         session = Session(client, self._broker.limits)
-        session.expiry_s, session.filters, session.is_behind = record.expiry_s, record.filters, True
+        session.expiry_s = record.expiry_s
+        session.filters = record.filters
         session.user = record.user
         items: list[tuple[int, Outgoing | None]] = []
         written: dict[int, _Written] = {}
@@ -199,19 +222,21 @@ class SessionKeeper:
                 await self.save()
         finally:
             with anyio.CancelScope(shield=True):
-                await self.save()
+                await self.save(is_last=True)
 
-    async def save(self) -> None:
+    async def save(self, *, is_last: bool = False) -> None:
         """Save the sessions that have changed, and all of them after a step of the wall clock."""
         before, self._offset = self._offset, self._wall() - self._clock()
         if abs(self._offset - before) >= STEP_S:
             self._written.clear()
             self._seen = dict.fromkeys(self._seen)
         changed = list(self._changes())
-        if not changed:
+        if not changed and not (is_last and self._seen):
             return
+        stamps = self._downtime.unsaved()
         try:
-            await to_thread.run_sync(self._file.write, changed)
+            await to_thread.run_sync(self._file.write, changed, stamps)
+            self._downtime.mark_saved(stamps)
         except sqlite3.Error as error:
             log.error("sessions cannot be written: %s", error)
             for rows in changed:  # rewrite these in full next time
@@ -236,7 +261,7 @@ class SessionKeeper:
     def _rows(self, client: str, session: Session) -> Rows:
         before, now = self._written.get(client, {}), {}
         put: list[tuple[int, int, bytes | None]] = []
-        open_items = [*session.inflight.items(), *((0, item) for item in session.queue)]
+        open_items = [*session.inflight.items(), *((0, item) for item in session.queue if item.qos)]
         for packet_id, item in open_items:
             key = _key(packet_id, item)
             known = before.get(key)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Final
 
 from kvagents.mqtt.codec import Connect, Property, Reason, Suback, Subscribe, Subscription, Unsuback, Unsubscribe
@@ -12,6 +13,7 @@ from kvagents.mqtt.codec.reasons import FAILURES
 from .connection import Connection
 from .limits import NEVER, Limits
 from .message import Message
+from .replay import DueSubscription
 from .session import PUBREC, Granted, Session
 from .topics import Filter, FilterError, FilterIndex, parse_filter
 from .upstream import Access, TopicRules, Upstream
@@ -90,7 +92,8 @@ class Broker:
         self.on_unexpected_tls: Callable[[str], None] = lambda peer: None
         """Called for a client that begins a TLS handshake at a port without TLS."""
         self.on_admitted: Callable[[str], None] = lambda peer: None
-        self.is_replay_paused: Callable[[], bool] = lambda: False
+        self._in_replay: Final[set[Connection]] = set()
+        """Connections whose replay has not finished, including those that are not ready for more."""
         self._dirty: list[Connection] = []
         self._filters: FilterIndex[Granted | Group] = FilterIndex()
         self._groups: dict[str, Group] = {}
@@ -154,6 +157,7 @@ class Broker:
         if session is None:
             session = self.sessions[client_id] = Session(client_id, self.limits)
             session.user = connection.user
+        session.prune(partial(self._may_read, session))
         asked = packet.properties.get(Property.SESSION_EXPIRY, 0)
         if packet.level < 5:
             asked = 0 if packet.clean_start else NEVER
@@ -164,6 +168,7 @@ class Broker:
     def restore(self, session: Session) -> None:
         """Restore the session of an offline client."""
         self.sessions[session.client_id] = session
+        session.is_restored = True
         session.ends = self.now + session.expiry_s
         for text, granted in session.filters.items():
             self.add(session, text, parse_filter(text), granted)
@@ -181,6 +186,7 @@ class Broker:
         """Handle the end of a connection, whichever side closed it."""
         self.connections.pop(connection, None)
         self.replaying.pop(connection, None)
+        self._in_replay.discard(connection)
         session = connection.session
         if session is None:
             return
@@ -209,6 +215,22 @@ class Broker:
             session.connection.fail(reason, why)
         self._end_session(session)
         return True
+
+    def review(self, is_removed: Callable[[str], bool]) -> None:
+        """Apply a change of users or rights. A removed user leaves neither a will nor a session for a namesake."""
+        self.upstream.review_wills(lambda client: not is_removed(client.user) and self.may_leave_will(client))
+        for session in list(self.sessions.values()):
+            if is_removed(session.user):
+                self.end_session(session.client_id, Reason.NOT_AUTHORIZED, "the login was withdrawn")
+
+    def may_leave_will(self, connection: Connection) -> bool:
+        """Return True if a client has a will, and the right to it. As in mosquitto, an ACL lets it in without."""
+        if connection.connect is None or connection.connect.will is None or connection.session is None:
+            return False
+        will = connection.connect.will
+        if self.access is not None and not self.access.may_leave(connection.user, will.topic, will.payload):
+            return False
+        return self.may(connection.user, connection.session.client_id, will.topic, write=True)
 
     def _end_session(self, session: Session) -> None:
         if self.sessions.get(session.client_id) is session:
@@ -300,22 +322,15 @@ class Broker:
     # -- retained messages for new subscribers -----------------------------------------------------------------
 
     def _replay_later(self, connection: Connection, parsed: Filter, granted: Granted) -> None:
-        connection.replay.add(self.upstream.retained(parsed.levels), granted.qos, granted.ids)
+        messages = self.upstream.retained(parsed.levels)
+        connection.replay.add(DueSubscription(parsed.levels, messages, qos=granted.qos, ids=granted.ids))
         self.replaying[connection] = None
-
-    def replay_all(self, connection: Connection) -> None:
-        """Resend all retained messages that match a client's subscriptions."""
-        if connection.session is None:
-            return
-        for text, granted in connection.session.filters.items():
-            parsed = parse_filter(text)
-            if not parsed.group:
-                self._replay_later(connection, parsed, granted)
+        self._in_replay.add(connection)
 
     def replay(self, now: float) -> bool:
         """Send a chunk of retained messages to new subscriptions. Return True if more can be sent now."""
         self.now = now
-        if self.is_replay_paused():
+        if self.upstream.is_loading:
             return False
         left = self.limits.replay
         while self.replaying and left > 0:
@@ -342,17 +357,30 @@ class Broker:
             if self._is_deliverable(session, message, now):
                 session.deliver(message, qos, ids, True, now)
                 message.sent()
+        if not connection.replay.due:
+            self._in_replay.discard(connection)
         return left
 
-    def _skip_in_replays(self, route: _Route, message: Message) -> None:
-        """Keep unfinished replays from repeating a message that is about to be delivered. A command would act twice."""
+    def _order_with_replays(self, route: _Route, message: Message) -> None:
+        """Keep unfinished replays from following a message with an older one of its topic, or with itself."""
         for session, qos, _, _, _ in route.plain:
             connection = session.connection
-            if connection is None or not connection.replay.due:
+            if connection is None or not connection.replay.due or not self._may_read(session, message.topic):
                 continue
             is_dropped = connection.congested and not min(qos, message.qos)
-            if not is_dropped and self._may_read(session, message.topic):
-                connection.replay.note_live(message)
+            if is_dropped and message.retain:
+                connection.replay.put_back(message.topic)
+            elif message.retain:
+                connection.replay.take_out(message.topic)
+            elif not is_dropped:
+                self._replay_topic(session, message.topic, connection.replay.take_out(message.topic))
+
+    def _replay_topic(self, session: Session, topic: str, subscriptions: list[DueSubscription]) -> None:
+        for subscription in subscriptions:
+            for message in self.upstream.retained(tuple(topic.split("/"))):
+                if message is not None and self._is_deliverable(session, message, self.now):
+                    session.deliver(message, min(subscription.qos, message.qos), subscription.ids, True, self.now)
+                    message.sent()
 
     def _is_deliverable(self, session: Session, message: Message, now: float) -> bool:
         """Return True if a retained message is still valid and this user may read it."""
@@ -368,20 +396,37 @@ class Broker:
         if route is None:
             route = self._route(message.topic)
         now, most, retain = self.now, message.qos, message.retain
-        if retain:
-            self._skip_in_replays(route, message)
+        if self._in_replay:
+            self._order_with_replays(route, message)
         if route.has_no_local and message.source:
-            self._deliver_no_local(message)
-        else:
-            plain = route.plain if self.access is None and self.acl is None else self._allowed(route, message.topic)
-            for session, qos, _, published, ids in plain:
-                session.deliver(message, qos if qos < most else most, ids, published and retain, now)
+            route = self._route_without_echo(message)
+        plain = route.plain if self.access is None and self.acl is None else self._allowed(route, message.topic)
+        for session, qos, _, published, ids in plain:
+            session.deliver(message, qos if qos < most else most, ids, published and retain, now)
         for group in route.groups:
-            chosen = group.next(lambda session: self._may_read(session, message.topic))
-            if chosen is not None:
-                session, (qos, _, published, ids) = chosen
-                session.deliver(message, min(qos, most), ids, published and retain, now)
+            self._deliver_to_group(message, group)
         message.sent()
+
+    def deliver_to(self, message: Message, is_chosen: Callable[[Session], bool]) -> frozenset[Session]:
+        """Send a message to some of its subscribers, and return them. A group counts only with all its members."""
+        route = self._route_without_echo(message)
+        reached = set()
+        for session, qos, _, published, ids in self._allowed(route, message.topic):
+            if is_chosen(session):
+                reached.add(session)
+                session.deliver(message, min(qos, message.qos), ids, published and message.retain, self.now)
+        for group in route.groups:
+            if all(map(is_chosen, group.members)):
+                reached.update(group.members)
+                self._deliver_to_group(message, group)
+        message.sent()
+        return frozenset(reached)
+
+    def _deliver_to_group(self, message: Message, group: Group) -> None:
+        chosen = group.next(lambda session: self._may_read(session, message.topic))
+        if chosen is not None:
+            session, (qos, _, published, ids) = chosen
+            session.deliver(message, min(qos, message.qos), ids, published and message.retain, self.now)
 
     def _route(self, topic: str) -> _Route:
         if len(self._routes) >= _MAX_ROUTES:
@@ -402,13 +447,12 @@ class Broker:
         """Restrict a route to the recipients that may read this topic."""
         return [found for found in route.plain if self._may_read(found[0], topic)]
 
-    def _deliver_no_local(self, message: Message) -> None:
-        """Deliver a message, skipping the publisher's own No Local subscriptions."""
+    def _route_without_echo(self, message: Message) -> _Route:
+        """Return the route of a message, without the publisher's own No Local subscriptions."""
         source = self.sessions.get(message.source)
         found = self._filters.matches(message.topic)
         wanted = [(o, g) for o, g in found if not (o is source and isinstance(g, Granted) and g.no_local)]
-        for session, qos, _, published, ids in self._allowed(_Route(wanted), message.topic):
-            session.deliver(message, min(qos, message.qos), ids, published and message.retain, self.now)
+        return _Route(wanted)
 
     def acknowledge_qos2(self, session: Session, packet_id: int, reason: int) -> None:
         """Acknowledge or refuse a QoS 2 message. A refusal frees its packet id."""

@@ -20,6 +20,8 @@ from .session import Outgoing, Session
 
 GRACE: Final = 1.5
 """A client is disconnected after this many keep-alive intervals of silence (MQTT 5, section 3.1.2.10)."""
+PROMPT_S: Final = 5.0
+"""A connection that breaks this soon after its last packet is taken to have had a living client until then."""
 
 
 class Owner(Protocol):
@@ -60,13 +62,15 @@ class Connection:
         """The CONNECT that was accepted."""
         self.session: Session | None = None
         self.user = ""
+        self.is_certified = False
+        """True if a certificate has named the user, so that no password was checked."""
         self.level = 0
         self.keep_alive_s = 0
         self.window = 0
         self.replay = Replay()
         self._max_packet = 0
 
-    def fail(self, reason: Reason, why: str) -> None:
+    def fail(self, reason: Reason, why: str, *, will: bool = True) -> None:
         """Disconnect the client, with a reason if its protocol version allows."""
         if self.over:
             return
@@ -75,7 +79,7 @@ class Connection:
                 self._send(Connack(False, reason))
         elif self.level == 5:
             self._send(Disconnect(reason))
-        self.end(f"{reason.text}: {why}" if why else reason.text, will=True)
+        self.end(f"{reason.text}: {why}" if why else reason.text, will=will)
 
     def end(self, why: str, will: bool) -> None:
         """End the connection. Data in `out` may still be sent."""
@@ -84,6 +88,14 @@ class Connection:
             self.replay.clear()
             self._owner.mark(self)
             self._owner.connection_ended(self, will)
+
+    def lost(self, why: str, now: float, *, is_closed_by_client: bool) -> None:
+        """End a connection whose socket is gone. A reset, or a close that was long on its way, is no sign of life."""
+        silence_s = now - self.heard
+        is_overdue = 0 < self.keep_alive_s < silence_s
+        if silence_s < PROMPT_S or (is_closed_by_client and not is_overdue):
+            self.heard = now
+        self.end(why, will=True)
 
     def check(self, now: float) -> None:
         """End the connection if the client has been silent for too long."""

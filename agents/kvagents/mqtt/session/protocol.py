@@ -6,8 +6,6 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-import msgspec
-
 from kvagents.mqtt.codec import (
     Auth,
     Connack,
@@ -133,8 +131,6 @@ class ClientProtocol(Connection):
             self.broker.on_denied(packet.client_id, f"{user} cannot connect: it may not write its will to {will.topic}")
             self.refuse(Reason.NOT_AUTHORIZED, f"{user} may not publish the will")
             return
-        if will is not None and not self.broker.may(user, packet.client_id, will.topic, write=True):
-            packet = msgspec.structs.replace(packet, will=None)  # mosquitto admits such a client, too
         if packet.client_id and self.broker.is_taken(packet.client_id, user):
             self.refuse(Reason.NOT_AUTHORIZED, "another user is connected with this client id")
             return
@@ -152,9 +148,6 @@ class ClientProtocol(Connection):
         self.broker.upstream.connected(self)
         self.broker.on_admitted(self.peer)
         session.resume(self, now)
-        if session.is_behind:
-            session.is_behind = False
-            self.broker.replay_all(self)
 
     def _negotiate(self, packet: Connect) -> dict[int, Any]:
         """Set this connection's limits, and return the CONNACK properties that announce them."""

@@ -4,57 +4,69 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from dataclasses import dataclass, field
+from typing import Final
 
 from .message import Message
+from .topics import FilterIndex
+
+MAX_SERVED: Final = 1_000_000
+"""Beyond this many topics, a replay that is stuck no longer notes live messages."""
 
 
-class _Subscription(NamedTuple):
-    number: int
+@dataclass(slots=True, eq=False)
+class DueSubscription:
+    """A subscription whose replay has not finished."""
+
+    levels: tuple[str, ...]
     messages: Iterator[Message | None]
     qos: int
     ids: bytes
+    served: dict[str, None] = field(default_factory=dict)
+    """The topics whose retained message it has got, or no longer needs."""
 
 
 class Replay:
-    """Reads the retained messages as the client takes them, and leaves out those that it got live meanwhile."""
+    """Reads the retained messages as the client takes them, and leaves out the topics that were served meanwhile."""
 
     def __init__(self) -> None:
-        self.due: Final[deque[_Subscription]] = deque()
-        self._subscription_count = 0
-        self._live: Final[dict[str, tuple[bytes, int]]] = {}
-        """By topic, the last payload that was delivered live, and the number of the latest subscription then."""
+        self.due: Final[deque[DueSubscription]] = deque()
+        self._filters: FilterIndex[DueSubscription] = FilterIndex()
 
-    def add(self, messages: Iterator[Message | None], qos: int, ids: bytes) -> None:
+    def add(self, subscription: DueSubscription) -> None:
         """Queue the messages of a subscription."""
-        self._subscription_count += 1
-        self.due.append(_Subscription(self._subscription_count, messages, qos, ids))
+        self.due.append(subscription)
+        self._filters.put(subscription.levels, subscription, subscription)
 
-    def note_live(self, message: Message) -> None:
-        """Note that the subscriptions so far need no further copy of a retained message."""
-        if message.payload:
-            self._live[message.topic] = message.payload, self._subscription_count
-        else:
-            self._live.pop(message.topic, None)
+    def take_out(self, topic: str) -> list[DueSubscription]:
+        """Leave a topic out of the replay. Return the subscriptions that were still waiting for it."""
+        waiting = []
+        for _, subscription in self._filters.matches(topic):
+            if topic not in subscription.served and len(subscription.served) < MAX_SERVED:
+                subscription.served[topic] = None
+                waiting.append(subscription)
+        return waiting
+
+    def put_back(self, topic: str) -> None:
+        """Undo :meth:`take_out`, because the client has missed a newer retained message."""
+        for _, subscription in self._filters.matches(topic):
+            subscription.served.pop(topic, None)
 
     def step(self) -> tuple[Message, int, bytes] | None:
         """Return the next message with its QoS and identifiers, or None if this step found nothing to send."""
-        number, messages, qos, ids = self.due[0]
+        subscription = self.due[0]
         try:
-            message = next(messages)
+            message = next(subscription.messages)
         except StopIteration:
             self.due.popleft()
-            if not self.due:
-                self.clear()
+            self._filters.remove(subscription.levels, subscription)
             return None
-        if message is None:
+        if message is None or message.topic in subscription.served:
             return None
-        payload, latest = self._live.get(message.topic, (b"", 0))
-        if number <= latest and payload == message.payload:
-            return None
-        return message, min(qos, message.qos), ids
+        subscription.served[message.topic] = None
+        return message, min(subscription.qos, message.qos), subscription.ids
 
     def clear(self) -> None:
         """End the replay."""
         self.due.clear()
-        self._live.clear()
+        self._filters = FilterIndex()

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
+from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
 from kvagents.mqtt.codec import Reason
@@ -69,6 +70,7 @@ class Session:
         self.filters: dict[str, Granted] = {}
         self.queue: deque[Outgoing] = deque()
         self.queued_bytes = 0
+        self._queued_topics: Final[defaultdict[str, int]] = defaultdict(int)
         self.inflight: dict[int, Outgoing | None] = {}
         """Unacknowledged messages by packet id, in the order sent. None marks a QoS 2 id that awaits PUBCOMP."""
         self._inflight_bytes = 0
@@ -80,8 +82,8 @@ class Session:
         """The time that the session outlives its connection."""
         self.ends: float | None = None
         """The time at which the session expires; None while connected."""
-        self.is_behind = False
-        """True if the client may have missed retained messages. They are replayed when it reconnects."""
+        self.is_restored = False
+        """True if the session is from an earlier run of the broker."""
         self.changes = 0
         """Counts the changes that must survive a restart of the broker."""
         self.dropped = 0
@@ -92,11 +94,15 @@ class Session:
         self._last_id = 0
 
     def deliver(self, message: Message, qos: int, ids: bytes, retain: bool, now: float) -> None:
-        """Send a message, or keep it until it can be sent."""
+        """Send a message, or keep it until it can be sent. One with QoS 0 waits only behind its own topic."""
         connection = self.connection
         if not qos:
-            if connection is not None:
+            if connection is None:
+                return
+            if message.topic not in self._queued_topics:
                 connection.send_message(message, ids, retain, now)
+            elif 2 * len(self.queue) < self._limits.queued and 2 * self.queued_bytes < self._limits.queued_bytes:
+                self._enqueue(Outgoing(message, 0, ids, retain))
         elif connection is None or self.queue or self._is_window_full(connection) or connection.congested:
             self._enqueue(Outgoing(message, qos, ids, retain))
         else:
@@ -108,6 +114,7 @@ class Session:
     def _enqueue(self, item: Outgoing) -> None:
         self.changes += 1
         self.queue.append(item)
+        self._queued_topics[item.message.topic] += 1
         self.queued_bytes += _size(item)
         while len(self.queue) > self._limits.queued or self.queued_bytes > self._limits.queued_bytes:
             if self.connection is not None:
@@ -118,6 +125,10 @@ class Session:
     def _dequeue(self) -> Outgoing:
         self.changes += 1
         item = self.queue.popleft()
+        topic = item.message.topic
+        self._queued_topics[topic] -= 1
+        if not self._queued_topics[topic]:
+            del self._queued_topics[topic]
         self.queued_bytes -= _size(item)
         return item
 
@@ -145,8 +156,10 @@ class Session:
             expires = item.message.expires
             if expires is not None and expires <= now:
                 self.dropped += 1
-            else:
+            elif item.qos:
                 self._send(connection, item, now)
+            else:
+                connection.send_message(item.message, item.ids, item.retain, now)
 
     def confirmed(self, packet_id: int, qos: int) -> bool:
         """Record an acknowledgement. Return False if no message with that id and QoS was sent."""
@@ -173,6 +186,17 @@ class Session:
         """Record that the client refused a QoS 2 message."""
         self.changes += 1
         self._inflight_bytes -= _size(self.inflight.pop(packet_id, None))
+
+    def prune(self, may_read: Callable[[str], bool]) -> None:
+        """Drop what a returning client must not get: messages with QoS 0, and topics that it may no longer read."""
+        for _ in range(len(self.queue)):
+            item = self._dequeue()
+            if item.qos and may_read(item.message.topic):
+                self._enqueue(item)
+        for packet_id, sent in list(self.inflight.items()):
+            if sent is None or may_read(sent.message.topic):
+                continue
+            self.confirmed(packet_id, sent.qos)  # with QoS 2, the client may hold the id, and gets its release
 
     def resume(self, connection: Sender, now: float) -> None:
         """Resend unacknowledged messages in their original order, then send those queued since."""

@@ -19,7 +19,7 @@ class Access(Protocol):
         """Return True if a user may publish to a topic, or receive from it."""
 
     def may_leave(self, user: str, topic: str, payload: bytes) -> bool:
-        """Return True if a user may leave this will, which is published later without a further check."""
+        """Return True if a user may leave this will."""
 
 
 class TopicRules(Protocol):
@@ -35,6 +35,13 @@ class Upstream(Protocol):
     @property
     def is_full(self) -> bool:
         """True if publishers must wait."""
+
+    @property
+    def is_loading(self) -> bool:
+        """True while the retained messages are incomplete, so that replays must wait."""
+
+    def review_wills(self, is_allowed: Callable[[Connection], bool]) -> None:
+        """Apply a change of users or rights to the wills that have not been published yet."""
 
     def connected(self, connection: Connection) -> None:
         """Handle a newly accepted client. Its will is in `connection.connect`."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from kvagents.mqtt.session import Answer, Message
+from kvagents.mqtt.session import Answer, Message, Session
 
 from .presence import Present
 
@@ -20,6 +20,8 @@ class IncomingMessage(NamedTuple):
     user: str
     present: Present | None
     answer: Answer | None
+    served: frozenset[Session] = frozenset()
+    """The sessions that got it ahead of a live message, while it was held."""
 
     @property
     def size(self) -> int:
@@ -31,38 +33,43 @@ class HeldMessages:
     """The newest held message of each topic."""
 
     def __init__(self) -> None:
-        self._items: dict[str, IncomingMessage] = {}
+        self.items: dict[str, IncomingMessage] = {}
         self._overtaken: set[str] = set()
         self._bytes = 0
 
     def __bool__(self) -> bool:
-        return bool(self._items)
+        return bool(self.items)
 
     def add(self, item: IncomingMessage) -> bool:
         """Hold a message. Return False if there is no room."""
         self.supersede(item.message.topic)
-        if len(self._items) >= MOST_WAITING or self._bytes + item.size > MOST_WAITING_BYTES:
+        if len(self.items) >= MOST_WAITING or self._bytes + item.size > MOST_WAITING_BYTES:
             return False
-        self._items[item.message.topic] = item
+        self.items[item.message.topic] = item
         self._bytes += item.size
         return True
 
     def supersede(self, topic: str) -> None:
         """Drop and acknowledge a topic's held message, because a newer one replaces it."""
-        item = self._items.pop(topic, None)
-        if item is not None:
-            self._overtaken.discard(topic)
-            self._bytes -= item.size
+        if topic in self.items:
+            item = self.remove(topic)
             if item.answer is not None:
                 item.answer(0)
 
+    def remove(self, topic: str) -> IncomingMessage:
+        """Remove and return a topic's held message."""
+        item = self.items.pop(topic)
+        self._overtaken.discard(topic)
+        self._bytes -= item.size
+        return item
+
     def changed_elsewhere(self, topic: str) -> None:
         """Note that another host has written a topic."""
-        if topic in self._items:
+        if topic in self.items:
             self._overtaken.add(topic)
 
     def release(self) -> list[tuple[IncomingMessage, bool]]:
         """Remove and return all messages, each with True if another host has written its topic meanwhile."""
-        found = [(item, topic in self._overtaken) for topic, item in self._items.items()]
-        self._items, self._overtaken, self._bytes = {}, set(), 0
+        found = [(item, topic in self._overtaken) for topic, item in self.items.items()]
+        self.items, self._overtaken, self._bytes = {}, set(), 0
         return found

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Set
 from dataclasses import dataclass
 from typing import Any, Final
+
+from kvagents.mqtt.session import Message, Session
+from kvnode.client import ABSENT, Del, Put
+
+from .node import WriteResult
 
 ECHO_S: Final = 2.0
 """A written message that is not echoed within this time has lost to another host's, and never will be."""
@@ -15,10 +20,15 @@ ECHO_S: Final = 2.0
 class Sent:
     """A retained message in flight to the tree."""
 
+    message: Message
     value: Any
     source: str
-    written: float | None = None
-    """The time at which the node confirmed the write."""
+    is_written: bool = False
+    overdue_at: float | None = None
+    stands: bool = False
+    """True for a will that no client of this broker may undo (R8)."""
+    served: Set[Session] = frozenset()
+    """The sessions that got the message while it was held (R5)."""
 
 
 class _Lane:
@@ -51,34 +61,36 @@ class Lanes:
         self.waiting += 1
         return True
 
-    def is_busy(self, topic: str) -> bool:
-        """Return True if a retained message is in flight."""
-        lane = self._lanes.get(topic)
-        return lane is not None and bool(lane.sent)
+    def last_sent(self, topic: str) -> Message | None:
+        """Return the newest retained message in flight."""
+        if topic not in self._lanes:
+            return None
+        sent = self._lanes[topic].sent
+        return sent[-1].message if sent else None
 
-    def sent(self, topic: str, value: Any, source: str) -> Sent:
+    def sent(self, message: Message, write: Put | Del, source: str) -> Sent:
         """Record that a retained message was sent to the tree."""
-        lane = self._lanes.get(topic)
+        lane = self._lanes.get(message.topic)
         if lane is None:
-            lane = self._lanes[topic] = _Lane()
-        item = Sent(value, source)
+            lane = self._lanes[message.topic] = _Lane()
+        item = Sent(message, write.value if isinstance(write, Put) else ABSENT, source)
         lane.sent.append(item)
         return item
 
-    def echoed(self, topic: str, value: Any) -> str:
-        """Record a value reported by the tree, and return the local client that sent it, if any.
+    def echoed(self, topic: str, value: Any) -> Sent | None:
+        """Record a value reported by the tree, and return its record if it was sent from here.
 
         The caller delivers the value and then calls :meth:`release`.
         """
         lane = self._lanes.get(topic)
         if lane is None:
-            return ""
+            return None
         for count, item in enumerate(lane.sent, 1):
             if item.value == value:
                 for _ in range(count):
                     lane.sent.popleft()
-                return item.source
-        return ""
+                return item
+        return None
 
     def release(self, topic: str) -> None:
         """Release a topic's queued messages that have nothing in flight ahead of them."""
@@ -97,12 +109,19 @@ class Lanes:
     def tick(self, now: float) -> None:
         """Stop waiting for echoes that are overdue."""
         for topic, lane in list(self._lanes.items()):
-            while lane.sent and (written := lane.sent[0].written) is not None and now - written > ECHO_S:
+            for item in lane.sent:
+                if item.is_written and item.overdue_at is None:
+                    item.overdue_at = now + ECHO_S
+            while lane.sent and (overdue_at := lane.sent[0].overdue_at) is not None and overdue_at <= now:
                 lane.sent.popleft()
             self.release(topic)
 
-    def drop(self, topic: str, item: Sent) -> None:
-        """Stop waiting for a message because it was refused or the node disconnected."""
+    def answered(self, item: Sent, outcome: WriteResult) -> None:
+        """Record the outcome of a write. One that has failed is no longer awaited."""
+        if outcome is WriteResult.DONE:
+            item.is_written = True
+            return
+        topic = item.message.topic
         lane = self._lanes.get(topic)
         if lane is not None and item in lane.sent:
             lane.sent.remove(item)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kvagents.mqtt.codec import Property, Will
 from kvagents.mqtt.session import Connection, Message
@@ -13,6 +13,7 @@ from kvnode.client import Change, Del, Put
 from kvnode.core.path import Path
 
 from .records import Entry, entry_of, will_message, will_value
+from .twins import TwinIndex, WillKey, key_of
 
 WILLS: Final = Path(("@", "mqtt", "wills"))
 BROKERS: Final = Path(("@", "mqtt", "brokers"))
@@ -22,17 +23,21 @@ BEAT_S: Final = 10.0
 """Interval between a broker's heartbeats."""
 GRACE_S: Final = 10.0
 """After a pause or the node's return, the time allowed for other hosts to report where clients have moved."""
+TURN_S: Final = 3.0
+"""Brokers take turns, in the order of their names, to publish the wills of a dead one. So each will comes once."""
+MAX_TURNS: Final = 3
 
 
 class Present:
     """A client connected to this host. `number` identifies its connection across the cluster."""
 
-    __slots__ = ("connection", "has_entry", "has_moved", "number", "will", "word")
+    __slots__ = ("connection", "has_entry", "has_moved", "may_leave_will", "number", "will", "word")
 
     def __init__(self, connection: Connection, number: str, will: Will | None, word: Message | None) -> None:
         self.connection = connection
         self.number = number
         self.will = will
+        self.may_leave_will = True
         self.has_entry = will is not None or bool(connection.connect and connection.connect.client_id)
         """True if other hosts must know of the client. One with an assigned id cannot connect elsewhere."""
         self.has_moved = False
@@ -54,6 +59,18 @@ class _Loss:
     """True if this broker was paused, so that the client may have been elsewhere for a while."""
 
 
+class Departure(NamedTuple):
+    """A client that is gone: the entry to delete, and the will to publish."""
+
+    client: str
+    entry: Entry | None
+    will: Message | None
+    is_witnessed: bool = False
+    """True if this broker has seen the connection end."""
+    stands_until: int = 0
+    """The twins that registered up to this stamp are other clients."""
+
+
 class Presence:
     """The local clients, and the entries for the clients of all hosts."""
 
@@ -65,8 +82,11 @@ class Presence:
         self._count = 0
         self.clients: dict[str, Present] = {}
         self.entries: dict[str, Entry] = {}
-        self._by_topic: dict[str, dict[str, Present]] = {}
-        """Local clients by the topic of their will."""
+        self.orphans: Final[dict[str, dict[str, None]]] = {}
+        """The clients that an earlier run of this broker has left, by the topic of their will."""
+        self._by_will: Final[dict[WillKey, dict[str, Present]]] = {}
+        """The local clients with each will, in the order in which they connected."""
+        self._twins: Final = TwinIndex()
         self._lost: dict[str, _Loss] = {}
         self._paused_until = -math.inf
         self._alive: dict[str, float] = {}
@@ -86,7 +106,7 @@ class Presence:
         present = self.clients[client] = Present(connection, f"{self._run}.{self._count}", will, word)
         self._lost.pop(client, None)
         if will is not None:
-            self._by_topic.setdefault(will.topic, {})[client] = present
+            self._by_will.setdefault(key_of(will), {})[client] = present
         return present
 
     def ended(self, connection: Connection, now: float, *, lost: bool) -> Present | None:
@@ -98,18 +118,41 @@ class Presence:
             return None
         del self.clients[client]
         if present.will is not None:
-            others = self._by_topic[present.will.topic]
+            others = self._by_will[key_of(present.will)]
             others.pop(client, None)
             if not others:
-                del self._by_topic[present.will.topic]
+                del self._by_will[key_of(present.will)]
         if lost and present.has_entry and not present.has_moved:
-            will, delay_s = present.will, 0.0
+            will = present.will if present.may_leave_will else None
+            delay_s = 0.0
             if will is not None and connection.connect is not None:
                 delay_s = min(will.properties.get(Property.WILL_DELAY, 0), connection.session.expiry_s)
             message = None if will is None else will_message(will_value(will))
             due = now + max(delay_s, self.grace_s)
             self._lost[client] = _Loss(present, now, due, message, now <= self._paused_until)
         return present
+
+    def review_wills(self, is_allowed: Callable[[Connection], bool]) -> list[str]:
+        """Apply changed rights to the wills. Return the clients whose entries must be written again."""
+        for loss in self._lost.values():
+            if loss.will is not None and not is_allowed(loss.present.connection):
+                loss.will = None
+        changed = []
+        for client, present in self.clients.items():
+            if present.will is not None and present.may_leave_will != is_allowed(present.connection):
+                present.may_leave_will = not present.may_leave_will
+                changed.append(client)
+        return changed
+
+    def is_registered(self, client: str) -> bool:
+        """Return True if a client is connected here, and its entry says so."""
+        present = self.clients.get(client)
+        entry = self.entries.get(client)
+        return present is not None and entry is not None and entry.connection == present.number
+
+    def has_will_at(self, topic: str) -> bool:
+        """Return True if a client that is connected here has a retained will at this topic."""
+        return (topic, None) in self._by_will
 
     def has_clients(self) -> bool:
         """Return True if a client is connected here, or the tree still says so."""
@@ -131,7 +174,7 @@ class Presence:
         if not present.has_entry:
             return []
         value: dict[str, Any] = {"host": self._host(), "connection": present.number}
-        if present.will is not None:
+        if present.will is not None and present.may_leave_will:
             value["will"] = will_value(present.will)
         return [Put(WILLS / client, value)]
 
@@ -144,14 +187,20 @@ class Presence:
         """
         client = str(change.path[-1])
         entry, before = entry_of(change), self.entries.get(client)
+        self._twins.replace(before, entry, now)
         if entry is None:
             self.entries.pop(client, None)
         else:
             self.entries[client] = entry
             self._alive[entry.host] = now
+            if entry.will is not None and self._is_orphan(entry):
+                self.orphans.setdefault(entry.will.topic, {})[client] = None
             if entry.host != self._host() and (before is None or before.connection != entry.connection):
                 self._lost.pop(client, None)
         return self.judge(client)
+
+    def _is_orphan(self, entry: Entry) -> bool:
+        return entry.host == self._host() and entry.connection.rpartition(".")[0] != self._run
 
     def judge(self, client: str) -> str:
         """See :meth:`entry_changed`."""
@@ -160,7 +209,7 @@ class Presence:
             if present is not None:
                 present.has_moved = True
             return "close"
-        if present is None or not present.has_entry or (entry is not None and entry.connection == present.number):
+        if present is None or not present.has_entry or self.is_registered(client):
             return ""
         return "write"
 
@@ -168,27 +217,28 @@ class Presence:
         """Forget the entries of the clients that this broker has, or has just lost."""
         for client in (*self.clients, *self._lost):
             if not self.is_elsewhere(client):
-                self.entries.pop(client, None)
+                self._twins.replace(self.entries.pop(client, None), None, self._since)
 
     def host_seen(self, host: str, now: float) -> None:
         """Record a sign of life from a host's broker."""
         self._alive[host] = now
 
-    def spoken(self, topic: str, message: Message, *, by_will: bool) -> Message | None:
-        """Process the value now visible at a topic.
-
-        If it is the will of a client connected here, return the value to restore. Other values are remembered as
-        the last word.
-        """
-        presents = self._by_topic.get(topic)
-        if not presents:
-            return None
-        if not by_will:
-            for present in presents.values():
+    def spoken(self, message: Message) -> None:
+        """Remember a retained message that is not a will as the last word at its topic."""
+        key = (message.topic, None)
+        if key in self._by_will:
+            for present in self._by_will[key].values():
                 present.word = message
-            return None
-        for present in presents.values():
-            if present.word is not None and present.word.payload != message.payload:
+
+    def word_against(self, will: Message, stands_until: float) -> Message | None:
+        """Return the message to restore, if a visible will may be meant for a client that is connected here (R8)."""
+        twins = self._twins.of(will)
+        for present in self._by_will.get(key_of(will), {}).values():
+            registration = None if twins is None else twins.current.get(present.number)
+            stamp = math.inf if registration is None else registration.stamp
+            if stamp <= stands_until:
+                present.word = None
+            elif present.word is not None and present.word.payload != will.payload:
                 return present.word
         return None
 
@@ -213,30 +263,86 @@ class Presence:
         found = []
         for loss in self._lost.values():
             if loss.will is not None and not loss.will.retain and loss.due <= now and not loss.is_doubtful:
-                found.append(loss.will)
+                if not self._has_returned(loss.present, loss.will):
+                    found.append(loss.will)
                 loss.will = None
         return found
 
-    def lost_due(self, now: float) -> Iterator[tuple[str, Entry | None, Message | None]]:
-        """Return the lost clients whose will is due, each with its entry if it has one, and its unpublished will."""
+    def _has_returned(self, lost: Present, will: Message) -> bool:
+        """Return True if a twin is connected that came after a lost client was last heard."""
+        heard = lost.connection.heard
+        local = self._by_will.get(key_of(will))
+        if local and next(reversed(local.values())).connection.since > heard:
+            return True
+        twins = self._twins.of(will)
+        if twins is None or lost.number not in twins.current:
+            return False
+        twin = twins.last_seen(but=lost.number)
+        if twin is None or twin.connection.rpartition(".")[0] == self._run:
+            return False
+        return twin.seen_at > heard and twin > twins.current[lost.number]
+
+    def lost_due(self, now: float) -> Iterator[Departure]:
+        """Yield the lost clients whose will is due."""
         for client, loss in list(self._lost.items()):
             if loss.due > now or client in self._firing:
                 continue
             entry = self.entries.get(client)
             is_current = entry is not None and entry.connection == loss.present.number and loss.at > self._since
             if is_current or now - max(loss.at, self._since) > GRACE_S:
-                yield client, entry, loss.will
+                yield self._of_lost_client(client, loss, is_witnessed=is_current)
 
-    def due(self, now: float) -> Iterator[tuple[str, Entry]]:
-        """Return the clients of brokers that have died."""
+    def _of_lost_client(self, client: str, loss: _Loss, *, is_witnessed: bool) -> Departure:
+        entry = self.entries.get(client)
+        if loss.will is None or self._has_returned(loss.present, loss.will):
+            return Departure(client, entry, None)
+        stands_until = 0
+        twins = self._twins.of(loss.will)
+        if is_witnessed and twins is not None:
+            twin = twins.last_seen(but=loss.present.number)
+            if twin is not None and twin.seen_at <= loss.present.connection.heard:
+                stands_until = twins.newest.stamp
+        return Departure(client, entry, loss.will, is_witnessed=is_witnessed, stands_until=stands_until)
+
+    def due(self, now: float) -> Iterator[Departure]:
+        """Yield the clients of brokers that have died."""
         if now - self._since <= LEASE_S:
             return
+        own = self._host()
+        ahead = [host for host, seen_at in self._alive.items() if host < own and now - seen_at <= LEASE_S]
+        patience_s = LEASE_S + TURN_S * min(len(ahead), MAX_TURNS)
         for client, entry in list(self.entries.items()):
-            if client in self.clients or client in self._lost or client in self._firing:
-                continue
             # An entry of this host is from a previous run of this broker.
-            if entry.host == self._host() or now - self._alive.get(entry.host, self._since) > LEASE_S:
-                yield client, entry
+            alive_at = -math.inf if entry.host == own else self._alive.get(entry.host, self._since)
+            if client not in self.clients and now - alive_at > patience_s and not self._is_leaving(client):
+                yield self._of_dead_broker(client, entry, alive_at)
+
+    def orphans_at(self, topic: str, *, only_replaced: bool = False) -> Iterator[Departure]:
+        """Yield, once, the clients of an earlier run with a will at this topic, unless they are back under that id."""
+        for client in self.orphans.pop(topic, ()):
+            entry = self.entries.get(client)
+            if entry is None or not self._is_orphan(entry):
+                continue
+            if client in self.clients or self._is_leaving(client):
+                continue
+            departure = self._of_dead_broker(client, entry, -math.inf)
+            if only_replaced and departure.will is not None:
+                self.orphans.setdefault(topic, {})[client] = None
+            else:
+                yield departure
+
+    def _is_leaving(self, client: str) -> bool:
+        return client in self._lost or client in self._firing
+
+    def _of_dead_broker(self, client: str, entry: Entry, alive_at: float) -> Departure:
+        """Leave out the will if a twin is connected here, or has the last word because it is newer."""
+        if entry.will is None or key_of(entry.will) in self._by_will:
+            return Departure(client, entry, None)
+        twins = self._twins.of(entry.will)
+        if twins is None or twins.newest.connection == entry.connection:
+            return Departure(client, entry, entry.will)
+        has_returned = twins.newest.connection in twins.current or twins.newest.seen_at > alive_at
+        return Departure(client, entry, None if has_returned else entry.will)
 
     def firing(self, client: str) -> object:
         """Record that a client's will is being written. The result identifies the loss, for :meth:`fired`."""

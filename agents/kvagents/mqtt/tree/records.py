@@ -18,6 +18,7 @@ from kvagents.mqtt.codec.properties import PUBLISH, property_bytes, read_propert
 from kvagents.mqtt.session import Message
 from kvnode.client import Change
 
+from .authors import RETAIN, qos_of
 from .payloads import exact_value, payload_of
 
 _NAMES: Final = {
@@ -27,8 +28,6 @@ _NAMES: Final = {
     "correlation_data": Property.CORRELATION_DATA,
     "user_properties": Property.USER_PROPERTY,
 }
-AT_MOST_ONCE: Final = " [at most once]"
-"""Marks the author of a command that must not wait for its device: it is published at QoS 0."""
 _QOS: Final = (1, 2)
 
 
@@ -91,12 +90,12 @@ def event_value(message: Message) -> Any:
 
 
 def event_message(topic: str, value: Any, author: str = "") -> Message:
-    """Convert an event to a message. The original QoS is unknown, so QoS 1 is assumed, unless its author says."""
-    if AT_MOST_ONCE in author:
-        return Message(topic, payload_of(value))
+    """Convert an event to a message. Its author has the QoS."""
+    properties = b""
     if isinstance(value, dict) and "payload" in value and value.keys() <= {"payload", *_NAMES}:
-        return Message(topic, payload_of(value["payload"]), 1, False, properties_of(value))
-    return Message(topic, payload_of(value), 1)
+        properties = properties_of(value)
+        value = value["payload"]
+    return Message(topic, payload_of(value), qos_of(author, 1), RETAIN in author, properties)
 
 
 class Entry(NamedTuple):

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from kvagents.framework.planning.habits import MAIN, place_of
 from kvagents.framework.toolbox.checks import CHANNELS
 from kvagents.mqtt.session import Message
+from kvagents.mqtt.tree.authors import WILL
 from kvagents.mqtt.tree.groups import GroupTopics
 from kvagents.mqtt.tree.paths import EXACT, TYPED, topic_of
 from kvagents.mqtt.tree.payloads import payload_of, type_of, typed_value
@@ -29,7 +30,7 @@ from kvnode.data.text.scalars import plain_scalar
 from kvnode.model.dependents import Dependents
 from kvnode.model.groups import STOP
 from kvnode.model.literals import Domain, as_written
-from kvnode.model.outcomes import COMMANDS
+from kvnode.model.outcomes import COMMANDS, unmarked
 from kvnode.model.points import Points
 from kvnode.model.quality import LONGEST_VERDICT
 from kvnode.model.sources import SOURCES, Quality
@@ -116,7 +117,7 @@ class TypedValues:
         written = self._written.get(path)
         if written is None:
             return path in self._points.sources
-        return path in self._points.sources or written.author.partition("/")[0] not in (EXACT, "will")
+        return path in self._points.sources or unmarked(written.author).partition("/")[0] not in (EXACT, WILL)
 
     def repeats_a_write(self, path: Path, author: str) -> bool:
         """Return True if an event is the twin of a write, which subscribers have received already."""
@@ -127,6 +128,7 @@ class TypedValues:
 
         Raises ValueError.
         """
+        path = self._addressee(path)
         group = self._points.group(path)
         if group is not None and group.kind in ("cover", "move") and payload == STOP.encode():
             top = path if self._points.point(path).about.members else path.parent
@@ -144,9 +146,23 @@ class TypedValues:
             return [Put(point, self.value(point, payload))]
         return [Put(source.set, as_written(self._points.point(point), self._parsed(point, payload)))]
 
+    def _addressee(self, path: Path) -> Path:
+        """Return the device or group above a last level ``set``, unless the path has a meaning of its own."""
+        points = self._points
+        if path[-1] != "set" or len(path) == 1 or points.is_point(path):
+            return path
+        if self._commanded.get(path) in points.sources:
+            return path
+        above = path.parent
+        source = points.sources.get(points.commanded(above))
+        if source is not None and source.set is not None:
+            return above
+        is_meant = points.group(above) is not None or points.misdirected(above) is not None
+        return above if is_meant else path
+
     def check_will(self, path: Path) -> None:
         """Raise ValueError for a group: it may have gained members since the rights to the will were checked."""
-        if self._points.group(path) is not None:
+        if self._points.group(self._addressee(path)) is not None:
             raise ValueError(f"{path} is a group, which a will cannot command")
 
     def _commanded_point(self, path: Path, payload: bytes) -> Path:

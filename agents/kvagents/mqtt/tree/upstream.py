@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final, Protocol
 
 from kvagents.mqtt.codec import Reason
 from kvagents.mqtt.session import Answer, Broker, Connection, Message
-from kvnode.client import ABSENT, Change, Del, EventItem, Put, Uptodate
+from kvnode.client import Change, Del, EventItem, Put, Uptodate
 from kvnode.client.metering import METERED_REPORT_S
 from kvnode.core.path import Path
 
+from .authors import SETTLED, deletion_marks, event_marks, stands_until
+from .conflicts import Conflicts
 from .demand import EVERYTHING, Demand
 from .held import HeldMessages, IncomingMessage
 from .lanes import Lanes, Sent
@@ -20,7 +23,7 @@ from .node import LazyWrites, Node, Post, WriteResult
 from .paths import EXACT, STATUSES, TYPED, TopicError, path_of, topic_of
 from .presence import BEAT_S, BROKERS, GRACE_S, WILLS, Presence, Present
 from .records import event_message, event_value
-from .view import RETAINED, WILL, TreeView
+from .view import RETAINED, TreeView
 from .wills import Problem, Wills
 
 HOLD_S: Final = 3.0
@@ -70,9 +73,8 @@ class TreeUpstream:
         self.host = host
         """This broker's name in the tree. Defaults to the name of the first node."""
         self.presence: Final = Presence(lambda: self.host, run, grace_s)
-        self._wills: Final = Wills(
-            self.presence, view, lambda will: self._publish(IncomingMessage(will, "", None, None)), problem
-        )
+        self._lanes: Final = Lanes()
+        self._wills: Final = Wills(self.presence, view, self._lanes, publish=self._publish_will, problem=problem)
         self.demand: Final = Demand()
         self.post: Post | None = None
         """A cheaper way to send an event that no client waits for."""
@@ -87,8 +89,12 @@ class TreeUpstream:
         self._is_caught_up = False
         self._is_judged = False
         """True once all client entries have been checked since the node connected."""
-        self._lanes: Final = Lanes()
-        self._held: list[tuple[float, Message]] = []
+        self._is_store_whole = False
+        """True if the node has what an earlier run of this broker wrote."""
+        self._conflicts: Final = Conflicts(self.presence)
+        self._undoing: Final[set[str]] = set()
+        """The topics whose visible will was kept from subscribers."""
+        self._delayed_wills: Final[dict[str, tuple[float, Message]]] = {}
         self._waiting: Final = HeldMessages()
         self._goodbyes: dict[str, Present] = {}
         """Clients that disconnected cleanly while the node was unreachable."""
@@ -109,6 +115,11 @@ class TreeUpstream:
         is_heavy = self._in_flight_bytes + self._lanes.waiting_bytes > MAX_IN_FLIGHT_BYTES
         return is_reading or is_heavy or self._in_flight + self._lanes.waiting > MAX_IN_FLIGHT
 
+    @property
+    def is_loading(self) -> bool:
+        """See :class:`~kvagents.mqtt.session.Upstream`."""
+        return not self._is_caught_up or self.demand.is_awaited
+
     def uses(self, first_level: str) -> None:
         """Note the first level of a topic or filter that is in use."""
         self.demand.use(first_level, can_wait=self._node is not None)
@@ -121,9 +132,15 @@ class TreeUpstream:
         if connection.connect is not None and connection.connect.clean_start:
             self.presence.session_replaced(client, self.broker.now)
             self._publish_wills()
-        self.presence.connected(connection, None if will is None else self._view.word(will.topic))
+        present = self.presence.connected(connection, None if will is None else self._view.word(will.topic))
+        present.may_leave_will = self.broker.may_leave_will(connection)
         self._goodbyes.pop(client, None)
         self._register(client)
+
+    def review_wills(self, is_allowed: Callable[[Connection], bool]) -> None:
+        """See :class:`~kvagents.mqtt.session.Upstream`."""
+        for client in self.presence.review_wills(is_allowed):
+            self._register(client)
 
     def _register(self, client: str) -> None:
         writes = self.presence.entry_write(client)
@@ -144,13 +161,14 @@ class TreeUpstream:
         else:
             self._node.write([Del(WILLS / client)], EXACT, _ignore)
 
+    def _publish_will(self, will: Message) -> None:
+        self._publish(IncomingMessage(will, "", None, None))
+
     def _publish_wills(self) -> None:
         self._wills.of_lost_clients(self._node if self._is_caught_up else None, self.broker.now)
 
     def retained(self, levels: tuple[str, ...]) -> Iterator[Message | None]:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
-        if not self._is_caught_up:
-            return iter(())
         if levels[0] == STATUSES:
             return self._view.typed.statuses.matching(levels)
         return (None if self._is_withheld(message) else message for message in self._view.index.matching(levels))
@@ -162,7 +180,19 @@ class TreeUpstream:
 
     def publish(self, message: Message, connection: Connection, answer: Answer | None) -> None:
         """See :class:`~kvagents.mqtt.session.Upstream`."""
+        if message.topic in self.presence.orphans or message.topic in self._waiting.items:
+            self._publish_older(message, connection.user)
         self._publish(IncomingMessage(message, connection.user, self.presence.clients.get(message.source), answer))
+
+    def _publish_older(self, message: Message, user: str) -> None:
+        """Publish the old wills (R7) and the sender's own held message (R5), which a message must not overtake."""
+        topic = message.topic
+        if self._node is None or not self._is_caught_up or not self.broker.may(user, message.source, topic, write=True):
+            return
+        self._wills.ahead_of_message(self._node, topic)
+        held = self._waiting.items.get(topic)
+        if held is not None and not message.retain and held.present is self.presence.clients.get(message.source):
+            self._publish(self._waiting.remove(topic))
 
     def _publish(self, item: IncomingMessage) -> None:
         message = item.message
@@ -235,6 +265,11 @@ class TreeUpstream:
 
     def _live(self, item: IncomingMessage, path: Path, value: Any) -> None:
         """Deliver a live message locally, then send it as an event (R1)."""
+        topic = item.message.topic
+        if topic in self._waiting.items:
+            self._deliver_held(topic)
+        if not self._is_caught_up:
+            self._view.downtime.overtake(topic)
         self.broker.deliver(item.message)
         is_large = item.size > LARGEST_VALUE
         if is_large:
@@ -248,7 +283,7 @@ class TreeUpstream:
             item.answer(0)
 
     def _send(self, node: Node, item: IncomingMessage, path: Path, value: Any) -> None:
-        author = self._author(item.user)
+        author = self._author(item.user) + event_marks(item.message)
         if item.answer is None and self.post is not None:
             refused = partial(
                 self._report_refusal, item.message.source, item.message.topic, Reason.IMPLEMENTATION_ERROR
@@ -277,7 +312,7 @@ class TreeUpstream:
                 self._check_rights(item, self._view.writes(message, path))
             self._wait(item)
             return
-        if message.payload or self._lanes.is_busy(message.topic) or self._view.index.get(message.topic) is not None:
+        if message.payload or self._lanes.last_sent(message.topic) or self._view.index.get(message.topic):
             self._write(item, path, [])
         else:  # nothing to delete, but subscribers still receive the message
             if message.topic.startswith(TYPED):
@@ -289,41 +324,47 @@ class TreeUpstream:
         """Write a message to the tree. Raises ValueError or _Denied."""
         assert self._node is not None
         self._written_count += 1
-        writes = self._view.writes(item.message, path, f"{self._run}-{self._written_count}")
+        name = f"{self._run}-{self._written_count}"
+        writes = self._view.writes(item.message, path, name, after=self._lanes.last_sent(item.message.topic))
         if item.message.topic.startswith(TYPED):
             self._check_rights(item, writes)
         self._waiting.supersede(item.message.topic)
         while len(writes) > 1 and writes[0].path[:3] == PARTS:  # together they may exceed the size of a request
             self._node.write([writes.pop(0)], EXACT, _ignore)
         last = writes[-1]
-        value = last.value if isinstance(last, Put) else ABSENT
         source = item.message.source if last.path == path else ""  # the answer to a command is not the sender's own
-        sent = self._lanes.sent(item.message.topic, value, source)
+        sent = self._lanes.sent(item.message, last, source)
+        sent.served = item.served
+        author = self._author(item.user)
+        if not item.message.payload:
+            author += deletion_marks(item.message)
         self._count(item, 1)
         if not guard and len(writes) == 1 and self._view.is_reading(item.message):
-            self._node.write(LazyWrites(writes), self._author(item.user), partial(self._written, item, sent))
+            self._node.write(LazyWrites(writes), author, partial(self._written, item, sent))
         else:
-            self._node.write(guard + writes, self._author(item.user), partial(self._written, item, sent))
+            self._node.write(guard + writes, author, partial(self._written, item, sent))
 
     def _written(self, item: IncomingMessage, sent: Sent, outcome: WriteResult, why: str) -> None:
         self._count(item, -1)
-        if outcome is WriteResult.DONE:
-            sent.written = self.broker.now
-            if item.answer is not None:
-                item.answer(0)
-            return
-        self._view.not_written(item.message.topic)
-        self._lanes.drop(item.message.topic, sent)
         if outcome is WriteResult.LOST:
             self._wait(item)
         elif outcome is WriteResult.REFUSED:
             self._refuse(item, Reason.IMPLEMENTATION_ERROR, why)
+        elif outcome is WriteResult.DONE and item.answer is not None:
+            item.answer(0)
+        self._lanes.answered(sent, outcome)
 
     # -- while the node is unreachable (R5) --------------------------------------------------------------------
 
     def _wait(self, item: IncomingMessage) -> None:
         if not self._waiting.add(item):
             self._refuse(item, Reason.QUOTA_EXCEEDED, "too many messages are waiting for the node")
+
+    def _deliver_held(self, topic: str) -> None:
+        """Give a held message to the local subscribers now, because a live one follows it."""
+        held = self._waiting.items[topic]
+        reached = self.broker.deliver_to(held.message, lambda session: session not in held.served)
+        self._waiting.items[topic] = held._replace(served=held.served | reached)
 
     def _write_waiting(self) -> None:
         """Write held messages, unless their client has since been elsewhere and may have sent newer ones."""
@@ -374,10 +415,21 @@ class TreeUpstream:
             if self.demand.is_awaited:
                 list(self._view.news())  # the replay delivers these
             self.demand.release()
-        if not self._is_caught_up:  # just started: the first clients have received no retained messages yet
+        if not self._is_caught_up:
             self._is_caught_up = True
-            for connection in self.broker.connections:
-                self.broker.replay_all(connection)
+            self._update_stored_sessions()
+
+    def _update_stored_sessions(self) -> None:
+        """Apply what has happened while this broker was down (R6, R10)."""
+        for client in self.broker.sessions.keys() - self.presence.clients.keys():
+            self._judged(client, self.presence.judge(client))
+        missed = self._view.downtime.end(self._view.dots, is_store_whole=self._is_store_whole)
+        if not self.broker.sessions:
+            return
+        for topic in missed:
+            message = self._view.index.get(topic) or Message(topic, b"", qos=1, retain=True)
+            if not self._is_withheld(message):
+                self.broker.deliver_to(message, lambda session: session.is_restored)
 
     def _register_again(self) -> None:
         """Write the local clients' entries to a node that may lack them. A will needs its entry there (R7)."""
@@ -389,20 +441,28 @@ class TreeUpstream:
         """Process updates from :meth:`kvnode.client.Client.follow`."""
         for item in items:
             if isinstance(item, Change):
+                if item.conflict or self._conflicts.open:
+                    self._conflicts.note(item, self.broker.now)
                 if item.path[0] == "@":
                     self._system_changed(item)
                 else:
                     self._changed(item)
             elif isinstance(item, EventItem):
-                topic = topic_of(item.path) if item.path else None
-                if topic is not None and not self._view.typed.repeats_a_write(item.path, item.author):
-                    self.broker.deliver(event_message(topic, item.value, item.author))
+                self._heard(item)
             elif isinstance(item, Uptodate):
                 self._caught_up(item.patterns)
                 if not item.is_current:
                     self._register_again()
         if self._is_caught_up:
             self._report_points()
+
+    def _heard(self, event: EventItem) -> None:
+        topic = topic_of(event.path) if event.path else None
+        if topic is None or (event.path[0] != EXACT and self._view.typed.repeats_a_write(event.path, event.author)):
+            return
+        if topic in self._waiting.items:
+            self._deliver_held(topic)
+        self.broker.deliver(event_message(topic, event.value, event.author))
 
     def _report_points(self) -> None:
         """Publish changes of quality and outcome. Subscribers that came while a value was withheld get it now."""
@@ -414,33 +474,51 @@ class TreeUpstream:
     def _changed(self, change: Change) -> None:
         topic = topic_of(change.path) or ""
         is_news = self._view.dots.get(topic) != change.dot
-        delivered = None if is_news else self._view.index.get(topic)
+        # An entry also changes when it gains or loses a concurrent version. A command would then act twice.
+        may_repeat = not is_news or SETTLED in change.author or (change.conflict and topic in self._view.by_will)
+        delivered = self._view.index.get(topic) if may_repeat and topic not in self._undoing else None
         message = self._view.take(change)
         if message is None:
             return
-        if is_news and change.author != WILL:
-            self._waiting.changed_elsewhere(message.topic)
-        message.source = self._lanes.echoed(message.topic, change.value)
-        # An entry also changes when it gains or loses a concurrent version. A command would then act twice.
-        is_repeat = delivered is not None and delivered.payload == message.payload and change.author != WILL
-        awaits_replay = self.demand.is_awaited and change.path[0] != EXACT
-        if self._is_caught_up and not awaits_replay and not is_repeat:
-            self._show(message, change)
-        self._lanes.release(message.topic)
+        is_will = topic in self._view.by_will
+        if is_news and not is_will:
+            self._waiting.changed_elsewhere(topic)
+        if self._undoing:
+            self._undoing.discard(topic)
+        sent = self._lanes.echoed(topic, change.value)
+        is_repeat = delivered is not None and delivered.payload == message.payload
+        awaits_replay = not self._is_caught_up or (self.demand.is_awaited and change.path[0] != EXACT)
+        if is_will and not awaits_replay:
+            self._show_will(message, change, sent, is_repeat=is_repeat)
+        elif not awaits_replay and not is_repeat:
+            self._show(message, sent)
+        self._lanes.release(topic)
 
-    def _show(self, message: Message, change: Change) -> None:
-        """Deliver to all subscribers, unless it is the will of a client that is still connected (R8)."""
-        by_will = change.author == WILL
-        word = self.presence.spoken(message.topic, message, by_will=by_will)
+    def _show(self, message: Message, sent: Sent | None) -> None:
+        self.presence.spoken(message)
+        if sent is not None:
+            message.source = sent.source
+        if sent is not None and sent.served:
+            self.broker.deliver_to(message, lambda session: session not in sent.served)
+        else:
+            self.broker.deliver(message)
+
+    def _show_will(self, will: Message, change: Change, sent: Sent | None, *, is_repeat: bool) -> None:
+        """Deliver a will, unless its client is connected here (R8)."""
+        stands = sent is not None and sent.stands
+        word = self.presence.word_against(will, math.inf if stands else stands_until(change.author))
         if word is not None and self._node is not None:
             *before, last = self._view.writes(word, change.path)
             if isinstance(last, Put):
                 last = Put(last.path, last.value, change.dots)
+            self._undoing.add(will.topic)
             self._node.write([*before, last], EXACT, _ignore)
-        elif by_will and self.presence.grace_s:
-            self._held.append((self.broker.now + HOLD_S, message))
+        elif is_repeat:
+            return
+        elif self.presence.grace_s:
+            self._delayed_wills[will.topic] = self.broker.now + HOLD_S, will
         else:
-            self.broker.deliver(message)
+            self.broker.deliver(will)
 
     def _system_changed(self, change: Change) -> None:
         path = change.path
@@ -449,12 +527,15 @@ class TreeUpstream:
             self._judged(str(path[-1]), self.presence.entry_changed(change, self.broker.now))
             if (entry := self.presence.entries.get(str(path[-1]))) is not None and entry.will is not None:
                 self.uses(entry.will.topic.partition("/")[0])
+                if self._node is not None and self._is_caught_up:
+                    self._wills.drop_replaced(self._node, entry.will.topic)
             self._publish_wills()  # a client may have been lost before its entry came back
         elif place == PARTS:
             if (head := self._view.large.take_part(change, self.broker.now)) is not None:
                 self._changed(head)
         elif place == BROKERS:
             self.presence.host_seen(str(path[-1]), self.broker.now)
+            self._is_store_whole |= path[-1] == self.host and not change.stale
         elif place == RETAINED:
             self._view.take_meta(change)
         else:
@@ -475,11 +556,7 @@ class TreeUpstream:
         """Run timers: delayed wills, heartbeats, held messages and the wills of lost clients."""
         self._last_active = now
         self._lanes.tick(now)
-        due = [message for when, message in self._held if when <= now]
-        self._held = [item for item in self._held if item[0] > now]
-        for message in due:
-            if self._view.index.get(message.topic) is message:
-                self.broker.deliver(message)
+        self._deliver_delayed_wills(now)
         if self._node is None or not self._is_caught_up:
             self._publish_wills()
             return
@@ -499,8 +576,17 @@ class TreeUpstream:
             self._write_waiting()
         self._publish_wills()
         self._wills.of_dead_brokers(self._node, now)
+        for write, author in self._conflicts.due(now):
+            self._node.write([write], author, _ignore)
         if unused := self._view.large.unused(now):
             self._node.write(unused, EXACT, _ignore)
+
+    def _deliver_delayed_wills(self, now: float) -> None:
+        for topic, (due, will) in list(self._delayed_wills.items()):
+            if due <= now:
+                del self._delayed_wills[topic]
+                if topic in self._view.by_will:
+                    self.broker.deliver(will)
 
     def _heartbeat_interval_s(self) -> float:
         """Other brokers need heartbeats only to decide on the wills of this one's clients."""

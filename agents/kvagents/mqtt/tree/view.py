@@ -10,6 +10,8 @@ from kvagents.mqtt.session import Message
 from kvnode.client import Change, Del, Put
 from kvnode.core.path import Path
 
+from .authors import WILL, is_will, qos_of
+from .downtime import Downtime
 from .large import LARGEST_VALUE, LargeMessages, is_head, split
 from .paths import EXACT, TYPED, topic_of
 from .payloads import exact_value, payload_of
@@ -17,8 +19,6 @@ from .records import meta_of, read_meta
 from .retained import RetainedIndex
 from .typed import TypedValues
 
-WILL: Final = "will"
-"""The author of wills."""
 FREQUENT_S: Final = 330.0
 """Tasmota reports every five minutes by default, and most other devices more often."""
 RETAINED: Final = Path(("@", "mqtt", "retained"))
@@ -32,9 +32,11 @@ class TreeView:
         self.typed: Final = typed
         self._clock: Final = clock
         self._metas: dict[str, Any] = {}
-        """QoS and properties by topic, including pending writes."""
-        self._by_will: set[str] = set()
+        """QoS and properties by topic."""
+        self.by_will: Final[set[str]] = set()
+        """The topics that a will has written last."""
         self._taken_at: dict[str, float] = {}
+        self.downtime: Final = Downtime()
         self.large: Final = LargeMessages()
         self.dots: Final[dict[str, object]] = {}
         """Identifies the write behind each retained message."""
@@ -58,6 +60,7 @@ class TreeView:
             message = self.typed.message(topic, change, self._clock())
             if change.path in self.typed.groups:  # its members say what it is
                 return None
+        self.downtime.note(topic, change.stamp if message.payload else None)
         if message.payload:
             self.index.put(message)
             self.dots[topic] = change.dot
@@ -65,10 +68,10 @@ class TreeView:
             self.dots.pop(topic, None)
             self._taken_at.pop(topic, None)
             self.index.remove(topic)
-        if change.author == WILL:
-            self._by_will.add(topic)
-        else:
-            self._by_will.discard(topic)
+        if WILL in change.author and is_will(change.author):
+            self.by_will.add(topic)
+        elif topic in self.by_will:
+            self.by_will.remove(topic)
         return message
 
     def news(self) -> Iterator[Message]:
@@ -83,7 +86,9 @@ class TreeView:
                 yield value
 
     def _exact(self, topic: str, payload: bytes, change: Change) -> Message:
-        qos, more = read_meta(None if change.deleted else self._metas.get(topic))
+        if change.deleted:
+            return Message(topic, payload, qos_of(change.author, 0), True)
+        qos, more = read_meta(self._metas.get(topic))
         expires = None if change.lease is None else self._clock() + change.lease.ttl_ms / 1000
         return Message(topic, payload, qos, True, more, expires)
 
@@ -99,39 +104,41 @@ class TreeView:
 
     def word(self, topic: str) -> Message | None:
         """Return the value at a topic, unless a will wrote it."""
-        return None if topic in self._by_will else self.index.get(topic)
+        return None if topic in self.by_will else self.index.get(topic)
 
     def is_reading(self, message: Message) -> bool:
         """Return True if a retained message need not be on disk at once: it has QoS 0, and its topic changes often."""
         is_frequent = self._clock() - self._taken_at.get(message.topic, -math.inf) < FREQUENT_S
-        return is_frequent and not message.qos and bool(message.payload) and message.topic not in self._by_will
+        return is_frequent and not message.qos and bool(message.payload) and message.topic not in self.by_will
 
-    def writes(self, message: Message, path: Path, name: str = "") -> list[Put | Del]:
+    def writes(self, message: Message, path: Path, name: str = "", *, after: Message | None = None) -> list[Put | Del]:
         """Return the writes for a message: its QoS and properties if they changed, then its entry.
 
-        With a unique `name`, the parts of a large message come first.
+        With a unique `name`, the parts of a large message come first. `after` is the last message of this topic that
+        is still on its way to the tree.
 
         Raises ValueError if the payload is invalid for a typed value.
         """
         if message.topic.startswith(TYPED):
             return [*self.typed.writes(path, message.payload)] if message.payload else [Del(path)]
         if not message.payload:
-            return [*self._meta_writes(message.topic, path, None), Del(path)]
+            return [*self._meta_writes(message.topic, path, None, after), Del(path)]
         ttl_ms = None if message.expires is None else max(int((message.expires - self._clock()) * 1000), 1)
         is_large = name and len(message.payload) > LARGEST_VALUE
         parts, value = split(message.payload, name) if is_large else ([], exact_value(message.payload))
-        return [*parts, *self._meta_writes(message.topic, path, meta_of(message)), Put(path, value, ttl_ms=ttl_ms)]
+        meta_writes = self._meta_writes(message.topic, path, meta_of(message), after)
+        return [*parts, *meta_writes, Put(path, value, ttl_ms=ttl_ms)]
 
-    def _meta_writes(self, topic: str, path: Path, meta: dict[str, Any] | None) -> list[Put | Del]:
-        if self._metas.get(topic) == meta:
+    def _meta_writes(
+        self, topic: str, path: Path, meta: dict[str, Any] | None, after: Message | None
+    ) -> list[Put | Del]:
+        if after is None:
+            before = self._metas.get(topic)
+        elif after.payload:
+            before = meta_of(after)
+        else:
+            before = None
+        if before == meta:
             return []
         place = RETAINED / path[1:]
-        if meta is None:
-            del self._metas[topic]
-            return [Del(place)]
-        self._metas[topic] = meta
-        return [Put(place, meta)]
-
-    def not_written(self, topic: str) -> None:
-        """Record a failed write, after which the entry's metadata is unknown."""
-        self._metas.pop(topic, None)
+        return [Del(place) if meta is None else Put(place, meta)]
