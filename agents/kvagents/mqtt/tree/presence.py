@@ -37,7 +37,7 @@ class Present:
         self.connection = connection
         self.number = number
         self.will = will
-        self.may_leave_will = True
+        self.may_leave_will = False
         self.has_entry = will is not None or bool(connection.connect and connection.connect.client_id)
         """True if other hosts must know of the client. One with an assigned id cannot connect elsewhere."""
         self.has_moved = False
@@ -97,7 +97,7 @@ class Presence:
 
     # -- local clients -----------------------------------------------------------------------------------------
 
-    def connected(self, connection: Connection, word: Message | None) -> Present:
+    def connected(self, connection: Connection, word: Message | None, *, may_leave_will: bool) -> Present:
         """Register a local client. `word` is the message on its will's topic, unless a will wrote that."""
         assert connection.session is not None
         assert connection.connect is not None
@@ -105,9 +105,20 @@ class Presence:
         self._count += 1
         present = self.clients[client] = Present(connection, f"{self._run}.{self._count}", will, word)
         self._lost.pop(client, None)
-        if will is not None:
-            self._by_will.setdefault(key_of(will), {})[client] = present
+        self._allow_will(client, present, may_leave_will)
         return present
+
+    def _allow_will(self, client: str, present: Present, is_allowed: bool) -> None:
+        present.may_leave_will = is_allowed
+        if present.will is None:
+            return
+        key = key_of(present.will)
+        if is_allowed:
+            self._by_will.setdefault(key, {})[client] = present
+        elif key in self._by_will:
+            self._by_will[key].pop(client, None)
+            if not self._by_will[key]:
+                del self._by_will[key]
 
     def ended(self, connection: Connection, now: float, *, lost: bool) -> Present | None:
         """End a client's connection and return its record, unless a newer connection exists."""
@@ -117,17 +128,13 @@ class Presence:
         if present is None or present.connection is not connection:
             return None
         del self.clients[client]
-        if present.will is not None:
-            others = self._by_will[key_of(present.will)]
-            others.pop(client, None)
-            if not others:
-                del self._by_will[key_of(present.will)]
+        will = present.will if present.may_leave_will else None
+        self._allow_will(client, present, False)
         if lost and present.has_entry and not present.has_moved:
-            will = present.will if present.may_leave_will else None
             delay_s = 0.0
             if will is not None and connection.connect is not None:
                 delay_s = min(will.properties.get(Property.WILL_DELAY, 0), connection.session.expiry_s)
-            message = None if will is None else will_message(will_value(will))
+            message = None if will is None else will_message(will_value(will), client)
             due = now + max(delay_s, self.grace_s)
             self._lost[client] = _Loss(present, now, due, message, now <= self._paused_until)
         return present
@@ -140,7 +147,8 @@ class Presence:
         changed = []
         for client, present in self.clients.items():
             if present.will is not None and present.may_leave_will != is_allowed(present.connection):
-                present.may_leave_will = not present.may_leave_will
+                present.word = None
+                self._allow_will(client, present, not present.may_leave_will)
                 changed.append(client)
         return changed
 
@@ -149,6 +157,11 @@ class Presence:
         present = self.clients.get(client)
         entry = self.entries.get(client)
         return present is not None and entry is not None and entry.connection == present.number
+
+    def has_twins(self, will: Message) -> bool:
+        """Return True if several connections have left this will."""
+        twins = self._twins.of(will)
+        return twins is not None and len(twins.current) > 1
 
     def has_will_at(self, topic: str) -> bool:
         """Return True if a client that is connected here has a retained will at this topic."""

@@ -124,9 +124,9 @@ def entry_of(change: Change) -> Entry | None:
     return Entry(value["host"], str(value.get("connection", "")), will_message(value.get("will")), change)
 
 
-def will_message(will: Any) -> Message | None:
+def will_message(will: Any, client: str = "") -> Message | None:
     """Convert the result of :func:`will_value` to a message. Return None for anything else."""
     if not isinstance(will, Mapping) or not isinstance(will.get("topic"), str):
         return None
     payload, retain = payload_of(will.get("payload", "")), bool(will.get("retain"))
-    return Message(will["topic"], payload, _qos(will), retain, properties_of(will))
+    return Message(will["topic"], payload, _qos(will), retain, properties_of(will), source=client)

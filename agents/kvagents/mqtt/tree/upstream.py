@@ -132,8 +132,8 @@ class TreeUpstream:
         if connection.connect is not None and connection.connect.clean_start:
             self.presence.session_replaced(client, self.broker.now)
             self._publish_wills()
-        present = self.presence.connected(connection, None if will is None else self._view.word(will.topic))
-        present.may_leave_will = self.broker.may_leave_will(connection)
+        word = None if will is None else self._view.word(will.topic)
+        self.presence.connected(connection, word, may_leave_will=self.broker.may_leave_will(connection))
         self._goodbyes.pop(client, None)
         self._register(client)
 
@@ -312,9 +312,9 @@ class TreeUpstream:
                 self._check_rights(item, self._view.writes(message, path))
             self._wait(item)
             return
-        if message.payload or self._lanes.last_sent(message.topic) or self._view.index.get(message.topic):
+        if message.payload or not self._view.clears_nothing(message, self._lanes.last_sent(message.topic)):
             self._write(item, path, [])
-        else:  # nothing to delete, but subscribers still receive the message
+        elif not self._lanes.is_blocked(message.topic, partial(self._publish, item), live=True):
             if message.topic.startswith(TYPED):
                 self._check_rights(item, [Del(path)])
             self._waiting.supersede(message.topic)
@@ -486,6 +486,8 @@ class TreeUpstream:
         if self._undoing:
             self._undoing.discard(topic)
         sent = self._lanes.echoed(topic, change.value)
+        if sent is not None:
+            message.source = sent.source
         is_repeat = delivered is not None and delivered.payload == message.payload
         awaits_replay = not self._is_caught_up or (self.demand.is_awaited and change.path[0] != EXACT)
         if is_will and not awaits_replay:
@@ -496,8 +498,6 @@ class TreeUpstream:
 
     def _show(self, message: Message, sent: Sent | None) -> None:
         self.presence.spoken(message)
-        if sent is not None:
-            message.source = sent.source
         if sent is not None and sent.served:
             self.broker.deliver_to(message, lambda session: session not in sent.served)
         else:
@@ -527,7 +527,7 @@ class TreeUpstream:
             self._judged(str(path[-1]), self.presence.entry_changed(change, self.broker.now))
             if (entry := self.presence.entries.get(str(path[-1]))) is not None and entry.will is not None:
                 self.uses(entry.will.topic.partition("/")[0])
-                if self._node is not None and self._is_caught_up:
+                if self._node is not None and self._is_caught_up and self.presence.has_twins(entry.will):
                     self._wills.drop_replaced(self._node, entry.will.topic)
             self._publish_wills()  # a client may have been lost before its entry came back
         elif place == PARTS:

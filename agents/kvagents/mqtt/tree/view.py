@@ -106,6 +106,11 @@ class TreeView:
         """Return the value at a topic, unless a will wrote it."""
         return None if topic in self.by_will else self.index.get(topic)
 
+    def clears_nothing(self, message: Message, after: Message | None) -> bool:
+        """Return True for an empty message at an empty topic. The tree would not report it, so it must go out live."""
+        last = after or self.index.get(message.topic)
+        return not message.payload and (last is None or not last.payload)
+
     def is_reading(self, message: Message) -> bool:
         """Return True if a retained message need not be on disk at once: it has QoS 0, and its topic changes often."""
         is_frequent = self._clock() - self._taken_at.get(message.topic, -math.inf) < FREQUENT_S

@@ -72,9 +72,14 @@ class Wills:
             path = None if will is None else path_of(will.topic)
             if will is not None and path is not None and will.retain:
                 self._view.typed.check_will(path)
-                writes = self._view.writes(will, path, after=self._lanes.last_sent(will.topic))
-                sent = self._lanes.sent(will, writes[-1], "")
-                sent.stands = departure.is_witnessed
+                after = self._lanes.last_sent(will.topic)
+                if self._view.clears_nothing(will, after):
+                    self._publish(will)
+                    departure = departure._replace(will=None)
+                else:
+                    writes = self._view.writes(will, path, after=after)
+                    sent = self._lanes.sent(will, writes[-1], will.source if writes[-1].path == path else "")
+                    sent.stands = departure.is_witnessed
         except ValueError as error:
             self._problem(departure.client, "bad_will", f"a will cannot be published: {error}")
             departure = departure._replace(will=None)
