@@ -13,7 +13,7 @@ from functools import partial
 
 from kvnode.client import sync
 from tests.failover.devices import PATIENCE_S
-from tests.failover.lan import until
+from tests.failover.lan import expect_content_doctor, until
 from tests.failover.tour import FAULTS, QUIET_S, Tour, say, touring
 from tests.support.zigbee2mqtt import CONTACT, LAMP, THERMOMETER
 
@@ -72,6 +72,7 @@ def main(runs: int) -> None:
         for name in FAULTS:
             median_s = statistics.median(porch.strike_lead(name) for _ in range(runs))
             say(f"load {os.getloadavg()[0]:.1f}: {name}: a state rule on adopted devices {median_s:.1f} s")
+        expect_content_doctor(tour.hosts)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.agents.hass.proof.network import network_of
-from tests.failover.lan import ADDRESS, DEVICES, ROUTER, Host, Machine, make_switch, until
+from tests.failover.lan import ADDRESS, DEVICES, ROUTER, Host, Machine, expect_content_doctor, make_switch, until
 from tests.failover.tour import say, standing_of
 from tests.support.zigbee2mqtt import CONTACT, LAMP, Zigbee2Mqtt
 
@@ -153,6 +153,8 @@ def main(folder: Path) -> None:
         gateway = Zigbee2Mqtt(folder / "z2m", 1883, ("zigbee2mqtt", password), mqtt={"server": f"mqtt://{ADDRESS}"})
         check_gateway(attic, cellar, gateway)
         check_lost_admin(attic, cellar)
+        assert attic.up(), attic.log
+        expect_content_doctor([attic, cellar], but=("without ",))
     finally:
         for host in (attic, cellar):
             sys.stderr.write(f"--- {host.name}\n{host.log[-5000:]}\n")

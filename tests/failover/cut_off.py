@@ -6,7 +6,7 @@ import time
 
 from kvnode.client import Change, sync
 from tests.failover.devices import SKYLIGHT
-from tests.failover.lan import Host, until
+from tests.failover.lan import Host, expect_content_doctor, until
 from tests.failover.tour import Tour, say, touring
 
 STATUS = "@.status.agent.modbus.house"
@@ -69,6 +69,7 @@ def main() -> None:
         tour.browser.close()
         restart_switch_in_a_storm(tour)
         say("passed restart_switch_in_a_storm")
+        expect_content_doctor(tour.hosts)
 
 
 if __name__ == "__main__":

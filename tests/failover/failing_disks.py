@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 from kvnode.client import sync
-from tests.failover.lan import Host, until
+from tests.failover.lan import Host, expect_content_doctor, until
 from tests.failover.tour import QUIET_S, Tour, say, standing_of, touring
 
 EXT4_SHUTDOWN = 0x8004587D
@@ -90,6 +90,7 @@ def main(runs: int) -> None:
             medians = (f"{key} {statistics.median(one[key] for one in results):.1f} s" for key in results[0])
             say(f"load {os.getloadavg()[0]:.1f}: {fault} disk: {', '.join(medians)}")
         tour.browser.close()
+        expect_content_doctor(tour.hosts)
 
 
 if __name__ == "__main__":

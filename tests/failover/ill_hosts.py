@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from kvnode.client import sync
-from tests.failover.lan import ADDRESS, DEVICES, ROUTER, Host, ip, until
+from tests.failover.lan import ADDRESS, DEVICES, ROUTER, Host, expect_content_doctor, ip, until
 from tests.failover.tour import QUIET_S, Tour, say, standing_of, touring
 
 LOSS = "numgen random mod 100 < 30 drop"
@@ -328,6 +328,7 @@ PARTS = {part.__name__: part for part in (programs, links, routers, dhcp, load)}
 def main(part: str, runs: int) -> None:
     with touring(2) as tour:
         PARTS[part](tour, runs)
+        expect_content_doctor(tour.hosts)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import select
 import shutil
@@ -9,7 +10,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -130,6 +131,12 @@ class Host(Machine):
         assert process.returncode == 0, f"kv {words}: {out}{problems}"
         return out.strip()
 
+    def complaints(self) -> list[str]:
+        """Return the doctor's warnings and errors."""
+        process = self._start("doctor", "--format", "json", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+        findings = json.loads(process.communicate(timeout=120)[0])
+        return [finding["what"] for finding in findings if finding["severity"] != "info"]
+
     def up(self, *options: object) -> bool:
         """Switch it on, and return whether it has come up."""
         self.plug(True)
@@ -151,3 +158,12 @@ class Host(Machine):
         self.plug(False)
         self.kill()
         self._up.wait()
+
+
+def expect_content_doctor(hosts: Iterable[Host], *, but: tuple[str, ...] = ()) -> None:
+    """Wait until no doctor has anything left to say, `but` for the beginnings of what the set-up deserves."""
+    end = time.monotonic() + 120
+    for host in hosts:
+        while left := [text for text in host.complaints() if not text.startswith(but)]:
+            assert time.monotonic() < end, f"{host.name}: {left}\n{host.kv('conflicts', 'list')}"
+            time.sleep(2)

@@ -23,7 +23,7 @@ from kvnode.client import sync
 from tests.agents.hass.proof.network import network_of
 from tests.agents.mqtt.certificates import Authority
 from tests.failover.advice import said, until_said
-from tests.failover.lan import ADDRESS, ROUTER, Host, Machine, make_switch, until
+from tests.failover.lan import ADDRESS, ROUTER, Host, Machine, expect_content_doctor, make_switch, until
 from tests.failover.tour import say, standing_of
 from tests.support.browser import expect, launch
 
@@ -202,6 +202,7 @@ def main(set_up: SetUp, folder: Path) -> None:
         if "lead" not in set_up.cellar:
             until(lambda: standing_of(cellar).lead == "attic", "the first host to lead")
         check(set_up, attic, cellar)
+        expect_content_doctor([attic, cellar], but=("without ",))
     finally:
         for host in (attic, cellar):
             sys.stderr.write(f"--- {host.name}\n{host.log[-2500:]}\n")

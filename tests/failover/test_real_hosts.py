@@ -58,7 +58,7 @@ def test_a_lead_whose_disk_fails_gives_way(capfd: pytest.CaptureFixture[str]) ->
 @pytest.mark.proof
 @pytest.mark.needs("knxd", "knxtool", "unshare", "nsenter", "ip", "git:history")
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("release", ["0.3.0", "0.4.6", "0.5.0", "0.6.0", "0.7.0", "0.8.0"])
+@pytest.mark.parametrize("release", ["0.3.0", "0.4.6", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"])
 def test_a_running_house_is_upgraded_host_by_host(
     release: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -88,3 +88,10 @@ def test_a_host_that_is_ill_gives_way(part: str, capfd: pytest.CaptureFixture[st
 @pytest.mark.parametrize("set_up", SET_UPS)
 def test_what_is_said_to_stop_with_a_host_stops_and_all_else_goes_on(set_up: str, capfd) -> None:
     run_apart(capfd, "tests.failover.losses", set_up)
+
+
+@pytest.mark.proof
+@pytest.mark.needs("unshare", "nsenter", "ip")
+@pytest.mark.timeout(900)
+def test_the_rehearsal_leaves_all_clients_online_and_nothing_to_resolve(capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.rehearsal")

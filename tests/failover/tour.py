@@ -19,7 +19,7 @@ from pathlib import Path
 from kvnode.client import KvError, sync
 from kvnode.model.hosts import Standing
 from tests.failover.devices import HOUSE, PATIENCE_S, SECRETS, Api, Browser, Knxd, Modbus, Phone, Wallbox, Zigbee
-from tests.failover.lan import DEVICES, ROUTER, Host, Machine, ip, make_switch, until
+from tests.failover.lan import DEVICES, ROUTER, Host, Machine, expect_content_doctor, ip, make_switch, until
 
 NAMES = ("attic", "cellar", "garage")
 FAULTS: dict[str, tuple[Callable[[Host], object], Callable[[Host], object]]] = {
@@ -383,6 +383,7 @@ def touring(count: int) -> Iterator[Tour]:
 def main(count: int, runs: int) -> None:
     with touring(count) as tour:
         tour.go(runs)
+        expect_content_doctor(tour.hosts)
 
 
 if __name__ == "__main__":

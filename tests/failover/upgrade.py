@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.failover.devices import PATIENCE_S, Knxd
-from tests.failover.lan import DEVICES, ROUTER, Host, Machine, make_switch, until
+from tests.failover.lan import DEVICES, ROUTER, Host, Machine, expect_content_doctor, make_switch, until
 from tests.failover.tour import AWAY_S, QUIET_S, say, standing_of
 from tests.support.releases import environment_of
 
@@ -119,6 +119,7 @@ def main(release: str, unpacked: Path) -> None:
         upgrade = Upgrade(Path(folder), release, unpacked)
         try:
             upgrade.go()
+            expect_content_doctor(upgrade.hosts)
         except BaseException:
             for host in upgrade.hosts:
                 with suppress(OSError):

@@ -17,7 +17,10 @@ START_S = 60.0
 class BrokerProcess:
     """``kv mqtt serve`` on a free port. Killed at the end of the block."""
 
-    def __init__(self, node: NodeProcess, folder: Path, *args: str, port: int | None = None) -> None:
+    def __init__(
+        self, node: NodeProcess, folder: Path, *args: str, port: int | None = None, env: dict[str, str] | None = None
+    ) -> None:
+        self.env = env
         self.port = port or free_port()
         self.log = folder / f"broker-{self.port}.log"
         listen = () if "--listen" in args else ("--listen", f"127.0.0.1:{self.port}")
@@ -27,7 +30,7 @@ class BrokerProcess:
     def start(self) -> None:
         before = self.log.read_text().count("listening") if self.log.exists() else 0
         with self.log.open("ab") as log:
-            self._process = subprocess.Popen(self._command, env=environment(), stdout=log, stderr=log)
+            self._process = subprocess.Popen(self._command, env=environment(self.env), stdout=log, stderr=log)
         limit = time.monotonic() + START_S
         while self.log.read_text().count("listening") == before:
             if self._process.poll() is not None or time.monotonic() > limit:

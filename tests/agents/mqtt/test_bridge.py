@@ -34,6 +34,8 @@ from kvagents.mqtt.codec import (
 from kvagents.mqtt.io import client
 from kvagents.mqtt.io.bridge import KEEP_ALIVE_S, _Bridge
 from kvagents.mqtt.own_events import OwnEvents
+from kvagents.mqtt.session import Message
+from kvagents.mqtt.tree.authors import event_marks, qos_of
 from kvnode.client import Change, EventItem, Uptodate
 from kvnode.client.errors import error
 from kvnode.codec.peer import MAX_FRAME_BYTES
@@ -58,6 +60,7 @@ class Remote:
         self.refusals: dict[str, int] = {}
         self.cut = datetime.max.replace(tzinfo=UTC)
         self.topics: list[str] = []
+        self.levels: list[int] = []
         self.pings = 0
         self.login_result = 0
         self.fatal: set[str] = set()
@@ -90,6 +93,7 @@ class Remote:
             self.say(Suback(packet.packet_id, (0,)), *messages)
         elif isinstance(packet, Publish):
             self.topics.append(packet.topic)
+            self.levels.append(packet.qos)
             if packet.topic in self.fatal or packet.qos > self.limits.get(Property.MAXIMUM_QOS, 2):
                 self._is_open = False
                 self._answers.close()
@@ -299,3 +303,15 @@ async def test_many_retained_messages_are_written_within_the_nodes_limits(
     link.kv.batch.side_effect = batch
     assert not await failure_of(bridge)
     assert len(written) == count
+
+
+async def test_a_live_message_keeps_its_qos_in_both_directions(remote: Remote) -> None:
+    bridge, link = bridge_with(topics="# both 1")
+    for qos in (0, 1):
+        bridge.hear(EventItem(Path(("mqtt", "out")), "on", "mqtt" + event_marks(Message("out", b"on", qos)), "a", 1))
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(failure_of, bridge)
+        await anyio.sleep(KEEP_ALIVE_S)
+        remote.say(Publish("in", b"on"), Publish("in", b"on", 1, packet_id=1))
+    assert remote.levels == [0, 1]
+    assert [qos_of(call.kwargs["author"], 1) for call in link.kv.send.call_args_list] == [0, 1]

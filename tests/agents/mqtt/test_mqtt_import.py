@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from kvagents.mqtt.tree.paths import path_of
+from kvnode.cli.main import main
 from kvnode.testing.processes import free_port
 from tests.agents.mqtt.announcements import announcement
 from tests.agents.mqtt.brokers import BrokerProcess
@@ -132,3 +133,15 @@ def test_an_agent_adopts_with_the_rights_that_the_manual_names(secured: Secured,
             assert any('"home.door.lock"' in look for look in looks), secured.kv("errors")
         finally:
             agent.kill()
+
+
+@pytest.mark.parametrize("setting", [None, "include_dir {folder}", "acl_file {folder}/film.conf"])
+def test_a_huge_file_is_refused_unread(tmp_path: Path, setting: str | None, capsys) -> None:
+    file = tmp_path / "film.conf"
+    with file.open("wb") as stream:
+        stream.truncate(1 << 30)
+    if setting is not None:
+        file = tmp_path / "main"
+        file.write_text(setting.format(folder=tmp_path))
+    main(["mqtt", "import", str(file), "--dry-run", "--format", "json"])
+    assert "film.conf: it is too large; the limit is " in "".join(capsys.readouterr())

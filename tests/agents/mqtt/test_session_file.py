@@ -12,6 +12,7 @@ import pytest
 from kvagents.mqtt.codec import Disconnect, Property, Publish, Pubrec
 from kvagents.mqtt.io.session_file import SessionFile, SessionKeeper
 from kvagents.mqtt.session import Broker
+from kvagents.mqtt.tree.downtime import Downtime
 from tests.agents.mqtt.peer import Peer, memory_broker
 
 pytestmark = pytest.mark.anyio
@@ -156,3 +157,14 @@ async def test_a_qos_2_message_that_a_restart_interrupted_is_accepted_again(tmp_
     writer.connect("w", False, **STAYS)
     writer.send(Publish("a", b"x", 2, dup=True, packet_id=1))
     assert writer.read() == [Pubrec(1)]
+
+
+async def test_the_stored_stamps_show_which_retained_messages_are_new(tmp_path: Path) -> None:
+    with closing(sqlite3.connect(tmp_path / "sessions.db")) as db:
+        db.executescript((Path(__file__).parent / "sessions-1-stamps.sql").read_text(encoding="utf-8"))
+    downtime = Downtime()
+    await SessionKeeper(SessionFile(tmp_path), memory_broker()[0], lambda: 0, lambda: 0, downtime=downtime).load()
+    topics = ["lamp/set", "lamp/mode"]
+    for topic in topics:
+        downtime.note(topic, 117892670000000000)
+    assert downtime.end(topics, is_store_whole=True) == ["lamp/mode"]

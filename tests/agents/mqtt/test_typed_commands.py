@@ -85,6 +85,10 @@ class House:
     ("user", "name", "payload", "result"),
     [
         ("eva", "lamps", "OFF", {"home.sofa.set": False, "home.desk.set": False}),
+        ("eva", "lamps/set", "OFF", {"home.sofa.set": False, "home.desk.set": False}),
+        ("eva", "hall/set", "auto", {"home.hall.mode.set": "auto"}),
+        ("eva", "hall/set", "21", Reason.PAYLOAD_FORMAT_INVALID),
+        ("eva", "heating/set", "21", {"home.heating.set": 21}),
         ("eva", "lamps", "dim", Reason.PAYLOAD_FORMAT_INVALID),
         ("panel", "lamps", "OFF", Reason.NOT_AUTHORIZED),
         ("panel", "sofa", "OFF", {"home.sofa.set": False}),

@@ -31,11 +31,13 @@ MAX_TURNS: Final = 3
 class Present:
     """A client connected to this host. `number` identifies its connection across the cluster."""
 
-    __slots__ = ("connection", "has_entry", "has_moved", "may_leave_will", "number", "will", "word")
+    __slots__ = ("connection", "has_entry", "has_moved", "may_leave_will", "number", "since", "will", "word")
 
     def __init__(self, connection: Connection, number: str, will: Will | None, word: Message | None) -> None:
         self.connection = connection
         self.number = number
+        self.since: int | None = None
+        """The stamp of its first entry."""
         self.will = will
         self.may_leave_will = False
         self.has_entry = will is not None or bool(connection.connect and connection.connect.client_id)
@@ -189,6 +191,8 @@ class Presence:
         value: dict[str, Any] = {"host": self._host(), "connection": present.number}
         if present.will is not None and present.may_leave_will:
             value["will"] = will_value(present.will)
+            if present.since is not None:
+                value["since"] = present.since
         return [Put(WILLS / client, value)]
 
     # -- updates from the tree ---------------------------------------------------------------------------------
@@ -206,6 +210,8 @@ class Presence:
         else:
             self.entries[client] = entry
             self._alive[entry.host] = now
+            if self.is_registered(client) and self.clients[client].since is None:
+                self.clients[client].since = entry.since
             if entry.will is not None and self._is_orphan(entry):
                 self.orphans.setdefault(entry.will.topic, {})[client] = None
             if entry.host != self._host() and (before is None or before.connection != entry.connection):
@@ -245,10 +251,8 @@ class Presence:
 
     def word_against(self, will: Message, stands_until: float) -> Message | None:
         """Return the message to restore, if a visible will may be meant for a client that is connected here (R8)."""
-        twins = self._twins.of(will)
         for present in self._by_will.get(key_of(will), {}).values():
-            registration = None if twins is None else twins.current.get(present.number)
-            stamp = math.inf if registration is None else registration.stamp
+            stamp = math.inf if present.since is None else present.since
             if stamp <= stands_until:
                 present.word = None
             elif present.word is not None and present.word.payload != will.payload:
@@ -288,12 +292,12 @@ class Presence:
         if local and next(reversed(local.values())).connection.since > heard:
             return True
         twins = self._twins.of(will)
-        if twins is None or lost.number not in twins.current:
+        if twins is None or lost.since is None:
             return False
         twin = twins.last_seen(but=lost.number)
         if twin is None or twin.connection.rpartition(".")[0] == self._run:
             return False
-        return twin.seen_at > heard and twin > twins.current[lost.number]
+        return twin.seen_at > heard and twin.stamp > lost.since
 
     def lost_due(self, now: float) -> Iterator[Departure]:
         """Yield the lost clients whose will is due."""

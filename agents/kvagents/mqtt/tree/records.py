@@ -106,6 +106,12 @@ class Entry(NamedTuple):
     will: Message | None
     change: Change
 
+    @property
+    def since(self) -> int:
+        """The stamp of the connection's first entry. One that is written again must not look like a new connection."""
+        since = self.change.value.get("since")
+        return since if isinstance(since, int) else self.change.stamp
+
 
 def will_value(will: Will) -> dict[str, Any]:
     """Convert a will to the form stored in an entry."""

@@ -64,7 +64,7 @@ class TwinIndex:
             if not twins.current:
                 del self._twins[key_of(old.will)]
         if new is not None and new.will is not None:
-            registration = Registration(new.change.stamp, new.connection, now)
+            registration = Registration(new.since, new.connection, now)
             twins = self._twins.setdefault(key_of(new.will), Twins(registration))
             twins.current[new.connection] = registration
             twins.newest = max(twins.newest, registration)

@@ -117,7 +117,9 @@ class Mosquitto(System):
         stack.callback(self.stop)
 
     def start(self) -> None:
-        self._process = subprocess.Popen(["mosquitto", "-c", "mosquitto.conf"], cwd=self.folder, stderr=subprocess.DEVNULL)
+        self._process = subprocess.Popen(
+            ["mosquitto", "-c", "mosquitto.conf"], cwd=self.folder, stderr=subprocess.DEVNULL
+        )
         wait_for(self._listens, "mosquitto")
         self._probes[0] = self._listen_to_markers(0, "probe", clean=True)
 

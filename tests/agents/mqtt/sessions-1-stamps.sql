@@ -1,0 +1,10 @@
+-- A session that has seen the retained message at lamp/set.
+BEGIN TRANSACTION;
+CREATE TABLE clients (client TEXT PRIMARY KEY, record BLOB NOT NULL) WITHOUT ROWID;
+INSERT INTO "clients" VALUES('lamp',X'95CB408F400000000000CB408F40000000000081A66C616D702F239401C2C2C40080A0');
+CREATE TABLE messages (client TEXT, number INTEGER, packet_id INTEGER NOT NULL, item BLOB,
+                       PRIMARY KEY (client, number)) WITHOUT ROWID;
+CREATE TABLE retained (topic TEXT PRIMARY KEY, stamp INTEGER) WITHOUT ROWID;
+INSERT INTO "retained" VALUES('lamp/set',117892670000000000);
+COMMIT;
+PRAGMA user_version = 1;

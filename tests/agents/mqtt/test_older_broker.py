@@ -1,0 +1,77 @@
+"""A broker of release 0.9.0 beside today's, and the upgrade of its folder."""
+
+from contextlib import ExitStack, closing
+from itertools import product
+
+import pytest
+
+from kvagents.mqtt.codec import Connect, Property, Publish, Subscribe, Subscription, Will
+from kvnode.testing.processes import NodeProcess
+from tests.agents.mqtt.brokers import BrokerProcess
+from tests.agents.mqtt.comparison.wire import Wire, drain
+from tests.support.releases import environment_of, unpacked
+
+pytestmark = [pytest.mark.slow, pytest.mark.integration, pytest.mark.needs("git:history")]
+
+
+def next_message(wire: Wire) -> Publish:
+    wire.read_until(lambda: bool(wire.messages))
+    return wire.messages.pop(0)
+
+
+def subscriber(broker: BrokerProcess, connect: Connect, topic: str) -> Wire:
+    wire = Wire(broker.port, connect)
+    wire.request(Subscribe(0, (Subscription(topic, 2),)))
+    drain(wire)
+    return wire
+
+
+def check_exchange(source: BrokerProcess, target: BrokerProcess, topic: str, *, keeps_qos_0: bool) -> None:
+    writer = Wire(source.port, Connect(5, topic, will=Will(topic, b"offline", 1, True)))
+    with closing(writer), closing(subscriber(target, Connect(5, ""), topic)) as reader:
+        cases = product((True, False), range(3), (b"on", b""), ({}, {Property.RESPONSE_TOPIC: "reply"}))
+        for retain, qos, payload, properties in cases:
+            if properties and not payload:
+                continue
+            writer.request(Publish(topic, payload, qos, retain, properties=properties))
+            drain(writer)
+            message = next_message(reader)
+            assert (message.payload, dict(message.properties)) == (payload, properties)
+            if keeps_qos_0 and not properties:
+                assert message.qos <= qos
+        writer.vanish()
+        assert next_message(reader).payload == b"offline"
+
+
+def test_messages_wills_and_sessions_pass_between_releases(tmp_path):
+    release = environment_of(unpacked("0.9.0", tmp_path))
+    with ExitStack() as stack:
+        attic = stack.enter_context(NodeProcess("attic", tmp_path, env=release))
+        cellar = stack.enter_context(NodeProcess("cellar", tmp_path, peers=[attic.address]))
+        old = stack.enter_context(BrokerProcess(attic, tmp_path, "--data", f"{tmp_path}/broker", env=release))
+        new = stack.enter_context(BrokerProcess(cellar, tmp_path))
+        check_exchange(new, old, "down", keeps_qos_0=True)
+        check_exchange(old, new, "up", keeps_qos_0=False)
+
+        resume = Connect(4, "gate", clean_start=False)
+        gate = subscriber(old, resume, "gate/#")
+        sender = stack.enter_context(closing(Wire(new.port, Connect(4, ""))))
+        sender.request(Publish("gate/set", b"open", 1, True))
+        assert next_message(gate).payload == b"open"
+        gate.leave()
+        old.stop()
+        sender.request(Publish("gate/mode", b"night", 1, True))
+        attic.kv("wait", "mqtt.gate.mode", "--timeout", "30")
+        old.env = None
+        old.start()
+        gate = Wire(old.port, resume)
+        gate.read_until(lambda: bool(gate.messages))
+        drain(gate)
+        gate.leave()
+        assert [message.payload for message in gate.messages] == [b"night"]
+
+        old.stop()
+        old.env = release
+        old.start()
+        with closing(Wire(old.port, resume)) as gate:
+            assert gate.answers == ["connected 0, session True"]
