@@ -154,7 +154,7 @@ def main(folder: Path) -> None:
         check_gateway(attic, cellar, gateway)
         check_lost_admin(attic, cellar)
         assert attic.up(), attic.log
-        expect_content_doctor([attic, cellar], but=("without ",))
+        expect_content_doctor([attic, cellar], but=("without attic,", "without cellar,"))
     finally:
         for host in (attic, cellar):
             sys.stderr.write(f"--- {host.name}\n{host.log[-5000:]}\n")

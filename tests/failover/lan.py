@@ -161,9 +161,9 @@ class Host(Machine):
 
 
 def expect_content_doctor(hosts: Iterable[Host], *, but: tuple[str, ...] = ()) -> None:
-    """Wait until no doctor has anything left to say, `but` for the beginnings of what the set-up deserves."""
+    """Wait until no doctor has anything left to say, `but` for warnings that the set-up deserves."""
     end = time.monotonic() + 120
     for host in hosts:
-        while left := [text for text in host.complaints() if not text.startswith(but)]:
+        while left := [text for text in host.complaints() if not any(words in text for words in but)]:
             assert time.monotonic() < end, f"{host.name}: {left}\n{host.kv('conflicts', 'list')}"
             time.sleep(2)

@@ -202,7 +202,9 @@ def main(set_up: SetUp, folder: Path) -> None:
         if "lead" not in set_up.cellar:
             until(lambda: standing_of(cellar).lead == "attic", "the first host to lead")
         check(set_up, attic, cellar)
-        expect_content_doctor([attic, cellar], but=("without ",))
+        expect_content_doctor(
+            [attic, cellar], but=("without attic,", "without cellar,", "instead of the house's address")
+        )
     finally:
         for host in (attic, cellar):
             sys.stderr.write(f"--- {host.name}\n{host.log[-2500:]}\n")

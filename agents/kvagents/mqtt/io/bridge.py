@@ -137,7 +137,8 @@ class _Bridge:
             message.retain = False  # it had nothing to clear here, and must clear nothing there
             is_overdue = not message.qos and item.age > 0  # it has waited for the agent's start
             is_own = unmarked(item.author) == unmarked(self._author)
-            if not (is_own or is_overdue or self._is_held_back(item)) and (packet := self._packet(message)):
+            stays = is_own or is_overdue or self._is_held_back(item)
+            if not stays and (packet := self._packet(message)):
                 self._outbox.add_live(packet, is_once=not message.qos)
         elif any(exchange.to_there(topic) for exchange in self._spec.exchanges):
             if topic in self._here and self._here[topic].dot == item.dot:

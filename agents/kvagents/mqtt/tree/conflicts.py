@@ -33,8 +33,8 @@ class Conflicts:
     def note(self, change: Change, now: float) -> None:
         """Note a change of an entry that is or was in conflict."""
         self.open.pop(change.path, None)
-        differs = any(other.value != change.value for other in change.others)
-        if change.conflict and differs and not change.deleted and _is_among_brokers(change):
+        differs = change.conflict and any(other.value != change.value for other in change.others)
+        if differs and not change.deleted and _is_among_brokers(change):
             self.open[change.path] = change, now + SETTLE_S
 
     def due(self, now: float) -> Iterator[tuple[Put, str]]:

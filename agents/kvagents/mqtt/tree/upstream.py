@@ -475,7 +475,8 @@ class TreeUpstream:
         topic = topic_of(change.path) or ""
         is_news = self._view.dots.get(topic) != change.dot
         # An entry also changes when it gains or loses a concurrent version. A command would then act twice.
-        may_repeat = not is_news or SETTLED in change.author or (change.conflict and topic in self._view.by_will)
+        rivals_a_will = change.conflict and topic in self._view.by_will
+        may_repeat = not is_news or rivals_a_will or SETTLED in change.author
         delivered = self._view.index.get(topic) if may_repeat and topic not in self._undoing else None
         message = self._view.take(change)
         if message is None:
