@@ -154,7 +154,8 @@ def main(folder: Path) -> None:
         check_gateway(attic, cellar, gateway)
         check_lost_admin(attic, cellar)
         assert attic.up(), attic.log
-        expect_content_doctor([attic, cellar], but=("without attic,", "without cellar,"))
+        absent = ("Zigbee2MQTT is offline", "garage has not connected")  # one died with attic, the other never ran
+        expect_content_doctor([attic, cellar], but=("without attic,", "without cellar,", *absent))
     finally:
         for host in (attic, cellar):
             sys.stderr.write(f"--- {host.name}\n{host.log[-5000:]}\n")

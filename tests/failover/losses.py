@@ -202,9 +202,12 @@ def main(set_up: SetUp, folder: Path) -> None:
         if "lead" not in set_up.cellar:
             until(lambda: standing_of(cellar).lead == "attic", "the first host to lead")
         check(set_up, attic, cellar)
-        expect_content_doctor(
-            [attic, cellar], but=("without attic,", "without cellar,", "instead of the house's address")
-        )
+        deserved = ["without attic,", "without cellar,"]
+        if set_up.dials:
+            deserved.append("instead of the house's address")
+        if "cluster_users" in set_up.cellar.get("broker", ()):
+            deserved.append("keeps refusing the login 'old'")
+        expect_content_doctor([attic, cellar], but=tuple(deserved))
     finally:
         for host in (attic, cellar):
             sys.stderr.write(f"--- {host.name}\n{host.log[-2500:]}\n")

@@ -383,7 +383,7 @@ def touring(count: int) -> Iterator[Tour]:
 def main(count: int, runs: int) -> None:
     with touring(count) as tour:
         tour.go(runs)
-        expect_content_doctor(tour.hosts)
+        expect_content_doctor(tour.hosts, but=("garage has not connected",))  # the last step has ended the wallbox
 
 
 if __name__ == "__main__":
