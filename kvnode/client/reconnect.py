@@ -166,12 +166,13 @@ class Reconnect:
     async def _converse(self, connection: Connection) -> None:
         session = self._session
         decoder = FrameDecoder()
+        hello_sent_at = session.steady()
         connection.queue(self._hello)
         first, *others = await self._greeting(connection, decoder)
         hello = decode_answer(first)
         if self._logs_in and isinstance(hello, p.ServerHello) and hello.principal is None:
             raise unavailable(f"{connection.peer}: this node has no users, so it cannot check a login")
-        session.up(connection, hello)
+        session.up(connection, hello, hello_sent_at)
         session.take(others)
 
         def take(data: bytes) -> bool:

@@ -123,7 +123,8 @@ class Batch(Message, frozen=True, array_like=True, tag=67):
     """Apply these writes atomically. `ack` is an ack level in its text form. Answer: Wrote.
 
     `lazy` turns the level ``memory`` into ``lazy``, in a way that older nodes ignore. With `quiet`, the answer to a
-    success waits up to a second to be sent with others, which saves waking the client.
+    success waits up to a second to be sent with others, which saves waking the client. The node refuses a batch that
+    arrives more than `deadline_ms` after its hello.
     """
 
     id: int
@@ -133,6 +134,7 @@ class Batch(Message, frozen=True, array_like=True, tag=67):
     author: str | None = None
     lazy: bool = False
     quiet: bool = False
+    deadline_ms: int | None = None
 
 
 class Tree(Message, frozen=True, array_like=True, tag=68):
@@ -184,6 +186,7 @@ class SendEvent(Message, frozen=True, array_like=True, tag=70):
     """Send an unstored message to listeners on all nodes. Answer: Done; with `quiet`, only a failure.
 
     `served` has the tags of the follow streams to which the sender has handed the event itself.
+    `deadline_ms` is as in :class:`Batch`.
     """
 
     id: int
@@ -192,6 +195,7 @@ class SendEvent(Message, frozen=True, array_like=True, tag=70):
     author: str | None = None
     quiet: bool = False
     served: tuple[int, ...] = ()
+    deadline_ms: int | None = None
 
 
 class Events(Message, frozen=True, array_like=True, tag=71):
@@ -454,9 +458,10 @@ class DumpRows(Message, frozen=True, array_like=True, tag=104):
 
 
 class Pong(Message, frozen=True, array_like=True, tag=105):
-    """The connection is alive."""
+    """The connection is alive. `clock_ms` is the time since the node's hello."""
 
     id: int
+    clock_ms: int | None = None
 
 
 class Chunk(Message, frozen=True, array_like=True, tag=106):

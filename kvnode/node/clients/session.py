@@ -78,6 +78,7 @@ class ClientSession:
         self._tasks: Final = tasks
         self._writes: Final = ClientWrites(shared, self._gate, self._send, self._author_of, caller.user, hello.features)
         self._read_at = 0
+        self._greeted_at: Final = SYSTEM.steady()
         self._room = READ_BYTES
         """The bytes of writes and events that may come before the reader waits for the driver."""
         self._rest: list[bytes] = []
@@ -98,6 +99,7 @@ class ClientSession:
             **self._calls.handlers,
             **self._streams.handlers,
             History: self._history,
+            p.SendEvent: self._send_event,
         }
 
     def _author_of(self, claimed: str | None) -> str:
@@ -302,10 +304,26 @@ class ClientSession:
         self._send(p.Done(request.id, self._driver.replica.forget.explain(key)))
 
     def _ping(self, request: p.Ping) -> None:
-        self._send(p.Pong(request.id))
+        self._send(p.Pong(request.id, self._clock_ms()))
 
     def _batch(self, request: p.Batch) -> None:
-        self._writes.take(request, self._read_at)
+        if not self._refuse_if_late(request):
+            self._writes.take(request, self._read_at)
+
+    def _send_event(self, request: p.SendEvent) -> None:
+        if not self._refuse_if_late(request):
+            self._calls.handlers[p.SendEvent](request)
+
+    def _clock_ms(self) -> int:
+        return int((SYSTEM.steady() - self._greeted_at) * 1000)
+
+    def _refuse_if_late(self, request: p.Batch | p.SendEvent) -> bool:
+        """Refuse a request that its sender has given up by now, and return True if so."""
+        if request.deadline_ms is None or (clock_ms := self._clock_ms()) <= request.deadline_ms:
+            return False
+        message = "the request reached the node too late, and was not carried out"
+        self._send(p.Fail(request.id, "overloaded", message, {"clock_ms": clock_ms}))
+        return True
 
     def _cancel(self, request: p.Cancel) -> None:
         if request.id in self._streams:

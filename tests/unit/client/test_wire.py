@@ -30,14 +30,14 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Get(7, b"k"), [66, 7, b"k"]),
     (
         p.Batch(7, (p.Op(("a", 1), b"\x01", (DOT,), 9),), "disk", 5000, "me"),
-        [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False]], "disk", 5000, "me", False, False],
+        [67, 7, [[["a", 1], b"\x01", [[INC, 3]], 9, None, False]], "disk", 5000, "me", False, False, None],
     ),
     (p.Tree(7, ("a",), "a.+", 2, 10, b"k", True), [68, 7, ["a"], "a.+", 2, 10, b"k", True, False, False, False]),
     (
         p.Watch(7, (), None, None, True, 10, {INC: (1, 3)}, True, 50),
         [69, 7, [], None, None, True, 10, {INC: [1, 3]}, True, 50, False, 0, False, None],
     ),
-    (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False, []]),
+    (p.SendEvent(7, ("a",), b"\x01", None), [70, 7, ["a"], b"\x01", None, False, [], None]),
     (p.Events(7, ("a",), None, None, 10, 9), [71, 7, ["a"], None, None, 10, 9]),
     (p.Status(7), [72, 7]),
     (p.GcExplain(7, ("a",)), [73, 7, ["a"]]),
@@ -71,7 +71,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (p.Marker(7, {INC: (1, 3)}, True, 99, 4), [103, 7, {INC: [1, 3]}, True, 99, 4]),
     (p.DumpRows(7, ((b"k", b"r"),)), [104, 7, [[b"k", b"r"]]]),
     (p.Standing(7, True, p.Lag({INC: (1, 3)}, {INC: 4})), [116, 7, True, [{INC: [1, 3]}, {INC: 4}]]),
-    (p.Pong(7), [105, 7]),
+    (p.Pong(7, 9), [105, 7, 9]),
     (p.Chunk(7, b"d"), [106, 7, b"d"]),
     (
         fm.Follow(7, 2, ("a.#",), 10, ("b",), True, False, True, {INC: (1, 3)}, True, 50),
