@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import product
+from unittest.mock import ANY
 
 import msgspec
 import pytest
@@ -145,7 +146,7 @@ async def test_credits_begin_with_the_request_and_an_id_is_free_after_its_last_m
     async with raw_client() as (node, _, client):
         await node.set("a", 1)
         client.send(p.Tree(1, ("a",), None, None, 0))
-        assert await client.ask(p.Ping(2)) == p.Pong(2)
+        assert await client.ask(p.Ping(2)) == p.Pong(2, ANY)
         assert (await client.ask(p.Tree(1, ("a",), None, None, 5))).code == "bad_request"
         assert len((await client.ask(p.Grant(1, 5))).rows) == 1
         assert await client.next() == p.Done(1)

@@ -181,6 +181,8 @@ REVIEWED = {
     ("Events", "back_ms"): "harmless: only new events come, as before",
     ("Tree", "shares"): "harmless: such a node always lists the shares of a counter",
     ("Watch", "had_peers"): "harmless: no standing comes, so the watch follows the node as before",
+    ("Batch", "deadline_ms"): "harmless: a late write is applied, as before",
+    ("SendEvent", "deadline_ms"): "harmless: a late event is sent, as before",
     ("Tree", "keys"): "harmless: values come that nobody asked for",
     ("Watch", "keys"): "harmless: values come that nobody asked for",
 }

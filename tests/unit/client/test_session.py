@@ -10,6 +10,7 @@ import anyio
 import anyio.lowlevel
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from kvnode.client import (
     ABSENT,
@@ -215,7 +216,7 @@ async def test_a_write_that_may_be_repeated_is() -> None:
     async with client_of(note, answer) as (client, _):
         written = await client.set("x", 1, idempotent=True)
         assert written.dot == Dot(INC, 1)
-        assert requests[0] == requests[1]
+        assert requests[0] == replace(requests[1], deadline_ms=requests[0].deadline_ms)  # it counts from each hello
 
 
 @pytest.mark.parametrize("expect", [ABSENT, frozenset({Dot(INC, 3)})])

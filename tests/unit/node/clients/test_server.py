@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
+from unittest.mock import ANY
 
 import anyio
 import msgspec
@@ -257,7 +258,7 @@ async def test_writes_of_a_client_that_is_gone_are_given_up() -> None:
 async def test_the_answer_to_a_cancelled_write_is_dropped() -> None:
     async with raw_client() as (node, _, client):
         client.send(p.Batch(1, (p.Op(("x",), pack(1)),), "peer:1", 200), p.Ping(2))
-        assert await client.next() == p.Pong(2)
+        assert await client.next() == p.Pong(2, ANY)
         client.send(p.Cancel(1), p.Batch(3, (p.Op(("x",), pack(1)),), "peer:1", 300))
         assert (await client.next()).id == 3
         assert node.get("x") == 1
