@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import grp
 import sys
 import zlib
 from collections.abc import Collection, Mapping
@@ -30,6 +29,8 @@ _WORDS: Final = ("up", "--install")
 
 def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str, str]:
     """Return the text of each unit by its name, the node's first."""
+    import grp  # Windows lacks it, and kv doctor imports this module
+
     start, user = [sys.executable, "-m", "kvnode"], layout.places.user
     homes, groups = is_below_home(sys.executable, code()), {group.gr_name for group in grp.getgrall()}
     node, shared = programs.programs[NODE], programs.shared()

@@ -11,8 +11,6 @@ from kvagents.framework import Failed
 from kvagents.hass.adopted.api import Login, connected
 from kvagents.hass.adopted.command import find_login
 from kvagents.hass.adopted.config import ADOPTED
-from kvagents.rules.home_assistant.automation import MAX_NAME
-from kvagents.rules.home_assistant.entities import slug
 from kvnode.core.path import Path
 
 
@@ -34,6 +32,10 @@ def login_of(entries: Mapping[Path, Any], folder: FilePath) -> Login | None:
 
 async def running_automations(login: Login, rules: Sequence[Path]) -> dict[Path, str]:
     """Return the automation from which each rule has its name, as far as there is one and it is on."""
+    # These need the extra "rules", and kv apply imports this module for any house.
+    from kvagents.rules.home_assistant.automation import MAX_NAME
+    from kvagents.rules.home_assistant.entities import slug
+
     async with connected(login) as api:
         states = await api.ask("get_states")
         aliases = {one["entity_id"]: one.get("original_name") for one in await api.ask("config/entity_registry/list")}

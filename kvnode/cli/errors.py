@@ -6,6 +6,7 @@ import contextlib
 import sys
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
+from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
 from kvnode.data.system.journal import WARNING, for_stream
@@ -108,10 +109,21 @@ def explain(exc: BaseException) -> tuple[Exit, str]:
 
     The message is one line, unless the error lists several problems.
     """
+    if sys.platform != "linux" and _lacks_system_feature(exc.__cause__ or exc):
+        return Exit.FAILED, "this command needs Linux; run it on one of the hosts"
     code, text = _explain(exc)
     if isinstance(exc, CliError) and exc.lines:
         return code, "\n".join(exc.lines)
     return code, " ".join(text.split()) or type(exc).__name__
+
+
+def _lacks_system_feature(exc: BaseException) -> bool:
+    """Return True if an error means that this system's Python lacks a part of the standard library."""
+    if isinstance(exc, ImportError):
+        return exc.name in sys.stdlib_module_names
+    if isinstance(exc, AttributeError):
+        return isinstance(exc.obj, ModuleType) and exc.obj.__name__ in sys.stdlib_module_names
+    return isinstance(exc, NotImplementedError)
 
 
 def _explain(exc: BaseException) -> tuple[Exit, str]:

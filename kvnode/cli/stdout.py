@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import io
 import os
 import stat
@@ -28,6 +29,8 @@ class _Named(io.FileIO):
         try:
             return super().write(data)
         except OSError as exc:
+            if sys.platform == "win32" and exc.errno == errno.EINVAL:  # its error for a pipe without a reader
+                raise BrokenPipeError from None
             exc.filename = NAME
             raise
 
@@ -62,7 +65,9 @@ async def while_read() -> AsyncIterator[None]:
 
 
 def _pipe() -> int | None:
-    """The descriptor of standard output, if that is a pipe."""
+    """The descriptor of standard output, if that is a pipe. Windows can wait only for sockets."""
+    if sys.platform == "win32":
+        return None
     try:
         fd = sys.stdout.fileno()
         return fd if stat.S_ISFIFO(os.fstat(fd).st_mode) else None

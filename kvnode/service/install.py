@@ -52,7 +52,8 @@ class Places:
     def chosen(cls, user: bool | None) -> Places:
         """Return the requested locations. The default is the system's for root, and otherwise the user's."""
         if user is None:
-            user = os.geteuid() != 0 or bool(os.environ.get(compose.NODE_VARIABLE))
+            is_root = hasattr(os, "geteuid") and os.geteuid() == 0
+            user = not is_root or bool(os.environ.get(compose.NODE_VARIABLE))
         return cls.of(user, os.environ)
 
     def file_of(self, unit: str) -> FilePath:

@@ -69,7 +69,7 @@ class Log:
     def sync(self) -> None:
         """Flush the current file to disk."""
         if self._file is not None:
-            os.fdatasync(self._file.fileno())
+            getattr(os, "fdatasync", os.fsync)(self._file.fileno())  # macOS has only fsync
 
     def turn(self) -> int:
         """Start a new file, and return the number of the previous one."""
