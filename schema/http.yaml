@@ -2,7 +2,9 @@ openapi: 3.1.0
 info:
   title: kvnode HTTP API
   version: "1"
-  description: Served by kv web. Later versions may add fields to any answer.
+  description: >-
+    Served by kv web. Later versions may add fields to any answer. A write may have the header Kvnode-Sent, with the
+    server's time at sending. It is then refused as too_late unless it arrives within 10 seconds.
   license: {name: Apache-2.0, identifier: Apache-2.0}
 servers:
   - url: .
@@ -560,10 +562,29 @@ paths:
         - {name: system, in: query, description: "Include the entries below @.", schema: {type: boolean}}
         - {name: points, in: query, description: "Add the quality and the description of each value.", schema: {type: boolean}}
         - {name: devices, in: query, description: "Watch devices instead: all, or the one at path.", schema: {type: boolean}}
+        - {name: steered, in: query, description: "Send the event stream with an ID, and then a WebSocket's messages.", schema: {type: boolean}}
       responses:
         "200":
           description: The events row (a StreamRow), uptodate, gap, problem and node.
           content: {text/event-stream: {schema: {type: string}}}
+        default: {$ref: "#/components/responses/Problem"}
+    post:
+      operationId: steerWatch
+      summary: Start and stop the watches of a steered stream
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [stream, messages]
+              properties:
+                stream: {type: string}
+                messages: {type: array, maxItems: 16, items: {type: string}, description: The texts that a WebSocket would send.}
+      responses:
+        "200":
+          description: The answers come on the stream.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Steered"}}}
         default: {$ref: "#/components/responses/Problem"}
   /socket:
     get:
@@ -1028,7 +1049,7 @@ components:
           type: [object, "null"]
           description: The household's locale, or null if it has not chosen one. Absent while the node is away.
           properties: {tag: {type: string}, fahrenheit: {type: boolean}, twelve_hours: {type: boolean}}
-        zone: {type: string, description: "The house's time zone, if the user may read it."}
+        zone: {type: string, description: "The house's time zone, if it is known."}
         may: {type: array, items: {enum: [read, write]}}
         rules: {type: array, items: {$ref: "#/components/schemas/Rule"}, description: Absent if everything is allowed.}
         role: {enum: [child, guest], description: Absent for an adult. The rooms of a guest are not among the rules.}
@@ -1076,6 +1097,11 @@ components:
         setpoints: {type: object, description: "For a thermostat that heats and cools: the names of the parts that count in each mode, and in any other."}
         parts: {type: array, items: {type: object, required: [path, name, label, role, point]}}
         status: {type: object, description: "For an agent's status: its plain fields, with the state as of now."}
+    Steered:
+      type: object
+      required: [taken]
+      properties:
+        taken: {type: integer, description: The number of messages.}
     StreamMessage:
       type: object
       properties:
@@ -1101,6 +1127,7 @@ components:
       type: object
       required: [type, title, status, detail, code]
       properties:
+        time: {$ref: "#/components/schemas/Time"}
         type: {type: string}
         title: {type: string}
         status: {type: integer}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Mapping
 from pathlib import Path as FilePath
 from tempfile import TemporaryDirectory
@@ -18,6 +17,7 @@ from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
 from kvnode.cli.idle_options import only_with, overridden_by
 from kvnode.cli.text import printable
+from kvnode.data.system.local_zone import local_zone
 from kvnode.data.text.yamlout import to_yaml
 from kvnode.service.installation import Installation, typed
 
@@ -63,7 +63,7 @@ async def init(
         from kvhouse.importing.source import read_source
 
         location = ({"zone": zone} if zone else {}) | ({"place": _place(place)} if place else {})
-        found = import_house(read_source(source), location, _local_zone(), folder)
+        found = import_house(read_source(source), location, local_zone(), folder)
         texts = found.texts
         if found.secrets:
             private = {SECRETS: f"{to_yaml(dict(found.secrets))}\n".encode(), **found.secret_files}
@@ -80,7 +80,7 @@ async def init(
         if any(unit.name == "kvagent-series-house.service" for unit in Installation.of_this_host().outside_house):
             # The installed agent keeps its settings.
             starter = starter.replace("  series:", "  # series:").replace("    pattern:", "  #   pattern:")
-        texts = {"house.yaml": starter.replace("ZONE", zone or _local_zone())}
+        texts = {"house.yaml": starter.replace("ZONE", zone or local_zone())}
         lines = [f"next: {_how_to_start(folder)}"]
     written = [str(file) for file in _write(folder, texts, private)]
     lines = [*(f"wrote {file}" for file in written), *lines]
@@ -133,8 +133,3 @@ def _write(folder: FilePath, house: Mapping[str, str], private: Mapping[str, byt
             FilePath(scratch, name).touch(0o600 if name in private else 0o666)
             FilePath(scratch, name).write_bytes(content)
         return [FilePath(scratch, name).replace(folder / name) for name in contents]
-
-
-def _local_zone() -> str:
-    names = (os.environ.get("TZ", "").lstrip(":"), os.path.realpath("/etc/localtime").partition("zoneinfo/")[2])
-    return next((name for name in names if name in available_timezones()), "UTC")

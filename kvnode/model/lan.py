@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import platform
 import socket
 import struct
 import sys
@@ -29,6 +30,21 @@ def default_gateways(table: str) -> list[str]:
     rows = [line.split() for line in table.splitlines()[1:]]
     gateways = [gateway for _, destination, gateway, *_ in rows if destination == _NO_ADDRESS != gateway]
     return [socket.inet_ntoa(struct.pack("=I", int(gateway, 16))) for gateway in gateways]
+
+
+def lan_address() -> str | None:
+    """Return this host's address in the network of its router, or None if it has no router."""
+    with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as route:
+        if gateways := default_gateways(read_routes()):
+            route.connect((gateways[0], 9))  # this looks up the route, and sends nothing
+            return str(route.getsockname()[0])
+    return None
+
+
+def host_for_phones() -> str:
+    """Return this host's address, or else its mDNS name. Many routers do not resolve a bare name."""
+    name = platform.node()
+    return lan_address() or (name if "." in name else f"{name}.local")
 
 
 def interface_for(address: IPv4Address, routes: str) -> str | None:

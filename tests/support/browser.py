@@ -40,9 +40,12 @@ DISABLED_FEATURES = (
     "Translate",
 )
 
+WITHOUT_WEBSOCKETS = "window.WebSocket = class extends WebSocket { constructor(url) { super(`${url}-refused`) } }"
+"""A script after which the handshake of every WebSocket fails."""
+
 _AXE = """async (options) => (await axe.run(document, {resultTypes: ["violations"], ...options})).violations
   .flatMap((rule) => rule.nodes.map((node) => `${rule.id}: ${node.html.slice(0, 160)}: ${node.failureSummary}`))"""
-_OVERFLOWING = """[...document.querySelectorAll("html, main")]
+_OVERFLOWING = """[...document.querySelectorAll("html, main, .sheet-body")]
   .filter((box) => box.scrollWidth > box.clientWidth).map((box) => `${box.localName} is ${box.scrollWidth} px wide`)"""
 
 expect.set_options(timeout=TIMEOUT_MS)
@@ -110,8 +113,8 @@ class Tab:
 
     def _save(self, file: Path, size: ViewportSize) -> None:
         """Save the whole page. It scrolls within the window, so the window has to grow."""
-        hidden = self.page.locator("main").evaluate(
-            "main => (main.scrollTo(0, 0), main.scrollHeight - main.clientHeight)"
+        hidden = self.page.locator("main, .sheet-body").last.evaluate(
+            "box => (box.scrollTo(0, 0), box.scrollHeight - box.clientHeight)"
         )
         self.page.set_viewport_size({"width": size["width"], "height": min(size["height"] + hidden, MAX_HEIGHT)})
         self.settle()

@@ -32,12 +32,14 @@ from kvagents.web.assets import FOR_EVER, MANIFEST, Assets
 from kvagents.web.first_view import first_view
 from kvagents.web.guard import Guard, add_headers, guarding
 from kvagents.web.icons import picture
+from kvagents.web.late_writes import refuse_if_late
 from kvagents.web.phones import Phones
 from kvagents.web.problem import Problem, answer
 from kvagents.web.remembered import KEPT_S
 from kvagents.web.visitors import COOKIE, Visitor, Visitors
+from kvagents.web.zone import zone_for
 from kvnode.client import KvError
-from kvnode.client.house import house_locale, house_zone
+from kvnode.client.house import house_locale
 from kvnode.data.schemas import schema_file
 
 Call = Callable[[web.Request, Visitor], Awaitable[web.StreamResponse]]
@@ -89,6 +91,7 @@ API: Final[dict[tuple[str, str], Call]] = {
     ("POST", "/owntracks"): owntracks.report,
     ("POST", "/calls/{path:.*}"): calls.call,
     ("GET", "/watch"): streams.events,
+    ("POST", "/watch"): streams.steer,
     ("GET", "/socket"): streams.socket,
 }
 """The routes that act on behalf of a visitor. The node enforces the visitor's rights."""
@@ -108,6 +111,7 @@ def make_app(
     app = web.Application(middlewares=[guarding(guard)], client_max_size=MAX_BODY_BYTES)
     app.on_response_prepare.append(add_headers)
     app[uses.SURVEYS] = uses.Surveys()
+    app[streams.STEERED] = {}
     app[owntracks.VISITORS] = visitors
     if admin_key is not None:
         app[people.ADMIN_KEY] = admin_key
@@ -126,6 +130,7 @@ def _for_visitor(visitors: Visitors, call: Call) -> Callable[[web.Request], Awai
     async def handle(request: web.Request) -> web.StreamResponse:
         visitor = await visitors.of(request)
         if call not in _STREAMS:
+            await refuse_if_late(request)
             return await call(request, visitor)
         visitors.check_room()
         with visitors.supervising():
@@ -148,8 +153,8 @@ def _add_session(app: web.Application, visitors: Visitors, *, is_https: bool) ->
             return answer({"login": problem.code == "login_required", "user": None, "node": None, "may": []})
         session: dict[str, Any] = {"login": False, "user": visitor.user, "node": visitor.kv.node or None}
         with suppress(KvError):  # the page also opens while the node is away
-            if visitor.kv.is_connected and (zone := await house_zone(visitor.kv)):
-                session["zone"] = str(zone)
+            if visitor.kv.is_connected and (zone := await zone_for(visitor)):
+                session["zone"] = zone
             if visitor.kv.is_connected:
                 locale = await house_locale(visitor.kv)
                 session["locale"] = None if locale is None else locale.row()

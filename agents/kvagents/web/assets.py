@@ -31,6 +31,8 @@ log: Final = logging.getLogger(__name__)
 
 STATIC: Final = FilePath(__file__).parent / "static"
 INDEX: Final = "index.html"
+START: Final = "start.js"
+"""A script that goes into the index page, so that it runs even if no other file arrives."""
 MANIFEST: Final = "manifest.json"
 FOR_EVER: Final = "public, max-age=31536000, immutable"
 _TYPES: Final = {".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml", ".json": "application/json"}
@@ -74,6 +76,7 @@ class Assets:
             digest.update(name.encode() + b"\0" + len(data).to_bytes(8, "big") + data)
         self.version: Final = digest.hexdigest()
         index = found.pop(INDEX).decode().replace("{version}", self.version)
+        index = index.replace("{start}", found.pop(START).decode())
         links = (f'<link rel="modulepreload" href="{self.version}/{name}" />' for name in _first_modules(found))
         index = index.replace("{preload}", "".join(links))  # one round trip, not one per level of imports
         listed = [

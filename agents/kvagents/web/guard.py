@@ -10,13 +10,16 @@ import logging
 import socket
 import struct
 import sys
+from base64 import b64encode
 from dataclasses import dataclass
+from hashlib import sha256
 from ipaddress import ip_address
 from typing import Final
 
 from aiohttp import web
 from aiohttp.typedefs import Handler, Middleware
 
+from kvagents.web.assets import START, STATIC
 from kvagents.web.problem import Problem, problem_of, problem_of_http, response_of
 from kvnode.client import KvError
 
@@ -27,10 +30,11 @@ MAX_WAITED_S: Final = 5.0
 """A write that has waited longer in its socket is refused. The person may have repeated it on another host."""
 _LAST_DATA_RECEIVED: Final = struct.Struct("=52xI")
 """The field ``tcpi_last_data_recv`` of Linux's ``tcp_info``: the milliseconds since data last arrived."""
+_START_HASH: Final = b64encode(sha256((STATIC / START).read_text(encoding="utf-8").encode()).digest()).decode()
 CSP: Final = "; ".join(
     (
         "default-src 'none'",
-        "script-src 'self'",
+        f"script-src 'self' 'sha256-{_START_HASH}'",
         "style-src 'self'",
         "img-src 'self' data:",
         "connect-src 'self'",

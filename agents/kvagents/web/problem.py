@@ -27,6 +27,7 @@ STATUS: Final[Mapping[str, int]] = {
     "ambiguous": 409,
     "occupied": 409,
     "expired": 409,
+    "too_late": 409,
     "read_only": 409,
     "not_carried_out": 409,
     "cas_failed": 412,

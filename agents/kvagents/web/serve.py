@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import os
-import platform
 import re
 import ssl
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import cache, partial
@@ -35,6 +34,7 @@ from kvnode.client.identity import Identity, identity_in
 from kvnode.data.clock import until_next
 from kvnode.data.text.host_port import join_host
 from kvnode.model.dialling import ADDRESS
+from kvnode.model.lan import host_for_phones
 
 KIND: Final = "web"
 CLOSING_S: Final = 1.0
@@ -108,7 +108,7 @@ async def serve(options: Options, *, task_status: TaskStatus[str] = anyio.TASK_S
                 task_status.started(url)
                 tasks.start_soon(visitors.run)
                 tasks.start_soon(report_health, kv)
-                await _report(kv, visitors, options.nodes, identity, _place(url, options), phones)
+                await _report(kv, visitors, options.nodes, identity, partial(_place, url, options), phones)
             finally:
                 with anyio.CancelScope(shield=True):
                     await visitors.close()
@@ -141,10 +141,10 @@ def _place(url: str, options: Options) -> dict[str, str | None]:
 
 
 def _for_phones(url: str, options: Options) -> str:
-    """Return the address for invitations: that of a proxy in front of loopback, or the server's own with a name."""
+    """Return the address for invitations: that of a proxy in front of loopback, or the server's own."""
     if options.listen.is_loopback:
         return f"https://{options.hosts[0]}/" if options.hosts else url
-    name = [*options.hosts, platform.node()][0].partition(":")[0]
+    name = [*options.hosts, host_for_phones()][0].partition(":")[0]
     if options.address and not (options.hosts and options.certfile):  # a name without a certificate is a proxy's
         name = options.address
     return re.sub(r"(?<=//)(0\.0\.0\.0|\[::\])", name, url)
@@ -155,7 +155,7 @@ async def _report(
     visitors: Visitors,
     nodes: Sequence[str],
     identity: Identity | None,
-    place: Mapping[str, str | None],
+    place: Callable[[], Mapping[str, str | None]],
     phones: Phones | None,
 ) -> None:
     """Report the server's status as agents do. When cancelled, report that it has stopped."""
@@ -165,7 +165,7 @@ async def _report(
             tasks.start_soon(reporter.run)
             while True:
                 for_phones = {"url": phones.url} if phones is not None and phones.url else {}
-                reporter.tell_facts({"viewers": visitors.streams, "pid": os.getpid(), **place, **for_phones})
+                reporter.tell_facts({"viewers": visitors.streams, "pid": os.getpid(), **place(), **for_phones})
                 await anyio.sleep(until_next(STATUS_EVERY_S))
     finally:
         await say_goodbye(reporter.farewell, nodes, AUTHOR, identity)

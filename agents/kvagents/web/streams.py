@@ -1,25 +1,33 @@
-"""A viewer's stream: a WebSocket for pages, server-sent events for scripts. Both are fed by :mod:`.feeds`."""
+"""A viewer's stream: a WebSocket or server-sent events. Both are fed by :mod:`.feeds`.
+
+A page that gets no WebSocket steers one event stream with POST requests. It cannot open a stream for each watch,
+because a browser keeps only six connections to a server.
+"""
 
 from __future__ import annotations
 
+import secrets
 from collections import deque
 from collections.abc import AsyncIterator, Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Any, Final
 
 import anyio
 import msgspec
 from aiohttp import WSMsgType, web
 
-from kvagents.web.arguments import flag_of, number_of, path_errors
+from kvagents.web.arguments import flag_of, number_of, object_in, path_errors
 from kvagents.web.feed_pool import Feeds
 from kvagents.web.feeds import Scope, Watching
-from kvagents.web.problem import Problem
+from kvagents.web.problem import Problem, answer
 from kvagents.web.visitors import Visitor
+from kvnode.client import KvError
 from kvnode.core.path import ROOT, Path, Pattern, typed
 from kvnode.data.clock import SYSTEM
+from kvnode.data.system.wakeup import Wakeup
 from kvnode.data.text.times import rfc3339
 from kvnode.data.text.wildcards import star_advice
+from kvnode.model.locale import LOCALE
 
 MAX_WATCHES: Final = 16
 """Maximum number of watches per stream."""
@@ -28,6 +36,9 @@ HEARTBEAT_S: Final = 20.0
 MAX_MESSAGE_BYTES: Final = 256 * 1024
 _EVENT: Final = b"event: %s\ndata: %s\n\n"
 MAX_NOTICES: Final = 64
+MAX_STEERING_MESSAGES: Final = 16
+NODE_ANSWER_S: Final = 4.0
+"""A node that takes longer over a read is reported as away. Its connection would last for half a minute more."""
 
 
 class Outbox:
@@ -36,6 +47,7 @@ class Outbox:
     def __init__(self, feeds: Feeds) -> None:
         self._feeds: Final = feeds
         self._watches: Final[dict[int, tuple[Watching, Callable[[], None]]]] = {}
+        self.pinged: Final = Wakeup()
         self._news = anyio.Event()
         self._warnings: Final[dict[int, str]] = {}
         self._notices: Final[deque[bytes]] = deque(maxlen=MAX_NOTICES)
@@ -89,6 +101,10 @@ class Outbox:
                     yield number, rows, marks
 
 
+STEERED: Final = web.AppKey("steered", dict[tuple[Visitor, str], Outbox])
+"""The event streams that take messages, by their visitor and ID."""
+
+
 def scope_of(given: Any) -> Scope:
     """Parse a watch request. Raises Problem."""
     path, pattern, depth = given.get("path", ":"), given.get("pattern"), given.get("depth")
@@ -132,10 +148,11 @@ async def socket(request: web.Request, visitor: Visitor) -> web.WebSocketRespons
     with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(_report_node, visitor, outbox)
+            tasks.start_soon(_answer_pings, visitor, outbox)
             tasks.start_soon(_send, stream, outbox)
             async for message in stream:
                 if message.type is WSMsgType.TEXT:
-                    _handle(message.data, outbox, visitor)
+                    _handle(message.data, outbox)
             tasks.cancel_scope.cancel()
     return stream
 
@@ -144,14 +161,31 @@ async def _report_node(visitor: Visitor, outbox: Outbox) -> None:
     """Send the node's name on each change and as a heartbeat, because pages cannot see WebSocket pings."""
     changes = visitor.kv.link_changes()
     while True:
-        with anyio.move_on_after(HEARTBEAT_S):
+        with anyio.move_on_after(HEARTBEAT_S) as quiet:
             if await anext(changes, None) is None:
                 return
-        outbox.notify(_heartbeat(visitor))
+        node = await _answering_node(visitor) if quiet.cancelled_caught else visitor.kv.node
+        outbox.notify(_heartbeat(node))
 
 
-def _heartbeat(visitor: Visitor) -> dict[str, Any]:
-    return {"node": visitor.kv.node or None, "time": rfc3339(SYSTEM.now())}
+async def _answer_pings(visitor: Visitor, outbox: Outbox) -> None:
+    while True:
+        await outbox.pinged.wait()
+        outbox.pinged.clear()
+        outbox.notify(_heartbeat(await _answering_node(visitor)) | {"pong": True})
+
+
+async def _answering_node(visitor: Visitor) -> str | None:
+    """Return the node's name if it answers a small read in time. A refusal is an answer too."""
+    if not visitor.kv.is_connected:
+        return None
+    with anyio.move_on_after(NODE_ANSWER_S) as limit, suppress(KvError):
+        await visitor.kv.get(LOCALE)
+    return None if limit.cancelled_caught else visitor.kv.node
+
+
+def _heartbeat(node: str | None) -> dict[str, Any]:
+    return {"node": node or None, "time": rfc3339(SYSTEM.now())}
 
 
 async def _send(stream: web.WebSocketResponse, outbox: Outbox) -> None:
@@ -170,7 +204,7 @@ def message_of(number: int | None, rows: list[bytes], marks: dict[str, Any]) -> 
     return b'{"watch":%d,"rows":[%s]%s}' % (number, b",".join(rows), more)
 
 
-def _handle(text: str, outbox: Outbox, visitor: Visitor) -> None:
+def _handle(text: str, outbox: Outbox) -> None:
     """Handle a message from a page."""
     number: Any = 0
     try:
@@ -178,7 +212,7 @@ def _handle(text: str, outbox: Outbox, visitor: Visitor) -> None:
         if not isinstance(asked, dict):
             raise Problem("bad_request", "a message must be an object")
         if "ping" in asked:
-            outbox.notify(_heartbeat(visitor) | {"pong": True})
+            outbox.pinged.set()
             return
         number = asked.get("watch", asked.get("stop"))
         if type(number) is not int:
@@ -196,11 +230,11 @@ def _handle(text: str, outbox: Outbox, visitor: Visitor) -> None:
 
 async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """``GET watch``: one watch as server-sent events. Sends the current rows, ``uptodate``, then changes."""
+    if flag_of(request, "steered"):
+        return await _steered_events(request, visitor)
     flags = {name: flag_of(request, name) for name in ("system", "points", "devices")}
     scope = scope_of({**request.query, **flags, "depth": number_of(request, "depth", None)})
-    headers = {"Content-Type": "text/event-stream; charset=utf-8", "X-Accel-Buffering": "no"}  # the latter for nginx
-    stream = web.StreamResponse(headers=headers)
-    await stream.prepare(request)
+    stream = await _event_stream(request)
     with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
         try:
             outbox.watch(1, scope)
@@ -215,6 +249,49 @@ async def events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
         except* ConnectionError:
             pass
     return stream
+
+
+async def _event_stream(request: web.Request) -> web.StreamResponse:
+    headers = {"Content-Type": "text/event-stream; charset=utf-8", "X-Accel-Buffering": "no"}  # the latter for nginx
+    stream = web.StreamResponse(headers=headers)
+    await stream.prepare(request)
+    return stream
+
+
+async def _steered_events(request: web.Request, visitor: Visitor) -> web.StreamResponse:
+    """Send the stream's ID, and then the messages that a WebSocket would get."""
+    stream = await _event_stream(request)
+    stream_id = secrets.token_urlsafe()
+    with visitor.streaming(), closing(Outbox(visitor.feeds)) as outbox:
+        request.app[STEERED][visitor, stream_id] = outbox
+        try:
+            await stream.write(_marked({"stream": stream_id}))
+            async with anyio.create_task_group() as tasks:
+                tasks.start_soon(_report_node, visitor, outbox)
+                tasks.start_soon(_answer_pings, visitor, outbox)
+                async for number, rows, marks in outbox.messages():
+                    await stream.write(_EVENT % (b"message", message_of(number, rows, marks)))
+        except* ConnectionError:
+            pass
+        finally:
+            del request.app[STEERED][visitor, stream_id]
+    return stream
+
+
+async def steer(request: web.Request, visitor: Visitor) -> web.Response:
+    """``POST watch``: pass a WebSocket's messages to one of the visitor's event streams."""
+    given = await object_in(request)
+    messages = given.get("messages")
+    if not isinstance(messages, list) or not all(isinstance(text, str) for text in messages):
+        raise Problem("bad_request", "messages must be a list of JSON texts")
+    if len(messages) > MAX_STEERING_MESSAGES or any(len(text) > MAX_MESSAGE_BYTES for text in messages):
+        raise Problem("too_large", f"send at most {MAX_STEERING_MESSAGES} messages of {MAX_MESSAGE_BYTES} bytes")
+    outbox = request.app[STEERED].get((visitor, str(given.get("stream"))))
+    if outbox is None:
+        raise Problem("not_found", "no such stream; open another")
+    for text in messages:
+        _handle(text, outbox)
+    return answer({"taken": len(messages)})
 
 
 def _marked(marks: dict[str, Any]) -> bytes:

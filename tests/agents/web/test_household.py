@@ -10,7 +10,7 @@ from kvnode.core.path import Path
 from kvnode.model.applied import record_of
 from tests.agents.web.adopted import ADOPTED, device
 from tests.agents.web.house import MARKUP, THEN, button
-from tests.support.browser import PHONE, expect, new_tab
+from tests.support.browser import DESKTOP, PHONE, expect, new_tab
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("chromium")]
 
@@ -55,9 +55,14 @@ def test_each_device_has_one_card_in_its_room(tab, web):
     page.evaluate("document.body.style.cssText = 'font-family: monospace; letter-spacing: 0.2em'")
     assert page.evaluate(CUT_OFF) == []
     page.evaluate("document.body.style.cssText = ''")
-    page.get_by_role("searchbox").fill("living lamp")
+    expect(page.get_by_role("searchbox")).to_be_hidden()
+    button(page, "More").click()
+    button(page, "Search").click()
+    page.keyboard.insert_text("living lamp")
     expect(page.locator(".tile .name")).to_have_text(["Ceiling lamp"])
-    page.get_by_role("searchbox").clear()
+    button(page, "Cancel").click()
+    expect(page.locator(".tile .name")).to_have_text(names)
+    page.set_viewport_size(DESKTOP)
 
 
 def test_a_devices_page_explains_it_and_moves_it_to_another_room(tab, web):

@@ -65,6 +65,7 @@ ATTEMPTS = {
     ("POST", "/qr-code"): ({"text": "a"}, 403),
     ("POST", "/answers/{path:.*}"): ({"action": "Close"}, 400),
     ("POST", "/owntracks"): ({"_type": "location"}, 404),
+    ("POST", "/watch"): ({"stream": "unknown", "messages": []}, 404),
     ("POST", "/calls/{path:.*}"): ({}, 404),
 }
 STREAMS = {("GET", "/watch"), ("GET", "/socket")}

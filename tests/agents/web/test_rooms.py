@@ -101,7 +101,7 @@ def test_the_overview_answers_whether_all_is_well_and_opens_its_lists(tab, web):
     added |= device("home.hatch", {"contact": ("open", None), "battery": ("battery", 5, "diagnostic")}, area="Den")
     web.write(added)
     expect(answers).to_have_text(
-        ["Eva", "Gate open, Window open, Hatch unknown", "2 lights on", "Sink: wet and 1 more"]
+        ["Eva", "Gate open, Window open, Hatch unknown", "2 lights on", "Sink (Den): wet and 1 more"]
     )
     tab.press(button(page, "Attention"))
     expect(page.locator(".tile .status")).to_have_text(["wet", "no report yet"])

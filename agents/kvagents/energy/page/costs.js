@@ -1,5 +1,6 @@
 // What each device has used and cost, on a day or in a month.
 
+import { houseZone, localTime } from "../../zone.js";
 import { partOf } from "../../devices.js";
 import { money, power } from "./flow.js";
 
@@ -55,8 +56,7 @@ function added(all) {
 /** @param {Kv} kv */
 export function deviceCosts(kv) {
   const { api, live, changed, html, nothing, parts, values, t } = kv;
-  const zone = () => kv.session.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const today = () => new Date(live.now()).toLocaleDateString("sv", { timeZone: zone() });
+  const today = () => localTime(live.now()).slice(0, 10);
   /** @type {(day: string, options: Intl.DateTimeFormatOptions) => string} */
   const written = (day, options) => new Date(day).toLocaleDateString(kv.locale, { ...options, timeZone: "UTC" });
   let isMonth = true;
@@ -67,7 +67,7 @@ export function deviceCosts(kv) {
 
   /** @type {(paths: string[], day: string, tariff: Tariff) => void} */
   function load(paths, day, { price, site }) {
-    const body = { paths, day: `${day.slice(0, 8)}01`, zone: zone(), price, site };
+    const body = { paths, day: `${day.slice(0, 8)}01`, zone: houseZone(), price, site };
     const key = JSON.stringify(body);
     if (!live.node || (key === loaded.key && live.now() - loaded.at < RELOAD_MS)) return;
     const mine = { ...(key === loaded.key && loaded), key, at: live.now() };

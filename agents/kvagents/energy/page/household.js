@@ -1,9 +1,10 @@
 // The parts of the Energy page for everyday use: cars, accounts, and a house that has only a meter.
 
 import { household } from "../../words.js"; // web/static; this file is served below pages/NAME
+import { houseZone, instantOf, localTime } from "../../zone.js";
 import { counterOf, deviceCosts, wattsAt } from "./costs.js";
 import { flow, money, power } from "./flow.js";
-import { DAYS, dailyBars, dayBefore } from "./past.js";
+import { DAYS, dailyBars, dayBefore, isoDate } from "./past.js";
 
 /** @typedef {import("../../web/static/kvnode.js").Kv} Kv */
 /** @typedef {Record<string, any>} Entry */
@@ -29,7 +30,7 @@ export function carCard(kv, name, { car, reason }) {
     <input type="range" min="0" max="100" step="5" .value=${String(setting(key) ?? 100)} ?disabled=${mayNot(key)} @change=${(/** @type {any} */ event) => give(key, Number(event.target.value))} />
   </label>`;
   const by = setting("by");
-  const departure = /^\d\d:\d\d$/.test(by) ? by : car.deadline ? new Date(values.plain(car.deadline)).toTimeString().slice(0, 5) : "";
+  const departure = /^\d\d:\d\d$/.test(by) ? by : car.deadline ? localTime(values.plain(car.deadline)).slice(11) : "";
   const figures = [[t("Power"), power(kv, car.power)], [t("Charge level"), typeof car.soc === "number" && `${values.number(car.soc, 0)} %`], [t("Charged"), typeof car.charged === "number" && `${values.number(car.charged, 1)} kWh`]];
   return html`<section class="card car" aria-label=${name}>
     <h2>${parts.icon("car")}${values.title([name])}${typeof car.connected === "boolean" ? html`<span class="tag ${car.connected ? "good" : ""}">${car.connected ? t("plugged in") : t("not plugged in")}</span>` : nothing}</h2>
@@ -94,10 +95,11 @@ export function meterView(kv) {
   function daysOf(path) {
     const known = totals.get(path);
     if (live.node && (!known || live.now() - known.at > RELOAD_MS)) {
-      const [now, mine] = [new Date(live.now()), { at: live.now(), days: known?.days ?? [] }];
-      const start = new Date(Math.min(+new Date(now.getFullYear(), now.getMonth(), 1), +dayBefore(kv, DAYS - 1)) + 1000).toISOString();
+      const mine = { at: live.now(), days: known?.days ?? [] };
+      const firstDay = dayBefore(kv, Math.max(DAYS, dayBefore(kv, 0).getUTCDate()) - 1);
+      const start = instantOf(`${isoDate(firstDay)}T00:00:01`).toISOString();
       totals.set(path, mine);
-      api.ask(`totals/${api.place(path)}`, { query: { start, zone: Intl.DateTimeFormat().resolvedOptions().timeZone } }).then(({ rows }) => ((mine.days = rows), changed()), () => {});
+      api.ask(`totals/${api.place(path)}`, { query: { start, zone: houseZone() } }).then(({ rows }) => ((mine.days = rows), changed()), () => {});
     }
     return known?.days ?? [];
   }
@@ -169,7 +171,7 @@ export function meterView(kv) {
       currency,
       accounts: { ...account(daysOf(counter ?? path).slice(first, last), "import", price), ...(exported && account(daysOf(exported).slice(first, last), "export", null)) },
     });
-    const [watts, table] = [wattsAt(kv, path), accountsTable(kv, [period(-1), period(-new Date(live.now()).getDate())])];
+    const [watts, table] = [wattsAt(kv, path), accountsTable(kv, [period(-1), period(-dayBefore(kv, 0).getUTCDate())])];
     const days = Array.from({ length: DAYS }, (_, at) => ({ date: dayBefore(kv, DAYS - 1 - at), ...period(at - DAYS, at + 1 - DAYS || undefined) }));
     const grid = { icon: "grid", colour: "violet", title, watts, note: watts < 0 ? t("feeding in") : t("importing") };
     return html`${flow(kv, [grid], [{ icon: "rooms", colour: "accent", title: t("House"), watts, note: watts < 0 ? t("surplus") : "" }])}

@@ -2,6 +2,7 @@
 
 import { House, partOf } from "../../devices.js"; // web/static; this file is served below pages/NAME
 import { Follower } from "../../follower.js";
+import { instantOf, localTime } from "../../zone.js";
 import { counterOf, deviceCosts } from "./costs.js";
 import { IDLE_W, flow, money, power } from "./flow.js";
 import { PRICE, accountsTable, carCard, fixedTariff, meterView } from "./household.js";
@@ -18,6 +19,7 @@ const TICK_HOURS = 12;
 
 /** @typedef {Record<string, any>} Entry */
 
+const hourOf = (/** @type {number} */ time) => Number(localTime(time).slice(11, 13));
 const ms = (/** @type {any} */ time) => Date.parse(time?.$time ?? time);
 
 /**
@@ -136,8 +138,9 @@ export default function energy(kv) {
   /** Midnight and noon within the plan, each with its place in percent. @param {Entry[]} slots */
   function ticks(slots) {
     const start = ms(slots[0].start);
-    const hours = Array.from({ length: SPAN_MS / HOUR_MS }, (_, at) => new Date(start).setMinutes(0, 0, 0) + (at + 1) * HOUR_MS);
-    return hours.filter((time) => new Date(time).getHours() % TICK_HOURS === 0).map((time) => ({ time, x: (100 * (time - start)) / SPAN_MS }));
+    const fullHour = instantOf(`${localTime(start).slice(0, 13)}:00`).getTime();
+    const hours = Array.from({ length: SPAN_MS / HOUR_MS }, (_, at) => fullHour + (at + 1) * HOUR_MS);
+    return hours.filter((time) => hourOf(time) % TICK_HOURS === 0).map((time) => ({ time, x: (100 * (time - start)) / SPAN_MS }));
   }
 
   /** @param {Entry[]} slots @param {string} key @param {string} title @param {(value: number) => string} text */
@@ -151,7 +154,7 @@ export default function energy(kv) {
       <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
         <path class="ticks" d=${ticks(slots).map(({ x }) => `M${x} 0V100`).join("")}></path><path d=${`M0 ${y(0)}${outline}V${y(0)}`}></path>
       </svg>
-      <div class="axis quiet small">${ticks(slots).map(({ time, x }) => html`<span .style=${`left: ${x}%; translate: ${x < 5 ? 0 : x > 95 ? -100 : -50}%`}>${new Date(time).getHours() ? values.clock(time) : values.weekday(time)}</span>`)}</div>
+      <div class="axis quiet small">${ticks(slots).map(({ time, x }) => html`<span .style=${`left: ${x}%; translate: ${x < 5 ? 0 : x > 95 ? -100 : -50}%`}>${hourOf(time) ? values.clock(time) : values.weekday(time)}</span>`)}</div>
     </figure>`;
   }
 

@@ -1,5 +1,6 @@
 // The last days as bars, and the last charging sessions.
 
+import { formatted, localTime } from "../../zone.js"; // web/static; this file is served below pages/NAME
 import { money } from "./flow.js";
 
 /** @typedef {import("../../web/static/kvnode.js").Kv} Kv */
@@ -11,14 +12,15 @@ const MOST_SESSIONS = 10;
 /** Accounts with their titles and colours, from top to bottom. */
 const BARS = [["pv", "Solar", "yellow"], ["import", "From the grid", "violet"], ["export", "Fed in", "accent"]];
 
-/** @type {(kv: Kv, back: number) => Date} */
+/** A day of the house's calendar, as its midnight in UTC. @type {(kv: Kv, back: number) => Date} */
 export function dayBefore({ live }, back) {
-  const now = new Date(live.now());
-  return new Date(now.getFullYear(), now.getMonth(), now.getDate() - back);
+  const day = new Date(localTime(live.now()).slice(0, 10));
+  day.setUTCDate(day.getUTCDate() - back);
+  return day;
 }
 
 /** @param {Date} date */
-const isoDate = (date) => new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 10);
+export const isoDate = (date) => date.toISOString().slice(0, 10);
 
 /**
  * Energy that came in rises above the line, and energy that was fed in hangs below it.
@@ -35,10 +37,10 @@ export function dailyBars(kv, days) {
   const height = (/** @type {number} */ kwh) => `height: ${(100 * kwh) / (above + below)}%`;
   const column = (/** @type {Day} */ day) => {
     const figures = used.map(([name, title]) => `${t(title)} ${values.number(energy(day, name), 1)} kWh`);
-    const label = `${day.date.toLocaleDateString(kv.locale, { weekday: "short", day: "numeric", month: "short" })}: ${figures.join(", ")}`;
+    const label = `${formatted(day.date, kv.locale, { timeZone: "UTC", weekday: "short", day: "numeric", month: "short" })}: ${figures.join(", ")}`;
     return html`<button title=${label} aria-label=${label} @click=${() => kv.parts.say(label)}>
       <span class="column"><i .style=${height(above - energy(day, "pv") - energy(day, "import"))}></i>${used.map(([name, , colour]) => html`<i data-colour=${colour} .style=${height(energy(day, name))}></i>`)}</span>
-      <span class="quiet small">${day.date.getDate()}</span>
+      <span class="quiet small">${day.date.getUTCDate()}</span>
     </button>`;
   };
   return html`<section class="card"><h2>${t("By day")}<span class="fill"></span><span class="quiet small">${t("up to {energy} kWh", { energy: values.number(above || below, 1) })}</span></h2>
@@ -80,7 +82,7 @@ export function sitePast(kv) {
     const found = cars.flatMap(ofCar).filter((one) => one.start && one.energy > 0).sort((a, b) => b.start - a.start).slice(0, MOST_SESSIONS);
     if (!found.length) return nothing;
     const row = (/** @type {any} */ { car, start, end, energy, solar, cost, currency }) => html`<tr>
-      <td>${new Date(start).toLocaleDateString(kv.locale, { weekday: "short", day: "numeric", month: "short" })}, ${values.clock(start)} – ${end ? values.clock(values.plain(end)) : t("now")}<br /><span class="quiet small">${values.title([car])}</span></td>
+      <td>${formatted(start, kv.locale, { weekday: "short", day: "numeric", month: "short" })}, ${values.clock(start)} – ${end ? values.clock(values.plain(end)) : t("now")}<br /><span class="quiet small">${values.title([car])}</span></td>
       <td class="number"><b>${values.number(energy, 1)} kWh</b><br /><span class="quiet small">${t("{share} % solar", { share: values.number((100 * (solar ?? 0)) / energy, 0) })}</span></td>
       <td class="number">${money(kv, cost ?? 0, currency)}</td>
     </tr>`;

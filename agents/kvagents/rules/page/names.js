@@ -15,7 +15,7 @@ export function resolver({ api, changed, live, values }, points) {
 
   async function ask() {
     const keys = [...wanted].slice(0, MOST_NAMES);
-    const answer = await api.ask("calls/rules.names", { method: "POST", body: { names: keys.map((key) => JSON.parse(key)) } }).catch(() => null);
+    const answer = await api.load("calls/rules.names", { method: "POST", body: { names: keys.map((key) => JSON.parse(key)) } }).catch(() => null);
     keys.forEach((key, at) => {
       wanted.delete(key);
       if (answer) known.get(key).paths = answer.paths[at];

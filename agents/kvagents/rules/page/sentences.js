@@ -4,22 +4,21 @@ import { inSentence } from "../../devices.js"; // web/static; this file is serve
 import { ofDifference, shownAs } from "../../units.js";
 
 /** Quoted text, the unit of a number, a name or path, or a comparison. */
-const TOKEN = /'[^']*'|"[^"]*"|\d ?(?!(?:and|or|not|if|else|in)\b)[°\p{L}][\p{L}/²³]*|(?<![\d.])[\p{L}_][\p{L}\p{N}_.]*|[<>!=]=|[<>]/gu;
+const TOKEN = /'[^']*'|"[^"]*"|\d ?(?!(?:and|or|not|if|else|in)\b)[°\p{L}][\p{L}/²³]*|[\d.]?[\p{L}_][\p{L}\p{N}_.]*|[<>!=]=|[<>]/gu;
 const NAME = String.raw`[\p{L}_][\p{L}\p{N}_.]*`;
 const OPERAND = String.raw`'[^']*'|"[^"]*"|-?[\d.]+|${NAME}`;
-/** A name, its negation or a plain comparison, standing alone between connectives. Otherwise a token. */
-const CLAUSE = new RegExp(
-  String.raw`(?<=(?:^|\band|\bor|\bnot)[\s(]*)(?<![\p{L}\p{N}_.])(not\s+)?(?!not\b)(${NAME})(?:\s*([<>!=]=|[<>])\s*(${OPERAND}))?(?=[\s)]*(?:$|(?<=[\s)])(?:and|or)\b))|${TOKEN.source}`,
-  "gu",
-);
+/** A name, its negation or a plain comparison, up to a connective. */
+const CLAUSE = new RegExp(String.raw`^(not\s+)?(?!not\b)(${NAME})(?:\s*([<>!=]=|[<>])\s*(${OPERAND}))?(?=[\s)]*$|[\s)]+(?:and|or)\b)`, "u");
+/** The texts that may come before a clause, a test of the time, and one across midnight. Safari 15 has no look-behind. */
+const BEFORE = { clause: /(?:^|\band|\bor|\bnot)[\s(]*$/, time: /(?:^|\band|\bor)[\s(]*$/, night: /(?:^|\()$/ };
 const BUILT_IN = ["value", "old", "cause", "hour", "day_of_week", "day_of_month", "month_of_year", "sun", "azimuth", "since", "sum_over", "mean_over", "min_over", "max_over", "change_over", "true", "false", "next", "abs", "min", "max", "round", "known", "holds", "in", "if", "else"];
 const COMPARISONS = { "<": "{a} is below {b}", ">": "{a} is above {b}", "<=": "{a} is at most {b}", ">=": "{a} is at least {b}", "==": "{a} is {b}", "!=": "{a} is not {b}" };
 const TIMES = /\b(sunrise|sunset|every|mon|tue|wed|thu|fri|sat|sun)\b/g;
 const DAYS = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const WAIT = /^(?:([^']{1,50}?) or )?until (.+)$/s;
 const PLACEHOLDER = /\{\{(.+?)\}\}/gs;
-/** A test of the time, the day, the daylight or a trend that stands alone between connectives. */
-const OF_TIME = /(?<=(?:^|\band|\bor)[\s(]*)(?:([\d.]+) <= hour < ([\d.]+)|(?<=^|\()hour >= ([\d.]+) or hour < ([\d.]+)(?=$|\))|day_of_week (?:==|in) (\([^()]*\)|'\w+')|sun ([<>]) 0|change_over\(([^(), ]+), ?([^()]+)\) (>= |<= -)([\d.]+))(?=[\s)]*(?:$|\b(?:and|or)\b))/g;
+/** A test of the time, the day, the daylight or a trend, up to a connective. */
+const OF_TIME = /(?:([\d.]+) <= hour < ([\d.]+)|hour >= ([\d.]+) or hour < ([\d.]+)(?=$|\))|day_of_week (?:==|in) (\([^()]*\)|'\w+')|sun ([<>]) 0|change_over\(([^(), ]+), ?([^()]+)\) (>= |<= -)([\d.]+))(?=[\s)]*(?:$|\b(?:and|or)\b))/g;
 const VALUE_TEST = /(?:not value|value(?: == (?:'[^']*'|-?[\d.]+))?)/.source;
 const GROUP = /^(any|all|count|min|max|mean|names) (.+?)(?: where (.+))?$/s;
 const GROUPS = { any: "any {things}", names: "any {things}", all: "each {things}", count: "the number of {things}", min: "the lowest {things}", max: "the highest {things}", mean: "the mean {things}" };
@@ -53,7 +52,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     const [, unit] = /^every (?:1 ?)?(s|min|h)(?:econd|ute|our)?$/.exec(given) ?? [];
     if (unit) return t(EVERY_ONE[unit]);
     const named = String(given).replace(/^(?!sun(?:rise|set)|every)\p{L}[\w.]*/u, (name) => called(name));
-    return values.withClock(named).replace(/(?<=\b[a-z]{3})-(?=[a-z]{3}\b)/g, "–").replace(/,(?=[a-z])/g, ", ").replace(TIMES, (word) => DAYLIGHT[word] ?? weekday(word)).replace("..", " – ");
+    return values.withClock(named).replace(/\b([a-z]{3})-(?=[a-z]{3}\b)/g, "$1–").replace(/,(?=[a-z])/g, ", ").replace(TIMES, (word) => DAYLIGHT[word] ?? weekday(word)).replace("..", " – ");
   };
 
   const pathOf = (/** @type {string} */ name) => pointAt(resolve(rule, name)[0] ?? "")?.path ?? resolve(rule, name)[0];
@@ -145,6 +144,8 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     const text = String(expression);
     let [said, at] = ["", 0];
     for (const found of text.matchAll(OF_TIME)) {
+      const before = text.slice(0, found.index);
+      if (!BEFORE.time.test(before) || (found[0].startsWith("hour") && !BEFORE.night.test(before))) continue;
       const isBracketed = text[found.index - 1] === "(" && text[found.index + found[0].length] === ")";
       said += comparisons(text.slice(at, found.index - Number(isBracketed))) + ofTime(found);
       at = found.index + found[0].length + Number(isBracketed);
@@ -152,15 +153,27 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     return said + comparisons(text.slice(at));
   }
 
-  const comparisons = (/** @type {string} */ text) =>
-    text.replace(CLAUSE, (found, not, name, sign, other) => {
-      if (!name) return token(found);
-      if (!sign) return state(name, !not);
-      if (name === "answer" && sign === "==" && !not && /^['"]/.test(other)) return other.length > 2 ? t("the answer is “{button}”", { button: other.slice(1, -1) }) : t("nobody has answered");
-      const unit = /^[-\d]/.test(other) && values.about(pathOf(name) ?? "").unit;
-      const text = t(COMPARISONS[sign], { a: token(name), b: unit ? amount(other, values.about(pathOf(name))) : token(other) });
-      return not ? `${WORDS.not} (${text})` : text;
-    });
+  /** @param {string} text */
+  function comparisons(text) {
+    let said = "";
+    let at = 0;
+    for (const { 0: word, index } of text.matchAll(TOKEN)) {
+      if (index < at) continue;
+      const found = BEFORE.clause.test(text.slice(0, index)) ? CLAUSE.exec(text.slice(index)) : null;
+      said += text.slice(at, index) + (found ? comparison(found) : token(word));
+      at = index + (found?.[0] ?? word).length;
+    }
+    return said + text.slice(at);
+  }
+
+  /** @param {RegExpMatchArray} found */
+  function comparison([, not, name, sign, other]) {
+    if (!sign) return state(name, !not);
+    if (name === "answer" && sign === "==" && !not && /^['"]/.test(other)) return other.length > 2 ? t("the answer is “{button}”", { button: other.slice(1, -1) }) : t("nobody has answered");
+    const unit = /^[-\d]/.test(other) && values.about(pathOf(name) ?? "").unit;
+    const text = t(COMPARISONS[sign], { a: token(name), b: unit ? amount(other, values.about(pathOf(name))) : token(other) });
+    return not ? `${WORDS.not} (${text})` : text;
+  }
 
   /** @param {any} value a constant, an expression or a template */
   function shown(value, path = "") {

@@ -1,8 +1,16 @@
 // A client for the HTTP API, which docs/reference/http.md describes.
 
+import { live } from "./live.js";
 import { t } from "./words.js";
 
-/** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string, message?: string}} ProblemBody */
+/** @typedef {{status: number, code: string, detail: string, dots?: string[], outcome?: string, message?: string, time?: string}} ProblemBody */
+/** @typedef {{method?: string, body?: any, exact?: boolean, query?: Record<string, string | number | boolean | undefined>, headers?: Record<string, string>}} Options */
+
+/** The server refuses an older write. From then on, a request is given up if the connection has been lost. */
+const MAX_AGE_MS = 10_000;
+const LONGEST_MS = 120_000;
+const RETRY_MS = 3000;
+const MOST_TRIES = 20;
 
 export class ApiError extends Error {
   /** @param {ProblemBody} problem */
@@ -25,26 +33,73 @@ export function onLoginNeeded(callback) {
 }
 
 /**
+ * Make a request. A write is dated by the server's clock, so that the server can refuse it if the network holds it up.
  * @param {string} call such as `status`, or `entries/home.attic.temp`
- * @param {{method?: string, body?: any, exact?: boolean, query?: Record<string, string | number | boolean | undefined>, headers?: Record<string, string>}} [options]
+ * @param {Options} [options]
  * @returns {Promise<any>}
  */
-export async function ask(call, { method = "GET", body, exact = false, query = {}, headers = {} } = {}) {
+export async function ask(call, options = {}) {
+  if ((options.method ?? "GET") === "GET") return request(call, options);
+  const dated = (/** @type {number} */ time) => request(call, { ...options, headers: { ...options.headers, "Kvnode-Sent": new Date(time).toISOString() } });
+  const began = { wall: Date.now(), steady: performance.now() };
+  try {
+    return await dated(live.reached());
+  } catch (error) {
+    // A prompt refusal means that the date was wrong, as after a sleep. The second try bears the true date of the first.
+    const ageMs = Math.max(Date.now() - began.wall, performance.now() - began.steady);
+    if (!(error instanceof ApiError) || error.code !== "too_late" || ageMs > MAX_AGE_MS) throw error;
+    live.setClock(String(error.problem.time));
+    return dated(live.reached() - ageMs);
+  }
+}
+
+/**
+ * Like {@link ask}, for something that a view loads only once. It outlasts an outage, so it must change nothing.
+ * @param {string} call
+ * @param {Options} [options]
+ */
+export async function load(call, options) {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await ask(call, options);
+    } catch (error) {
+      const mayPass = error instanceof ApiError && (!error.problem.status || error.problem.status >= 500 || error.code === "too_late");
+      if (!mayPass || tries === MOST_TRIES) throw error;
+    }
+    await new Promise((resolve) => (live.node ? setTimeout(resolve, RETRY_MS) : window.addEventListener("connected", resolve, { once: true })));
+  }
+}
+
+/** Abort a request that has no hope left, since it takes up one of the browser's few connections. @param {AbortController} controller */
+function supervise(controller) {
+  const began = performance.now();
+  const losses = live.losses;
+  return setInterval(() => performance.now() - began > (live.losses === losses ? LONGEST_MS : MAX_AGE_MS) && controller.abort(), 1000);
+}
+
+/** @type {(call: string, options: Options) => Promise<any>} */
+async function request(call, { method = "GET", body, exact = false, query = {}, headers = {} }) {
+  const controller = new AbortController();
   const given = Object.entries(query).filter(([, value]) => value !== undefined);
   const text = new URLSearchParams(given.map(([key, value]) => [key, String(value)])).toString();
   /** @type {RequestInit} */
-  const init = { method, headers: { ...headers } };
+  const init = { method, headers: { ...headers }, signal: controller.signal };
   if (body !== undefined) {
     init.body = JSON.stringify(body);
     init.headers = { ...headers, "Content-Type": "application/json" };
   }
+  const supervision = supervise(controller);
   let response, found;
   try {
     response = await fetch(`api/v1/${call}${text && `?${text}`}`, init);
     found = (exact ? parseExact : JSON.parse)(await response.text()); // a proxy's error page is not JSON
   } catch {
-    throw new ApiError({ status: 0, code: "unavailable", detail: t("kv web is not responding"), outcome: method === "GET" ? undefined : "unknown" });
+    throw new ApiError({ status: 0, code: "unavailable", detail: t("The house is not responding"), outcome: method === "GET" ? undefined : "unknown" });
+  } finally {
+    clearInterval(supervision);
   }
+  const date = response.headers.get("date");
+  if (date && !live.node) live.setClock(date); // until the heartbeats come, which are more exact
   if (found?.code === "store_unavailable") window.dispatchEvent(new Event("unsaved"));
   if (response.ok && method !== "GET" && /^(entries|batch|edits|undo)/.test(call)) window.dispatchEvent(new Event("edited"));
   if (response.ok) return found;

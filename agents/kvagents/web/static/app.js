@@ -5,12 +5,14 @@ import { ROOM_ORDER, firstView } from "./devices.js";
 import { guardSliders } from "./gestures.js";
 import { kv } from "./kvnode.js";
 import { changed, counts, live, onFrame, poll } from "./live.js";
-import { attempt, drawQuestion, drawToasts, icon, say } from "./parts.js";
+import { attempt, confirm, drawQuestion, drawToasts, icon, say } from "./parts.js";
 import { split } from "./paths.js";
 import { openQuestions, recentQuestions } from "./questions.js";
+import { checkVersion, formerSearch, loadStyle, orReload } from "./reloading.js";
 import { may, session } from "./session.js";
+import { beneath, drawSheet, openSheet, sheetElement } from "./sheet.js";
 import { TRIAL, drawTrialNotice } from "./trial.js";
-import { acknowledgement, clock, openErrors } from "./values.js";
+import { acknowledgement, openErrors, when } from "./values.js";
 import { classMap, html, nothing, render } from "./vendor/lit.js";
 import { explained, followHousehold, language, t } from "./words.js";
 
@@ -42,6 +44,8 @@ const VALUE = { name: "value", title: "Value", icon: "tree", module: "pages/valu
 const REFRESH_MS = 20_000;
 const COMPARE_MS = 120_000;
 const LISTED = 5;
+const SESSION_WAIT_MS = 5000;
+const WITH_SHEETS = ["", "rooms"];
 
 const app = /** @type {HTMLElement} */ (document.getElementById("app"));
 /** @type {Map<string, Page>} */
@@ -49,6 +53,11 @@ const loaded = new Map();
 let place = { name: "", rest: "" };
 /** @type {Page | null} */
 let page = null;
+/** The device that lies over the page. @type {{page: Page, path: string} | null} */
+let sheet = null;
+let moves = 0;
+const initialSearch = formerSearch();
+let isSearching = !!initialSearch;
 let failure = "";
 let conflicts = 0;
 let showsAllTabs = false;
@@ -59,8 +68,9 @@ const filled = new Set();
 
 // -- routing ---------------------------------------------------------------------------------------------------
 
-function read() {
-  const [name, ...rest] = location.hash.replace(/^#\/?/, "").split("/");
+/** @param {string} hash */
+function read(hash) {
+  const [name, ...rest] = hash.replace(/^#\/?/, "").split("/");
   let text = rest.join("/");
   try {
     text = decodeURIComponent(text);
@@ -70,10 +80,33 @@ function read() {
   return { name, rest: text };
 }
 
+/** Return a page, or else null, with the reason in `failure`. @param {Tab} tab */
+async function load({ name, title, module }) {
+  try {
+    if (!loaded.has(module)) {
+      const hasStyle = others.some((other) => other.name === name && other.hasStyle);
+      const files = await orReload(Promise.all([import(base + module), hasStyle && loadStyle(`${base}pages/${name}/page.css`)]));
+      if (!files) failure = t("This view has not loaded yet. It will appear once the house responds.");
+      else if (!loaded.has(module)) loaded.set(module, files[0].default(kv));
+    }
+  } catch (error) {
+    failure = t("The page {name} failed to load: {error}", { name: t(title), error });
+  }
+  changed();
+  return loaded.get(module) ?? null;
+}
+
 async function move() {
-  const to = read();
+  const thisMove = ++moves;
+  const to = read(beneath() ?? location.hash);
   const known = [...PAGES, VALUE].find((one) => one.name === to.name) ?? PAGES[0];
   const isNew = to.name !== place.name || !page;
+  const staysBeneath = !isNew && to.rest === place.rest && !!(sheet || beneath());
+  if (!beneath()) {
+    sheetElement()?.close(); // gives the focus back
+    sheet?.page.close?.();
+    sheet = null;
+  }
   if (isNew) {
     page?.close?.();
     page = null;
@@ -81,18 +114,14 @@ async function move() {
   place = to;
   showsAllTabs = false;
   failure = "";
-  try {
-    if (!loaded.has(known.module)) loaded.set(known.module, (await Promise.all([import(base + known.module), loadStyle(known.name)]))[0].default(kv));
-  } catch (error) {
-    page = null;
-    failure = t("The page {name} failed to load: {error}", { name: t(known.title), error });
-    changed();
-    return;
-  }
-  if (place !== to) return;
-  page = loaded.get(known.module) ?? null;
-  page?.open?.(to.rest);
-  document.title = `${known === VALUE ? to.rest : t(known.title)} · kvnode`;
+  const [next, device] = await Promise.all([load(known), beneath() ? load(VALUE) : null]);
+  if (thisMove !== moves) return;
+  page = next;
+  if (!staysBeneath) page?.open?.(to.rest);
+  sheet = device && { page: device, path: read(location.hash).rest };
+  sheet?.page.open?.(sheet.path);
+  document.querySelector(".sheet-body")?.scrollTo(0, 0);
+  document.title = `${sheet?.path ?? (known === VALUE ? to.rest : t(known.title))} · kvnode`;
   changed();
   if (!isNew) return;
   const main = document.querySelector("main");
@@ -100,11 +129,9 @@ async function move() {
   if (document.activeElement !== search()) main?.focus({ preventScroll: true });
 }
 
-/** @param {string} name of a page */
-async function loadStyle(name) {
-  if (!others.some((one) => one.name === name && one.hasStyle)) return;
-  const link = Object.assign(document.createElement("link"), { rel: "stylesheet", href: `${base}pages/${name}/page.css` });
-  await new Promise((resolve) => document.head.append(Object.assign(link, { onload: resolve, onerror: resolve })));
+/** @param {MouseEvent} event */
+function followLink(event) {
+  if (WITH_SHEETS.includes(place.name) && openSheet(event)) void move();
 }
 
 const search = () => /** @type {HTMLInputElement | null} */ (document.getElementById("search"));
@@ -142,19 +169,26 @@ function draw() {
   }
   render(
     html`<div class="shell">
-        <header class="top">${header()}</header>
+        <header class=${classMap({ top: true, searching: isSearching, needed: place.name === "tree" })}>${header()}</header>
         ${navigation()}
-        <main tabindex="0" data-page=${place.name} class=${classMap({ whole: !!page?.isWhole, behind: !live.isCurrent && !!(live.node || live.since) })}>
-          ${failure ? html`<p class="notice bad" role="alert">${failure}</p>` : nothing}
-          ${live.since ? html`<p class="notice bad offline" role="alert">${t("No connection since {time}. Values may be out of date. Reconnecting …", { time: clock(live.since) })}</p>` : nothing}
-          ${drawTrialNotice()} ${failingStores()} ${drift()}
-          ${content()}
+        <main tabindex="0" @click=${followLink} data-page=${place.name} class=${classMap({ whole: !!page?.isWhole, behind: !live.isCurrent && !!(live.node || live.since) })}>
+          <div class="view" aria-hidden=${sheet ? "true" : nothing}>
+            ${failure ? html`<p class="notice bad offline" role="alert">${failure}</p>` : nothing}
+            ${outage()} ${drawTrialNotice()} ${failingStores()} ${drift()} ${content(page, place.rest)}
+          </div>
+          ${sheet ? drawSheet(html`${outage()}${content(sheet.page, sheet.path)}${drawToasts()}`) : nothing}
         </main>
       </div>
-      ${drawQuestion()}${drawToasts()}`,
+      ${drawQuestion()}${sheet ? nothing : drawToasts()}`,
     app,
   );
+  if (sheetElement()?.open === false) sheetElement()?.showModal();
   page?.drawn?.();
+}
+
+function outage() {
+  if (!live.since) return nothing;
+  return html`<p class="notice bad offline outage" role="alert">${t("No connection since {time}. Values may be out of date. Reconnecting …", { time: when(live.since, false) })}</p>`;
 }
 
 /** @param {Tab} tab */
@@ -184,10 +218,10 @@ async function compareWithFiles() {
   changed();
 }
 
-/** A page that fails must not take the navigation with it. */
-function content() {
+/** A page that fails must not take the navigation with it. @type {(shown: Page | null, rest: string) => unknown} */
+function content(shown, rest) {
   try {
-    return page?.draw(place.rest) ?? nothing;
+    return shown?.draw(rest) ?? nothing;
   } catch (error) {
     console.error(error);
     return html`<p class="notice bad" role="alert">${t("This page cannot be shown: {error}", { error })}</p>`;
@@ -203,7 +237,25 @@ function navigation() {
     <div class="brand"><img src="${base}icon.svg" alt="" />kvnode</div>
     ${tabs.map((one) => link(one, one.name === "inbox" ? waiting : 0, everyday.includes(one.name)))}
     <button class=${classMap({ more: true, here: isElsewhere })} aria-expanded=${showsAllTabs} @click=${() => ((showsAllTabs = !showsAllTabs), changed())}>${icon("more")}<span>${t("More")}</span></button>
+    ${tools()}
   </nav>`;
+}
+
+/** The end of the menu, which a phone shows under "More". */
+function tools() {
+  const isDark = theme() === "dark";
+  return html`<div class="tools">
+    <button class="plain on-phones" @click=${beginSearch}>${icon("search")}${t("Search")}</button>
+    <button class="plain" @click=${switchTheme}>${icon(isDark ? "light" : "dark")}${isDark ? t("Light colours") : t("Dark colours")}</button>
+    ${session.user ? html`<button class="plain" @click=${logOut}>${icon("out")}${t("Log out {name}", { name: session.user })}</button>` : nothing}
+    ${connection()}
+  </div>`;
+}
+
+function connection() {
+  if (live.isCurrent) return html`<span class="state" role="status">${live.node}<span class="quiet">${t("live")}</span></span>`;
+  if (live.since) return html`<span class="state away" role="status">${t("Not connected")}</span>`;
+  return html`<span class="state unknown" role="status">${t("connecting")}</span>`;
 }
 
 /**
@@ -220,28 +272,31 @@ function link(one, count, isEveryday) {
 }
 
 function header() {
-  const since = live.since && clock(live.since);
   return html`
     <form class="search" role="search" @submit=${(/** @type {Event} */ event) => (event.preventDefault(), kv.focusSoon(".rows"))}>
       ${icon("search")}
-      <input id="search" type="search" placeholder=${t("Search")} aria-label=${t("Search")} autocomplete="off" spellcheck="false" @input=${find} />
+      <input id="search" type="search" placeholder=${t("Search")} aria-label=${t("Search")} autocomplete="off" spellcheck="false" .value=${initialSearch} @input=${find} />
     </form>
-    ${live.isCurrent
-      ? html`<span class="state" role="status">${live.node}<span class="wide quiet">${t("live")}</span></span>`
-      : since
-        ? html`<span class="state away" role="status">${t("no node")}<span class="wide">${t("since {time}", { time: since })}</span></span>`
-        : html`<span class="state unknown" role="status">${t("connecting")}</span>`}
-    ${session.user
-      ? html`<button class="plain" @click=${logOut} title=${t("Log out")} aria-label="${t("Log out")} ${session.user}">${icon("out")}<span class="wide">${session.user}</span></button>`
-      : nothing}
-    <button class="plain icon-only" @click=${switchTheme} aria-label=${theme() === "dark" ? t("Light colours") : t("Dark colours")}>
-      ${icon(theme() === "dark" ? "light" : "dark")}
-    </button>
+    ${isSearching ? html`<button class="plain on-phones" @click=${endSearch}>${t("Cancel")}</button>` : nothing}
   `;
+}
+
+function beginSearch() {
+  isSearching = true;
+  showsAllTabs = false;
+  draw(); // an iPhone shows its keyboard only for a focus that is set during the tap
+  search()?.focus();
+}
+
+function endSearch() {
+  /** @type {HTMLInputElement} */ (search()).value = "";
+  isSearching = false;
+  changed();
 }
 
 /** Search devices where they are shown, and elsewhere all values, if the user has that page. */
 function find() {
+  isSearching = true;
   const hasCards = place.name === "rooms" || (place.name === "" && !place.rest && !live.get(FIRST_BOARD));
   if (!hasCards && place.name !== "tree") location.hash = !session.rules || filled.has("tree") ? "#/tree" : "#/rooms";
   changed();
@@ -261,6 +316,7 @@ function login() {
         ${failure ? html`<p class="wrong" role="alert">${failure}</p>` : nothing}
       </div>
       <button class="main">${t("Log in")}</button>
+      <p class="quiet small">${t("No password? Scan the QR code of your invitation, or ask the owner of the house for a new one.")}</p>
     </form>
   </main>`;
 }
@@ -290,20 +346,28 @@ async function join() {
 }
 
 async function logOut() {
-  await attempt(() => ask("session", { method: "DELETE" }));
-  location.reload();
+  const warning = html`<p>${t("To get back in, you will need a password or an invitation.")}</p>`;
+  if (!(await confirm(t("Log out?"), warning, t("Log out"), true))) return;
+  if (await attempt(() => ask("session", { method: "DELETE" }))) location.reload();
 }
 
+/** Ask who is logged in. Resolves to true if the server has answered. */
 async function look() {
-  try {
-    const found = await ask("session");
-    if (found.login) live.close();
-    if ("locale" in found && !invitation()) followHousehold(found.locale);
-    Object.assign(session, { rules: undefined, role: undefined }, found);
-  } catch {
-    // the header already shows that the server is unreachable
-  }
+  const found = await ask("session").catch(() => null);
+  if (!found) return false;
+  if (found.login) live.close();
+  if ("locale" in found && !invitation()) followHousehold(found.locale);
+  // Without its node, the server cannot tell who this is.
+  if (found.login || found.node) Object.assign(session, { rules: undefined, role: undefined }, found);
   changed();
+  return true;
+}
+
+/** A login can become valid again, as when the host that knows it returns. */
+async function retryLogin() {
+  if (!session.login || document.hidden) return;
+  const found = await ask("session").catch(() => null);
+  if (found?.node && !found.login) location.reload();
 }
 
 /** @param {Tab} tab */
@@ -319,7 +383,7 @@ async function lookInto({ name, needs }) {
 }
 
 async function refresh() {
-  if (session.user) await look();
+  await look();
   await Promise.all(PAGES.filter((tab) => !filled.has(tab.name) || session.rules).map(lookInto));
   conflicts = (await ask("conflicts")).rows.length;
 }
@@ -339,10 +403,12 @@ document.addEventListener("keydown", (event) => {
   const target = /** @type {HTMLElement} */ (event.target);
   if (event.key === "/" && !target.closest("input, textarea, select")) {
     event.preventDefault();
-    search()?.focus();
+    beginSearch();
   }
 });
+window.addEventListener("connected", () => live.losses && checkVersion());
 setInterval(changed, 1000);
+setInterval(retryLogin, REFRESH_MS);
 poll(refresh, REFRESH_MS);
 poll(compareWithFiles, COMPARE_MS);
 window.addEventListener("edited", compareWithFiles);
@@ -351,7 +417,7 @@ document.documentElement.lang = language;
 showTheme();
 guardSliders();
 live.watch({ patterns: [FIRST_BOARD, ROOM_ORDER, TRIAL] });
-await look();
+await Promise.race([look(), new Promise((resolve) => setTimeout(resolve, SESSION_WAIT_MS))]);
 if (invitation()) await join();
 if (!session.login) {
   live.connect();

@@ -44,12 +44,12 @@ function isAdjustable(part) {
   return typeof live.get(part.path)?.value === "number" || part.kind === "brightness";
 }
 
-/** @type {(device: Device, part: Part) => unknown} */
-export function largeControl(device, part) {
+/** @type {(device: Device, part: Part, measured: string) => unknown} */
+export function largeControl(device, part, measured) {
   const hasRival = part.kind === "setpoint" && part.name !== "setpoint" && device.type === "climate";
   const names = part === device.main && !hasRival ? { name: device.name, area: device.room } : { name: part.label, area: device.name };
   const what = { ...about(part.path), ...names };
-  return part.kind === "setpoint" ? dial(part.path, what, hasRival ? part.label : "") : dimmer(part, what, freshValue(device.main) === false);
+  return part.kind === "setpoint" ? dial(part.path, what, hasRival ? part.label : "", measured) : dimmer(part, what, freshValue(device.main) === false);
 }
 
 /** @type {(part: Part, what: About, isOff: boolean) => unknown} */
@@ -80,8 +80,8 @@ function shareAt({ target, clientX, clientY }) {
   return degrees / SWEEP_DEGREES + 0.5;
 }
 
-/** Only its knob can be dragged, so a finger that scrolls across it changes nothing. @type {(path: string, what: About, caption: string) => unknown} */
-function dial(path, what, caption) {
+/** Only its knob can be dragged, so a finger that scrolls across it changes nothing. @type {(path: string, what: About, caption: string, measured: string) => unknown} */
+function dial(path, what, caption, measured) {
   const value = shownValue(path);
   const reported = live.get(path)?.value;
   const usual = what.unit === "°F" ? ROOM_RANGES.fahrenheit : ROOM_RANGES.celsius;
@@ -109,6 +109,7 @@ function dial(path, what, caption) {
     <svg viewBox="-100 -100 200 200" aria-hidden="true">${svg`<path d=${arcTo(1)} /><path class="filled" d=${arcTo(share)} />`}</svg>
     ${caption ? html`<a class="caption" href=${href(path)}>${caption}</a>` : nothing}
     <b>${spoken(value, what)}</b>
+    ${measured ? html`<span class="measured">${measured}</span>` : nothing}
     <span class="knob" role="slider" tabindex="0" aria-label=${what.name} aria-valuemin=${toShown(min, what)} aria-valuemax=${toShown(max, what)} aria-valuenow=${toShown(value, what)} aria-valuetext=${spoken(value, what)}
       .style=${`left: ${50 + x / 2}%; top: ${50 + y / 2}%`} @keydown=${press}
       @pointerdown=${(/** @type {any} */ event) => event.target.setPointerCapture(event.pointerId)} @pointermove=${move} @pointerup=${release} @pointercancel=${() => drag(path)}></span>

@@ -49,7 +49,7 @@ async function working(request) {
   const cover = document.createElement("div");
   cover.className = "working";
   render(html`<span role="status">${t("Working …")}</span>`, cover);
-  document.body.append(cover);
+  (document.querySelector("dialog.sheet") ?? document.body).append(cover);
   try {
     return await request();
   } finally {

@@ -1,6 +1,6 @@
 // For pages whose entries depend on the configuration, and may be too large for a watch.
 
-import { ask, place } from "./api.js";
+import { load, place } from "./api.js";
 import { changed, live } from "./live.js";
 import { attempt } from "./parts.js";
 
@@ -40,7 +40,7 @@ export class Follower {
       const entry = { row, value: known?.value };
       this.#fetched.set(path, entry);
       void attempt(async () => {
-        entry.value = (await ask(`entries/${place(path)}`)).value;
+        entry.value = (await load(`entries/${place(path)}`)).value;
         changed();
       });
     }

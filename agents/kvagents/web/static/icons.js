@@ -62,13 +62,27 @@ export const icon = (name) =>
 const WHILE_OPEN = /** @type {Record<string, string>} */ ({ lock: "lock-open", "door-closed": "door-open" });
 const LUCIDE = new URL("icons/", import.meta.url).href;
 
+const RETRY_MS = 10_000;
+/** The address of each icon in use. A browser requests a failed one again only under a new address. @type {Map<string, string>} */
+const addresses = new Map();
+
+/** @param {string} name */
+function loadIcon(name, tries = 0) {
+  const image = new Image();
+  image.onerror = () => setTimeout(() => loadIcon(name, tries + 1), RETRY_MS);
+  image.crossOrigin = "anonymous"; // as for a mask, so that both share one request
+  image.src = `${LUCIDE}${name}.svg${tries ? `?${tries}` : ""}`;
+  addresses.set(name, image.src);
+  return image.src;
+}
+
 /**
  * The icon of a device, which the server takes from the Lucide set.
  * @param {string} name
  */
 export function deviceIcon(name, isActive = false) {
   const shown = (isActive && WHILE_OPEN[name]) || name;
-  return html`<span class="glyph" data-icon=${shown} .style=${`--glyph: url("${LUCIDE}${shown}.svg")`}></span>`;
+  return html`<span class="glyph" data-icon=${shown} .style=${`--glyph: url("${addresses.get(shown) ?? loadIcon(shown)}")`}></span>`;
 }
 
 const LOOKS = new Map(

@@ -1,4 +1,6 @@
-// The live tree: watches over one WebSocket, with at most one redraw per frame.
+// The live tree: watches over one connection, with at most one redraw per frame.
+
+import { EventSocket } from "./event_socket.js";
 
 /**
  * @typedef {{path: string, value?: any, time?: string, author?: string, node?: string, dots?: string[],
@@ -16,10 +18,14 @@
 const HOUSE = { patterns: ["@.status.#", "@.errors.#", "@.acknowledged.#", "@.inbox.#"] };
 const AGAIN_MS = [200, 300, 300, 500, 1000, 1000, 2000, 2000, 5000];
 const pause = (/** @type {number} */ failures) => AGAIN_MS[Math.min(failures, AGAIN_MS.length - 1)];
-/** Two missed heartbeats. A pulled cable does not close the socket. */
-const SILENCE_MS = 45_000;
+/** After this much silence, a visible page counts as disconnected. A pulled cable does not close the socket. */
+const SILENCE_MS = 8000;
+/** The longest that a silent connection is kept. On a slow line, one large message can take that long. */
+const MOST_PATIENCE_MS = 64_000;
+/** The problems of a watch that may pass. */
+const PASSING = ["overloaded", "unavailable", "timeout", "stopping", "closed", "internal", "limit"];
 /** After this much silence, a visible page sends a ping. A host that has taken over the address answers with a reset. */
-const QUIET_MS = 5000;
+const QUIET_MS = 3000;
 /** After a sleep, the server has this long to prove that the connection still works. */
 const PING_MS = 2000;
 /** A timer that is this late shows that the device has slept. */
@@ -134,7 +140,28 @@ export class Watch {
   }
 }
 
+function openWebSocket() {
+  const url = new URL("api/v1/socket", location.href);
+  url.protocol = url.protocol.replace("http", "ws");
+  url.hash = "";
+  try {
+    return new WebSocket(url);
+  } catch {
+    return new EventSocket();
+  }
+}
+
 class Live {
+  #isOpen = false;
+  /** The WebSockets that may yet fail while the server answers requests, before the event stream takes over. */
+  #socketTries = 1;
+  /** How long a silent connection is kept. It doubles while connections fall silent before they have caught up. */
+  #patienceMs = SILENCE_MS;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #watchdog;
+  /** The server's time minus `performance.now()`. */
+  #steadyAhead = 0;
+
   constructor() {
     /** @type {string | null} */
     this.node = null;
@@ -142,18 +169,19 @@ class Live {
     this.since = null;
     /** @type {Map<string, Watch>} */
     this.watches = new Map();
-    /** @type {WebSocket | null} */
+    /** @type {WebSocket | EventSocket | null} */
     this.socket = null;
     this.failures = 0;
     this.numbers = 0;
     this.isWanted = false;
-    /** @type {() => void} */
-    this.onRefused = () => {};
+    /** Called when a connection has ended. Resolves to true if the server answers requests. */
+    this.onRefused = async () => false;
+    /** The number of connections that have ended. */
+    this.losses = 0;
     /** How far the server's clock is ahead of the browser's, in milliseconds. */
     this.ahead = 0;
     /** @type {ReturnType<typeof setTimeout> | null} Set while a ping is unanswered. */
     this.doubt = null;
-    this.giveUp = () => {};
     this.house = this.watch(HOUSE);
     /** @type {Map<string, Row>} Rows that were read once. They stand in for those of watches that are still loading. */
     this.preview = new Map();
@@ -183,6 +211,17 @@ class Live {
   /** The server's time in milliseconds. Ages use it, because the browser's clock may differ from the cluster's. */
   now() {
     return Date.now() + this.ahead;
+  }
+
+  /** A time that the server's clock has reached, however this device's is set. It falls behind during a sleep. */
+  reached() {
+    return performance.now() + this.#steadyAhead;
+  }
+
+  /** @param {string} time a reading of the server's clock that has just arrived */
+  setClock(time) {
+    this.ahead = Date.parse(time) - Date.now();
+    this.#steadyAhead = Date.parse(time) - performance.now();
   }
 
   /**
@@ -257,52 +296,77 @@ class Live {
 
   connect() {
     this.isWanted = true;
-    const url = new URL("api/v1/socket", location.href);
-    url.protocol = url.protocol.replace("http", "ws");
-    url.hash = "";
-    const socket = new WebSocket(url);
+    const socket = this.#socketTries > 0 ? openWebSocket() : new EventSocket();
     this.socket = socket;
-    socket.onopen = () => {
-      this.failures = 0;
-      this.#endDoubt();
-      for (const watch of this.watches.values()) {
-        watch.unseen = new Set(watch.paths());
-        watch.problem = null;
-        this.#ask(watch);
-      }
-    };
-    const giveUp = (this.giveUp = () => (socket.close(), closed()));
-    let watchdog = setTimeout(giveUp, SILENCE_MS);
-    /** @type {ReturnType<typeof setTimeout> | undefined} */
-    let probe;
-    socket.onmessage = (event) => {
-      clearTimeout(probe);
-      probe = setTimeout(() => document.hidden || this.#send({ ping: true }), QUIET_MS);
-      clearTimeout(watchdog);
-      watchdog = setTimeout(giveUp, SILENCE_MS);
+    this.#expect(() => this.giveUp(), SILENCE_MS);
+    socket.onclose = () => this.giveUp();
+    socket.onmessage = (/** @type {MessageEvent} */ event) => {
+      if (!this.#isOpen) this.#opened();
+      this.#expect(() => this.#probe(), QUIET_MS);
       this.#take(JSON.parse(event.data));
     };
-    socket.onclose = () => closed();
-    const closed = () => {
-      clearTimeout(probe);
-      clearTimeout(watchdog);
-      if (this.socket !== socket) return;
-      this.socket = null;
-      this.#endDoubt();
-      this.#away();
-      if (!this.isWanted) return;
-      setTimeout(() => this.isWanted && !this.socket && this.connect(), pause(this.failures++));
-      this.onRefused();
-    };
+  }
+
+  /** A connection counts as open with its first message, since a proxy may accept it and pass nothing on. */
+  #opened() {
+    this.#isOpen = true;
+    this.failures = 0;
+    if (this.#socketTries > 0) this.#socketTries = 3; // WebSockets work here, so a failure is more likely a restart
+    this.#endDoubt();
+    for (const watch of this.watches.values()) {
+      watch.unseen = new Set(watch.paths());
+      watch.problem = null;
+      this.#ask(watch);
+    }
+  }
+
+  /** Take a step unless a message comes in time. @type {(step: () => void, withinMs: number) => void} */
+  #expect(step, withinMs) {
+    clearTimeout(this.#watchdog);
+    this.#watchdog = setTimeout(step, withinMs);
+  }
+
+  #probe() {
+    if (document.hidden) return this.#expect(() => this.giveUp(), MOST_PATIENCE_MS); // heartbeats must do
+    this.#send({ ping: true });
+    this.#expect(() => this.#fellSilent(), SILENCE_MS - QUIET_MS);
+  }
+
+  #fellSilent() {
+    const isLoading = [...this.watches.values()].some((watch) => !watch.problem && (!watch.isComplete || watch.unseen));
+    this.#patienceMs = isLoading ? Math.min(2 * this.#patienceMs, MOST_PATIENCE_MS) : SILENCE_MS;
+    this.#away();
+    this.#expect(() => this.giveUp(), this.#patienceMs - SILENCE_MS);
+  }
+
+  /** End the connection, and make another if one is wanted. */
+  giveUp() {
+    const socket = this.socket;
+    if (!socket) return;
+    const wasOpen = this.#isOpen;
+    socket.onclose = socket.onmessage = () => {};
+    socket.close();
+    this.socket = null;
+    this.#isOpen = false;
+    const loss = ++this.losses;
+    clearTimeout(this.#watchdog);
+    this.#endDoubt();
+    this.#away();
+    if (!this.isWanted) return;
+    setTimeout(() => this.isWanted && !this.socket && this.connect(), pause(this.failures++));
+    void this.onRefused().then((isServed) => {
+      if (!isServed || wasOpen || this.#isOpen || loss !== this.losses) return;
+      this.#socketTries = socket instanceof EventSocket ? 1 : this.#socketTries - 1;
+    });
   }
 
   close() {
     this.isWanted = false;
-    this.socket?.close();
+    this.giveUp();
   }
 
   #away() {
-    if (this.node !== null || !this.since) this.since = new Date();
+    if (this.node !== null || !this.since) this.since = new Date(this.now());
     this.node = null;
     changed();
   }
@@ -331,21 +395,21 @@ class Live {
 
   /** @param {any} message */
   #send(message) {
-    if (this.socket?.readyState === WebSocket.OPEN) this.socket.send(JSON.stringify(message));
+    if (this.#isOpen) this.socket?.send(JSON.stringify(message));
   }
 
   /** @param {any} message */
   #take(message) {
     if (message.pong) this.#endDoubt();
+    if (message.time) this.setClock(message.time);
     if ("watch" in message) {
       const watch = [...this.watches.values()].find((one) => one.number === message.watch);
       watch?.take(message);
-      if (watch && message.problem?.code === "overloaded") this.#retry(watch);
+      if (watch && PASSING.includes(message.problem?.code)) this.#retry(watch);
     } else if (message.node) {
       const isBack = this.node === null;
       this.node = message.node;
       this.since = null;
-      this.ahead = Date.parse(message.time) - Date.now();
       if (isBack) window.dispatchEvent(new Event("connected"));
     } else this.#away();
     changed();

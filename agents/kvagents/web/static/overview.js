@@ -145,6 +145,9 @@ function alarmBanner(device) {
 /** The texts of the questions and errors that wait in the inbox. @returns {string[]} */
 const messages = () => [...openQuestions(), ...openErrors().filter((error) => !acknowledgement(error))].map(headline);
 
+/** The name of a device, and its room unless the name says it. @param {Device} device */
+const withRoom = ({ name, room }) => (name.toLowerCase().includes(room.toLowerCase()) ? name : `${name} (${room})`);
+
 /** @type {(devices: Device[]) => Answer} */
 function attention(devices) {
   const alarmed = devices.filter(raisedAlarm);
@@ -152,7 +155,7 @@ function attention(devices) {
   const count = listed.length + messages().length;
   const answer = { name: "attention", title: t("Attention"), devices: listed };
   if (!count) return { ...answer, icon: "good", colour: "", text: t("All is well") };
-  const first = listed.length ? `${listed[0].name}: ${concernOf(listed[0])}` : t("1 message");
+  const first = listed.length ? `${withRoom(listed[0])}: ${concernOf(listed[0])}` : t("1 message");
   const text = count > 1 ? `${first} ${t("and {count} more", { count: count - 1 })}` : first;
   return { ...answer, icon: "alert", colour: alarmed.length ? "bad" : "orange", text };
 }
@@ -237,15 +240,21 @@ export class Overview {
     this.#watch = patterns.length ? live.watch({ patterns }) : null;
   }
 
-  /** Nothing is claimed until the values of the whole house have arrived. @param {Answer} answer */
+  /** The words in place of each answer, unless the values of the whole house are here and current. */
+  get #doubt() {
+    if (live.since) return t("Unknown");
+    return this.#watch?.problem?.detail ?? (this.#watch?.isComplete && live.isCurrent ? undefined : "…");
+  }
+
+  /** @param {Answer} answer */
   #button({ name, icon: symbol, title, text, colour }) {
-    const isKnown = !!this.#watch?.isComplete;
+    const isKnown = !this.#doubt;
     const choose = () => {
       this.#chosen = this.#chosen === name ? "" : name;
       changed();
     };
     return html`<button data-answer=${name} data-colour=${(isKnown && colour) || nothing} aria-expanded=${this.#chosen === name} @click=${choose}>
-      ${icon(symbol)}<span>${title}</span> <b>${isKnown ? text : (this.#watch?.problem?.detail ?? "…")}</b>
+      ${icon(symbol === "good" && !isKnown ? "more" : symbol)}<span>${title}</span> <b>${this.#doubt ?? text}</b>
     </button>`;
   }
 
@@ -258,10 +267,10 @@ export class Overview {
         <h2>${title}</h2><span class="fill"></span>${name === "lights" ? allOff(t("Whole house"), this.#counted) : nothing}
         <button class="plain" aria-label=${t("Close")} @click=${() => (this.closeList(), changed())}>${icon("remove")}</button>
       </header>
-      <ul class="cards">${repeat(this.listed, (/** @type {Device} */ device) => device.path, (/** @type {Device} */ device) => tile(device, true, remark(device)))}</ul>
+      <ul class="cards">${repeat(this.listed, (/** @type {Device} */ device) => device.path, (/** @type {Device} */ device) => tile(device, true, { remark: remark(device) }))}</ul>
       ${devices.length > MOST_LISTED ? html`<p class="quiet">${t("and {count} more", { count: devices.length - MOST_LISTED })}</p>` : nothing}
       <ul class="list">${waiting.map((message) => html`<li><a href="#/inbox">${icon("inbox")}${message}</a></li>`)}</ul>
-      ${devices.length || waiting.length ? nothing : html`<p class="quiet">${text}</p>`}
+      ${devices.length || waiting.length ? nothing : html`<p class="quiet">${this.#doubt ?? text}</p>`}
     </section>`;
   }
 

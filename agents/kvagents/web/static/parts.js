@@ -10,6 +10,7 @@ import { age, asShown, number, plain, text, withClock, withUnit } from "./values
 import { html, live as bound, nothing, repeat, svg } from "./vendor/lit.js";
 import { weekSummary } from "./week.js";
 import { explained, keypadFor, numberOf, t } from "./words.js";
+import { instantOf, localTime } from "./zone.js";
 
 export { icon, lookOf };
 export { plot } from "./plot.js";
@@ -327,7 +328,7 @@ export function control(path, what, { isWide = false } = {}) {
     html`<input type=${type} aria-label=${label} .value=${shown} @change=${(/** @type {any} */ event) => (event.target.value || type === "text") && give(read(event.target.value))} />`;
   if (isColour(value) || (!row && what.part === "colour")) return field("color", hexOf(value), colourOf);
   if (what.kindName === "time_of_day") return field("time", value ?? "", String);
-  if (what.kindName === "time") return field("datetime-local", localTime(value?.$time ?? value), (typed) => ({ $time: new Date(typed).toISOString() }));
+  if (what.kindName === "time") return field("datetime-local", localTime(value?.$time ?? value), (typed) => ({ $time: instantOf(typed).toISOString() }));
   if (what.kindName === "text") return field("text", value ?? "", String);
   if (!row && !asked && what.kind?.type === "number") {
     if (isWide && what.kind.part_of === "light") return numberControl(what.min ?? what.kind.min ?? 0, what, label, give, true);
@@ -335,12 +336,6 @@ export function control(path, what, { isWide = false } = {}) {
   }
   if (typeof value !== "number") return nothing;
   return numberControl(value, what, label, give, isWide);
-}
-
-/** The form for `<input type="datetime-local">`. @param {any} time */
-function localTime(time) {
-  const date = new Date(time);
-  return Number.isNaN(date.getTime()) ? "" : new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
 
 /**

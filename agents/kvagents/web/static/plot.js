@@ -3,11 +3,12 @@
 import { ask, place } from "./api.js";
 import { lookOf } from "./icons.js";
 import { changed, live } from "./live.js";
-import { session } from "./session.js";
+import { loadStyle, orReload } from "./reloading.js";
 import { unitOf } from "./units.js";
 import { about, number, plain, when } from "./values.js";
 import { html, nothing, ref } from "./vendor/lit.js";
 import { household, locale, t } from "./words.js";
+import { houseZone } from "./zone.js";
 
 /** @typedef {{times: number[], mean: (number | null)[], low: (number | null)[] | null, high: (number | null)[] | null, end: number, source: string}} Points */
 
@@ -34,17 +35,23 @@ const TICKS = [
 let library = null;
 
 function load() {
-  if (library) return library;
-  const sheet = document.createElement("link");
-  sheet.rel = "stylesheet";
-  sheet.href = new URL("./vendor/uplot.css", import.meta.url).href;
-  document.head.append(sheet);
-  library = import("./vendor/uplot.js").then((module) => module.default);
+  library ??= orReload(Promise.all([import("./vendor/uplot.js"), loadStyle(new URL("./vendor/uplot.css", import.meta.url).href)])).then((files) => files?.[0].default);
   return library;
 }
 
 /** @param {string} name */
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
+
+/** uPlot follows only a mouse. The cursor stays where the finger has left it. @param {any} plot */
+function followFinger(plot) {
+  const point = (/** @type {PointerEvent} */ { pointerType, clientX, clientY }) => {
+    if (pointerType === "mouse") return;
+    const { x, y, width } = plot.over.getBoundingClientRect();
+    plot.setCursor({ left: Math.min(Math.max(clientX - x, 0), width), top: Math.max(clientY - y, 0) });
+  };
+  plot.over.addEventListener("pointerdown", point);
+  plot.over.addEventListener("pointermove", point);
+}
 
 function monthNames() {
   const format = new Intl.DateTimeFormat(locale, { month: "short" });
@@ -53,8 +60,7 @@ function monthNames() {
 
 /** @type {(path: string, span: string) => Promise<Points>} */
 async function dailyGains(path, span) {
-  const zone = session.zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const { rows } = await ask(`totals/${place(path)}`, { query: { start: span, zone } });
+  const { rows } = await ask(`totals/${place(path)}`, { query: { start: span, zone: houseZone() } });
   const times = rows.map((/** @type {any} */ day) => Date.parse(plain(day.start)) / 1000);
   // An empty day at the end makes room for the last bar.
   return { times: [...times, times.at(-1) + DAY], mean: [...rows.map((/** @type {any} */ day) => day.value), null], low: null, high: null, end: 0, source: "days" };
@@ -81,7 +87,7 @@ class Chart {
     this.drawn = null;
     this.attach = this.attach.bind(this);
     this.draw = this.draw.bind(this);
-    this.observer = new ResizeObserver(() => this.drawn?.setSize(this.#size()));
+    this.observer = new ResizeObserver(() => requestAnimationFrame(() => this.drawn?.setSize(this.#size())));
   }
 
   /** @param {Element | undefined} element */
@@ -142,7 +148,7 @@ class Chart {
 
   async draw() {
     const UPlot = await load();
-    if (!this.element || !this.points) return;
+    if (!UPlot || !this.element || !this.points) return;
     const step = UPlot.paths.stepped({ align: 1 });
     const axis = { stroke: colour("quiet"), grid: { stroke: colour("line"), width: 1 }, ticks: { show: false }, font: `12px ${getComputedStyle(this.element).fontFamily}` };
     const series = [{ label: t("Time"), value: (/** @type {any} */ _, /** @type {number | null} */ at) => (at ? when(at * 1000) : "–") }];
@@ -151,18 +157,20 @@ class Chart {
     const tables = this.points.map((points, at) => {
       const what = about(this.paths[at]);
       const value = (/** @type {any} */ _, /** @type {number | null} */ found) => (typeof found === "number" ? `${number(found, what.shown ? what.shown.digits : what.digits)} ${unitOf(what)}` : "–");
-      const line = colour(this.paths.length === 1 ? lookOf(what.kindName).colour : COLOURS[at % COLOURS.length]);
+      const hue = this.paths.length === 1 ? lookOf(what.kindName).colour : COLOURS[at % COLOURS.length];
+      const line = colour(hue);
+      const faint = `rgb(${colour(`${hue}-rgb`)} / 15%)`;
       const isHistory = points.source === "history";
       const common = { points: { show: false }, value, paths: isHistory ? step : undefined };
       const label = this.points?.length === 1 ? what.title : `${what.title} ${what.subtitle}`;
-      series.push(/** @type {any} */ ({ ...common, label, stroke: line, width: 2, fill: isHistory && this.points?.length === 1 ? `${line}1f` : undefined }));
+      series.push(/** @type {any} */ ({ ...common, label, stroke: line, width: 2, fill: isHistory && this.points?.length === 1 ? faint : undefined }));
       if (this.isByDay) Object.assign(series[1], { label: t("By day"), paths: UPlot.paths.bars({ size: [0.85], align: 1 }), fill: line, width: 0 });
       const { scale = 1, offset = 0 } = what.shown ?? {};
       const converted = (/** @type {(number | null)[]} */ column) => (what.shown ? column.map((one) => (one === null ? null : one * scale + offset)) : column);
       const columns = [points.times, converted(points.mean)];
       if (points.low && points.high) {
-        bands.push({ series: [series.length, series.length + 1], fill: `${line}2b` });
-        series.push(/** @type {any} */ ({ ...common, label: t("High"), stroke: `${line}00` }), /** @type {any} */ ({ ...common, label: t("Low"), stroke: `${line}00` }));
+        bands.push({ series: [series.length, series.length + 1], fill: faint });
+        series.push(/** @type {any} */ ({ ...common, label: t("High"), stroke: "transparent" }), /** @type {any} */ ({ ...common, label: t("Low"), stroke: "transparent" }));
         columns.push(converted(points.high), converted(points.low));
       }
       // Extend the last value to the present.
@@ -172,12 +180,15 @@ class Chart {
     const states = this.paths.length === 1 ? about(this.paths[0]).kind?.states : undefined;
     const label = (/** @type {number} */ tick) => (states ? t(states[tick] ?? "") : tick.toLocaleString(locale, { maximumSignificantDigits: 8, useGrouping: false }));
     const ticks = (/** @type {any} */ _, /** @type {number[]} */ found) => found.map(label);
+    const tzDate = (/** @type {number} */ seconds) => UPlot.tzDate(new Date(seconds * 1000), houseZone());
+    const { left, top } = this.drawn?.cursor ?? { left: -10, top: -10 };
     this.drawn?.destroy();
     this.drawn = new UPlot(
-      { ...this.#size(), series, bands, fmtDate: (/** @type {string} */ format) => UPlot.fmtDate(format, monthNames()), scales: { y: { range: this.isByDay ? [0, null] : range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: states ? 86 : 58, values: ticks }], cursor: { drag: { x: true, y: false } } },
+      { ...this.#size(), series, bands, tzDate, fmtDate: (/** @type {string} */ format) => UPlot.fmtDate(format, monthNames()), scales: { y: { range: this.isByDay ? [0, null] : range } }, axes: [{ ...axis, values: TICKS, space: 76 }, { ...axis, size: states ? 86 : 58, values: ticks }], cursor: { left, top, y: false, drag: { x: true, y: false } } },
       tables.length === 1 ? tables[0] : UPlot.join(tables),
       this.element,
     );
+    followFinger(this.drawn);
   }
 }
 

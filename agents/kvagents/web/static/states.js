@@ -175,3 +175,28 @@ export function stateWords(device) {
   const further = shownParts(device).filter((part) => part !== main).map((part) => furtherWords(device, part));
   return [movementOf(device) || mainWords(device, main), ...(countdown ? [countdown] : further)].filter(Boolean);
 }
+
+/** A thermostat without a thermometer of its own. @param {Device} device */
+export const lacksThermometer = (device) => device.main.kind === "setpoint" && !!device.room && !partOf(device, "temperature");
+
+/** A probe that is named after a thing, such as the freezer, does not measure its room. @param {Device} device */
+function measuresItsRoom({ main, name, room }) {
+  if (main.kind !== "temperature") return false;
+  const rest = name.toLowerCase().replace(room.toLowerCase(), "").trim();
+  return /^(room|raum)? ?(temp|temperature?|thermometer|climate|klima|sensor)? ?(sensor)?$/.test(rest);
+}
+
+/**
+ * The temperature of a thermostat's room, from its own thermometer or else from the room's. It is empty unless fresh.
+ * @param {Device} device
+ * @param {Device[]} neighbours
+ * @returns {{path?: string, text: string}}
+ */
+export function roomTemperature(device, neighbours) {
+  const sensor = neighbours.find((other) => other.room.toLowerCase() === device.room.toLowerCase() && measuresItsRoom(other));
+  const own = partOf(device, "temperature");
+  const part = own ?? sensor?.main;
+  if (!part || typeof freshValue(part) !== "number") return { path: part?.path, text: "" };
+  const value = withUnit(live.get(part.path), about(part.path));
+  return { path: part.path, text: own ? t("now {value}", { value }) : t("room {value}", { value }) };
+}

@@ -1,6 +1,6 @@
 // The sections of a device's page that explain it: who holds it, why it is so, and what happened.
 
-import { ask, place } from "./api.js";
+import { ask, load, place } from "./api.js";
 import { nameOf, spokenNames } from "./devices.js";
 import { changed, live } from "./live.js";
 import { attempt, awaited, href, icon } from "./parts.js";
@@ -9,6 +9,7 @@ import { may, session } from "./session.js";
 import { about, ago, clock, commandPaths, plain, spoken, weekday, when, withUnit } from "./values.js";
 import { html, nothing } from "./vendor/lit.js";
 import { locale, t } from "./words.js";
+import { formatted, localTime } from "./zone.js";
 
 /** @typedef {import("./values.js").About} About */
 /** @typedef {{time: string, value?: any, deleted?: boolean, author?: string, isCommand?: boolean}} Happening */
@@ -49,7 +50,7 @@ export function who(author) {
  * @param {(path: string) => string} called
  */
 export function reasonInWords(reason, called) {
-  const named = reason.replace(/(?<![\w.'"])\p{L}\w*(\.\w+)+/gu, (path) => (live.described(path) ? called(path) : path));
+  const named = reason.replace(/(^|[^\w.'"])(\p{L}\w*(?:\.\w+)+)/gu, (_, before, path) => before + (live.described(path) ? called(path) : path));
   const timed = named.replace(/^at every 1 ?min$/, t("every minute")).replace(/^at every\b/, t("every"));
   return timed.replace(/^when ([^<>=]+)$/, (_, name) => t("started by {name}", { name })).replace(/^at (.+)$/, (_, time) => t("at {time}", { time }));
 }
@@ -78,12 +79,12 @@ function soon(time) {
 export function logbookList(lines, devices, own) {
   const called = (/** @type {string} */ path) => spokenNames(devices).get(path) ?? nameOf(path);
   const name = (/** @type {string} */ path) => (path.includes(" ") ? path : html`<a href=${href(path)}>${called(path)}</a>`);
-  const dayOf = (/** @type {Logged | undefined} */ one) => one && new Date(one.time).toDateString();
+  const dayOf = (/** @type {Logged | undefined} */ one) => one && localTime(one.time).slice(0, 10);
   const line = (/** @type {Logged} */ one, /** @type {number} */ at) => {
     const value = valueOf(one.path, one.value);
     const by = one.by === "device" ? t("at the device, or by another controller") : one.by && t("by {who}", { who: who(one.by) });
     const inputs = one.inputs.map((input) => html`<br />${name(input.of)} ${t("was {value}", { value: valueOf(input.of, input.value) })}`);
-    return html`${dayOf(one) === dayOf(lines[at - 1]) ? nothing : html`<li class="day">${new Date(one.time).toLocaleDateString(locale, { weekday: "long", day: "numeric", month: "long" })}</li>`}
+    return html`${dayOf(one) === dayOf(lines[at - 1]) ? nothing : html`<li class="day">${formatted(one.time, locale, { weekday: "long", day: "numeric", month: "long" })}</li>`}
       <li><time class="quiet">${clock(one.time, true)}</time><div>
         ${one.path === own ? nothing : html`${name(one.path)}: `}<b>${value}</b>
         ${by ? html`<div class="quiet small">${by}${one.why && !inputs.length ? `: ${reasonInWords(one.why, called)}` : nothing}${inputs}</div>` : nothing}
@@ -131,7 +132,7 @@ export class Story {
   async load(path, history) {
     const mine = ++this.#loads;
     const set = about(path).source?.set;
-    const optional = (/** @type {string} */ call, query = {}) => ask(call, { query }).catch(() => null);
+    const optional = (/** @type {string} */ call, query = {}) => load(call, { query }).catch(() => null);
     const isUnkept = !history.past.length && typeof live.get(path)?.value === "boolean";
     const [cause, logged, commands, series] = await Promise.all([
       optional(`why/${place(path)}`),

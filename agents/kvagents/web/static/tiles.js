@@ -4,7 +4,7 @@ import { partOf } from "./devices.js";
 import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
 import { awaited, command, control, href, icon, lookOf, trouble } from "./parts.js";
-import { ALARMS, freshValue, isAction, isActive, isDoor, isMovable, isScene, movementOf, statePart, stateWords, verdictOn } from "./states.js";
+import { ALARMS, freshValue, isAction, isActive, isDoor, isMovable, isScene, lacksThermometer, movementOf, roomTemperature, statePart, stateWords, verdictOn } from "./states.js";
 import { about, title } from "./values.js";
 import { classMap, html, nothing } from "./vendor/lit.js";
 import { nextOf } from "./week.js";
@@ -64,9 +64,9 @@ function noteOn(device, quality) {
 /**
  * @param {Device} device
  * @param {boolean} isLoaded false while its values are still on their way
- * @param {string} [remark] a further line, in place of what its week does next
+ * @param {{remark?: string, neighbours?: Device[]}} [options] `remark` is a further line, in place of what its week does next
  */
-export function tile(device, isLoaded, remark) {
+export function tile(device, isLoaded, { remark, neighbours = [] } = {}) {
   const main = statePart(device);
   const { quality, reason } = verdictOn(main, isLoaded);
   const isJudged = !!live.judged(main.path) || (isLoaded && !live.preview.size);
@@ -74,7 +74,8 @@ export function tile(device, isLoaded, remark) {
   const colour = isOn && ALARMS.includes(main.kind) ? "bad" : lookOf(device.type === "light" ? "light" : main.kind).colour;
   const tap = isLoaded ? tapOf(device) : nothing;
   const note = noteOn(device, quality);
-  const words = stateWords(device).slice(0, note ? 1 : undefined);
+  const ofRoom = lacksThermometer(device) ? roomTemperature(device, neighbours).text : "";
+  const words = [...stateWords(device), ofRoom].filter(Boolean).slice(0, note ? 1 : undefined);
   const next = remark ?? device.parts.map((part) => nextOf(part.path)).find(Boolean);
   const isMeasured = typeof freshValue(main) === "number" && main.kind !== "cover";
   const classes = { tile: true, device: true, [quality]: true, on: isOn, measured: isMeasured, taps: tap !== nothing };

@@ -7,6 +7,7 @@ import { escape, shown, split } from "./paths.js";
 import { may, mayConfigure, session } from "./session.js";
 import { shownAs, toShown } from "./units.js";
 import { TIME_OF_DAY, explained, household, locale, numberOf, t } from "./words.js";
+import { formatted } from "./zone.js";
 
 export { explained };
 
@@ -261,28 +262,27 @@ export function ago(time) {
   return found === t("now") ? t("just now") : t("{age} ago", { age: found });
 }
 
-const [MINUTES, SECONDS] = [undefined, /** @type {const} */ ("2-digit")].map((second) => new Intl.DateTimeFormat(locale, { ...TIME_OF_DAY, second }));
-
 /**
- * The time of day.
+ * The time of day in the house.
  * @param {string | number | Date} time
+ * @param {boolean} [hasSeconds]
+ * @param {string} [timeZone] another zone
  */
-export const clock = (time, hasSeconds = false) => (hasSeconds ? SECONDS : MINUTES).format(new Date(time));
+export const clock = (time, hasSeconds, timeZone) => formatted(time, locale, { ...TIME_OF_DAY, second: hasSeconds ? "2-digit" : undefined, timeZone });
 
 /** Put the times in a text, such as 18:30, on the household's clock. @param {string} text */
 export function withClock(text) {
   if (!household?.twelve_hours) return text;
-  return text.replace(/\b(\d\d?):(\d\d)(?::(\d\d))?\b(?! ?[ap]m\b)/gi, (_, hour, minute, second) => clock(new Date(2000, 0, 1, hour, minute, second ?? 0), !!second));
+  return text.replace(/\b(\d\d?):(\d\d)(?::(\d\d))?\b(?! ?[ap]m\b)/gi, (_, hour, minute, second) => clock(Date.UTC(2000, 0, 1, hour, minute, second ?? 0), !!second, "UTC"));
 }
 
 /** @param {string | number | Date} time */
-export const weekday = (time) => new Date(time).toLocaleDateString(locale, { weekday: "short" });
+export const weekday = (time) => formatted(time, locale, { weekday: "short" });
 
 /** A time in the house's zone, with its date unless that is today. @param {string | number | Date} time */
 export function when(time, hasSeconds = true) {
-  const timeZone = session.zone;
-  const dayOf = (/** @type {typeof time} */ one) => new Date(one).toLocaleDateString(locale, { day: "numeric", month: "short", year: "numeric", timeZone });
-  const ofDay = new Date(time).toLocaleTimeString(locale, { ...TIME_OF_DAY, second: hasSeconds ? "2-digit" : undefined, timeZone });
+  const dayOf = (/** @type {typeof time} */ one) => formatted(one, locale, { day: "numeric", month: "short", year: "numeric" });
+  const ofDay = clock(time, hasSeconds);
   return dayOf(time) === dayOf(live.now()) ? ofDay : `${dayOf(time)}, ${ofDay}`;
 }
 

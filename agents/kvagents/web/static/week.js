@@ -3,6 +3,9 @@
 import { live } from "./live.js";
 import { about, plain, spoken } from "./values.js";
 import { TIME_OF_DAY, locale, t } from "./words.js";
+import { formatted } from "./zone.js";
+
+export { localTime } from "./zone.js";
 
 /**
  * @typedef {{day: number, time: string, value: any}} Slot
@@ -22,7 +25,7 @@ function coming(time, timeZone) {
   const hours = (Date.parse(time) - live.now()) / HOUR_MS;
   /** @type {Intl.DateTimeFormatOptions} */
   const date = hours > 6 * 24 ? { day: "numeric", month: "short" } : hours > 18 ? { weekday: "short" } : {};
-  return new Date(time).toLocaleString(locale, { ...date, ...TIME_OF_DAY, timeZone });
+  return formatted(time, locale, { ...date, ...TIME_OF_DAY, timeZone });
 }
 
 /** @param {string} text */
@@ -52,10 +55,3 @@ export function nextOf(path) {
   const { time, value } = row.week.next;
   return capitalised(t("{value} from {time}", { value: spoken(value, about(path)), time: coming(time, row.week.zone) }));
 }
-
-/**
- * The date and time in a zone, as `2027-01-09T16:00`.
- * @param {number} time
- * @param {string | undefined} timeZone
- */
-export const localTime = (time, timeZone) => new Date(time).toLocaleString("sv-SE", { timeZone }).replace(" ", "T").slice(0, 16);

@@ -1,6 +1,7 @@
 // The language of the pages, English or German, and their locale: the household's, or else the browser's.
 
 import { GERMAN, GERMAN_REASONS } from "./german.js";
+import { hasUnsavedInput, reloadSoon } from "./reloading.js";
 
 const LOCALE_KEY = "locale";
 
@@ -11,7 +12,8 @@ export const household = JSON.parse(localStorage.getItem(LOCALE_KEY) ?? "null");
 export function followHousehold(present) {
   if (JSON.stringify(present) === JSON.stringify(household)) return;
   localStorage.setItem(LOCALE_KEY, JSON.stringify(present));
-  location.reload();
+  if (hasUnsavedInput()) reloadSoon();
+  else location.reload();
 }
 
 /** How to format a time of day. Without a household's locale it has 24 hours, as in rules. @type {Intl.DateTimeFormatOptions} */

@@ -45,7 +45,7 @@ export default function agents(kv) {
   function open(rest) {
     if (!watches.length) {
       watches = [live.watch({ path: "agent" }), live.watch({ path: "@.sources" })];
-      loading = api.ask("schemas").then((found) => ((schemas = found), changed()), () => {});
+      loading = api.load("schemas").then((found) => ((schemas = found), changed()), () => {});
     }
     if (rest !== chosen) {
       draft = null;

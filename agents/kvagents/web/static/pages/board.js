@@ -40,7 +40,7 @@ export default function board(kv) {
     if (!row?.cut) return row?.value;
     if (large.dots !== String(row.dots)) {
       const mine = (large = { dots: String(row.dots), value: undefined });
-      void parts.attempt(() => api.read(entry())).then((found) => ((mine.value = found?.value), changed()));
+      void parts.attempt(() => api.load(`entries/${api.place(entry())}`, { exact: true })).then((found) => ((mine.value = found?.value), changed()));
     }
     return large.value;
   }

@@ -116,7 +116,7 @@ export default function inbox(kv) {
       return html`<div class="stack">
         <div class="page-head"><h1>${t("Inbox")}</h1></div>
         ${drawQuestions()}
-        ${conflicts?.length === 0 && !waiting.length && !openQuestions().length
+        ${live.isCurrent && conflicts?.length === 0 && !waiting.length && !openQuestions().length
           ? html`<section class="card">${parts.empty("good", t("All is well"), html`<p>${t("No conflicts and no new errors.")}</p>`)}</section>`
           : nothing}
         ${conflicts?.slice(0, SHOWN).map(drawConflict)} ${more(conflicts ?? [])}

@@ -2,6 +2,7 @@
 
 import { House, byName } from "../devices.js";
 import { logbookList } from "../story.js";
+import { instantOf } from "../zone.js";
 
 const LOOK_MS = 10_000;
 
@@ -21,7 +22,7 @@ export default function logbook(kv) {
   /** @param {import("../story.js").Logged[]} [newer] the lines to continue */
   async function load(newer = []) {
     const mine = ++loads;
-    const before = newer.at(-1)?.time ?? (until ? new Date(Date.parse(until) + 60_000).toISOString() : undefined);
+    const before = newer.at(-1)?.time ?? (until ? new Date(instantOf(until).getTime() + 60_000).toISOString() : undefined);
     isLive = !before;
     const page = await api.ask("logbook", { query: { path: path || undefined, before } }).catch((error) => error);
     if (mine !== loads) return;

@@ -2,6 +2,7 @@
 
 import { House, ROOM_ORDER, onHomeScreen, roomsOf } from "../devices.js";
 import { Overview, summarised, summary } from "../overview.js";
+import { orReload } from "../reloading.js";
 import { mayMakeRules } from "../session.js";
 import { isScene, shownParts } from "../states.js";
 import { sceneButtons, tile } from "../tiles.js";
@@ -17,6 +18,8 @@ const BLOCK = 60;
 const FEW = 120;
 /** A new watch also covers this many blocks on either side, so that most scroll in with their values and are drawn once. */
 const AHEAD = 6;
+/** A longer name of a room leaves no space for its buttons above a single tile. */
+const SHORT_NAME = 10;
 const MOST_PATHS = 1000;
 const MOST_PLAIN = 48;
 const LOOK_MS = 10_000;
@@ -151,22 +154,23 @@ export default function rooms(kv) {
   function drawBlock(block, at) {
     const isShown = isDrawn(block, at);
     const height = heights.get(block.key) ?? TITLE_HEIGHT + CARD_HEIGHT * Math.ceil(block.devices.length / Math.max(2, Math.floor(innerWidth / CARD_WIDTH) - 1));
-    const draw = (/** @type {Device} */ device) => tile(device, isLoaded(shownParts(device)[0].path));
+    const draw = (/** @type {Device} */ device) => tile(device, isLoaded(shownParts(device)[0].path), { neighbours: block.room.devices });
     const isWide = block.devices.length > 2 || block.scenes.length || !block.room.name;
-    return html`<section class="room ${isWide ? "" : `of-${block.devices.length}`}" data-block=${block.key} .style=${isShown ? "" : `height: ${height}px`}>
+    const columns = block.room.name.length > SHORT_NAME ? 2 : block.devices.length;
+    return html`<section class="room ${isWide ? "" : `of-${columns}`}" data-block=${block.key} .style=${isShown ? "" : `height: ${height}px`}>
       ${block.title === null ? nothing : html`<header><h2>${block.title}</h2>${!isShown ? nothing : block.room.name ? html`${summary(block.title, block.summed)}${sceneSaver(block.room)}` : placer(block.room.devices)}</header>`}
       ${isShown && block.scenes.length ? html`<div class="actions chips">${block.scenes.map(sceneButtons)}</div>` : nothing}
       ${isShown ? html`<ul class="cards">${repeat(block.devices, (/** @type {Device} */ device) => device.path, draw)}</ul>` : nothing}
     </section>`;
   }
 
-  const placing = () => import("../placing.js");
+  const placing = () => orReload(import("../placing.js"));
 
   /** @param {import("../devices.js").Room} room */
   function sceneSaver({ name, devices }) {
     const fits = (/** @type {Device} */ device) => ["light", "fan", "cover"].includes(device.type) && !!kv.values.about(device.main.path).writes;
     if (!mayMakeRules() || !devices.some(fits)) return nothing;
-    const save = async () => (await import("../helpers.js")).saveScene(name);
+    const save = async () => (await orReload(import("../helpers.js")))?.saveScene(name);
     const label = t("Save this room as a scene");
     return html`<button class="plain" title=${label} aria-label="${label}: ${name}" @click=${save}>${parts.icon("add")}<span>${t("Scene")}</span></button>`;
   }
@@ -174,13 +178,13 @@ export default function rooms(kv) {
   /** @param {Device[]} devices without a room */
   function placer(devices) {
     const open = devices.filter((device) => kv.may("write", `@.about.${device.path}`));
-    return open.length ? html`<span class="fill"></span><button class="main" @click=${async () => (await placing()).placeAll(open)}>${parts.icon("rooms")}${t("Name and place")}</button>` : nothing;
+    return open.length ? html`<span class="fill"></span><button class="main" @click=${async () => (await placing())?.placeAll(open)}>${parts.icon("rooms")}${t("Name and place")}</button>` : nothing;
   }
 
   function orderer() {
     const names = layout.blocks.filter((block) => block.title !== null && block.room.name).map((block) => block.room.name);
     if (names.length < 2 || layout.filter || !house?.isComplete || !kv.may("write", ROOM_ORDER)) return nothing;
-    return html`<p><button class="plain" @click=${async () => (await placing()).orderRooms(names)}>${t("Order of rooms")}</button></p>`;
+    return html`<p><button class="plain" @click=${async () => (await placing())?.orderRooms(names)}>${t("Order of rooms")}</button></p>`;
   }
 
   function allRooms() {

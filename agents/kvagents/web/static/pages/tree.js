@@ -60,7 +60,7 @@ export default function tree(kv) {
 
   /** @param {string} path */
   async function load(path) {
-    const found = await parts.attempt(() => api.ask(`children/${api.place(path)}`));
+    const found = await parts.attempt(() => api.load(`children/${api.place(path)}`));
     if (!found || !isLarge) return;
     if (found.more) parts.say(t("Only the first {count} branches of {path} are shown.", { count: found.rows.length, path }));
     for (const child of found.rows) {

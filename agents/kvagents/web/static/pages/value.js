@@ -1,13 +1,13 @@
 // One value and its device: state, controls, cause and past. Versions and other technical matters are under "Details".
 
-import { deviceOf, partOf } from "../devices.js";
+import { House, deviceOf, partOf } from "../devices.js";
 import { largeControl, levelsOf } from "../dial.js";
 import { deletion, edit as editHouse } from "../edits.js";
 import { isHelper, removeHelper, tieRemote } from "../helpers.js";
 import { deviceIcon } from "../icons.js";
 import { adopterOf, mayPlace, placeDevice, removeDevice, replaceDevice } from "../placing.js";
 import { mayMakeRules } from "../session.js";
-import { isActive, isDoor, isMovable, sirenWords, stateWords, timeLeft } from "../states.js";
+import { isActive, isDoor, isMovable, lacksThermometer, roomTemperature, sirenWords, stateWords, timeLeft } from "../states.js";
 import { Story, holder } from "../story.js";
 import { movesOf } from "../tiles.js";
 import { toShown, toStored, unitOf } from "../units.js";
@@ -47,6 +47,8 @@ export default function value(kv) {
   let uses = null;
   /** The server's answer about the last command, and the entries that it was asked for. @type {{key: string, command?: {outcome: string, message?: string}}} */
   let outcome = { key: "" };
+  /** Loaded only to find the thermometer in a thermostat's room. @type {House | null} */
+  let house = null;
   let story = new Story();
   let week = new WeekCard();
   let wrong = "";
@@ -78,7 +80,8 @@ export default function value(kv) {
 
   function close() {
     for (const one of [watch, owner, related?.watch, next?.watch]) if (one) live.drop(one);
-    watch = owner = uses = related = next = null;
+    house?.close();
+    watch = owner = uses = related = next = house = null;
   }
 
   /**
@@ -89,7 +92,9 @@ export default function value(kv) {
     const [found] = [...(owner?.rows.values() ?? [])].map(deviceOf);
     const isEmptyPath = found?.main.path === path && !live.judged(path); // the server takes any path for a value
     const device = isEmptyPath ? undefined : found;
-    const points = [...values.commandPaths(what.source), ...story.related(), ...week.related(), ...(device?.parts.slice(0, MOST_PARTS).map((part) => part.path) ?? [])].map(paths.pattern);
+    if (device && lacksThermometer(device)) house ??= new House();
+    const thermometer = device && house && roomTemperature(device, house.devices).path;
+    const points = [...(thermometer ? [thermometer] : []), ...values.commandPaths(what.source), ...story.related(), ...week.related(), ...(device?.parts.slice(0, MOST_PARTS).map((part) => part.path) ?? [])].map(paths.pattern);
     const wanted = [...new Set(points)];
     // The former watch stays until the new one is complete, so that nothing flickers.
     if (next?.watch.isComplete || next?.watch.problem) {
@@ -164,7 +169,7 @@ export default function value(kv) {
     const isOrdinary = !["@", "agent", "web", undefined].includes(paths.split(place)[0]);
     if (isOrdinary && related && live.node && uses?.path !== place) {
       const mine = (uses = { path: place, rows: [] });
-      api.ask(`uses/${api.place(place)}`).then(({ rows }) => ((mine.rows = rows), changed()), () => {});
+      api.load(`uses/${api.place(place)}`).then(({ rows }) => ((mine.rows = rows), changed()), () => {});
     }
     // The device's own bindings, and agents that record everything, are no news.
     const own = device?.parts.flatMap((part) => part.source?.config ?? []) ?? [];
@@ -192,7 +197,7 @@ export default function value(kv) {
     const key = `${command.dots} ${record?.dots} ${values.judge(path)}`;
     if (key !== outcome.key && live.node) {
       const mine = (outcome = { key, command: outcome.command });
-      api.ask(`points/${api.place(path)}`).then((point) => ((mine.command = point.command), changed()), () => {});
+      api.load(`points/${api.place(path)}`).then((point) => ((mine.command = point.command), changed()), () => {});
     }
     return outcome.command;
   }
@@ -209,7 +214,7 @@ export default function value(kv) {
 
   async function load() {
     const asked = path;
-    const found = await api.ask(`history/${api.place(path)}`, { query: { limit } }).catch(() => null);
+    const found = await api.load(`history/${api.place(path)}`, { query: { limit } }).catch(() => null);
     if (asked !== path || !found) return;
     if (found.path !== path) location.replace(parts.href(found.path)); // rows come in the canonical spelling
     history = found;
@@ -222,7 +227,7 @@ export default function value(kv) {
   async function findSeries() {
     const asked = path;
     for (const [, start] of SPANS.slice(1)) {
-      const found = await api.ask(`series/${api.place(asked)}`, { query: { start } }).catch(() => null);
+      const found = await api.load(`series/${api.place(asked)}`, { query: { start } }).catch(() => null);
       if (asked !== path || !found) return;
       if (found.mean.filter((/** @type {number | null} */ one) => one !== null).length < 2) continue;
       [span, hasSeries] = [start, true];
@@ -313,7 +318,7 @@ export default function value(kv) {
         ${what.source && reason ? parts.technical(html`<p class="quiet small reason">${reason}</p>`) : nothing}
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
-      ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part)) : nothing}
+      ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part, roomTemperature(device, house?.devices ?? []).text)) : nothing}
       ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what)}
     </section>`;
   }
@@ -430,16 +435,14 @@ export default function value(kv) {
       // Deleting a device's value would not remove the device, and is for those who may configure it.
       const mayDelete = kv.may("write", path) && kv.may("write", what.source?.config ?? "agent.kind.name");
       const showsHelper = device?.main.path === path && isHelper(device) && (!!what.kindName || what.step !== undefined);
+      const editLabel = row ? t("Edit") : t("Write");
       const remover = mayDelete ? html`<button class="danger" @click=${showsHelper ? () => removeHelper(device) : remove}>${parts.icon("trash")}${t("Delete")}</button>` : nothing;
       return html`<div class="stack">
         <div class="page-head">
-          <h1>${name || t("All values")}</h1>
-          <span class="quiet">${place}</span>
-          <span class="fill"></span>
+          <div class="title"><h1 id="device-title">${name || t("All values")}</h1><span class="quiet">${place}</span></div>
           ${device?.type === "remote" && device.main.source && mayMakeRules() ? html`<button class="main" @click=${() => tieRemote(device)}>${parts.icon("bulb")}${t("Control a lamp")}</button>` : nothing}
           ${device && mayPlace(device) ? html`<button class="brief" aria-label=${t("Name and room")} @click=${() => placeDevice(device)}>${parts.icon("setup")}<span>${t("Name and room")}</span></button>` : nothing}
-          ${what.writes !== path || what.isGroup || !watch?.isComplete ? nothing : html`<button @click=${edit}>${parts.icon("edit")}${row ? t("Edit") : t("Write")}</button>`}
-          ${what.source ? nothing : remover}
+          ${what.writes !== path || what.isGroup || !watch?.isComplete ? nothing : html`<button class="brief" aria-label=${editLabel} @click=${edit}>${parts.icon("edit")}<span>${editLabel}</span></button>`}
         </div>
         ${row?.conflict ? html`<p class="notice">${t("This value has conflicting versions.")}<a class="button" href="#/inbox">${t("Resolve")}</a></p>` : nothing}
         ${row || what.source || what.kind ? hero(what, device) : device ? nothing : html`<section class="card">${missing()}</section>`}
@@ -447,6 +450,7 @@ export default function value(kv) {
         ${device && adopterOf(device)
           ? html`<div class="actions"><button @click=${() => replaceDevice(device)}>${t("Replace")}</button><button class="danger" @click=${() => removeDevice(device)}>${t("Remove")}</button></div>`
           : nothing}
+        ${what.source || !mayDelete ? nothing : html`<div>${remover}</div>`}
         <details class="technical">
           <summary>${t("Details")}</summary>
           <div class="stack">${crumbs()} ${versions()} ${facts(what)} ${what.source ? html`<div>${remover}</div>` : nothing}</div>

@@ -1,0 +1,34 @@
+"""Refuses a write that the network has held up.
+
+TCP delivers a request even after the page has given up, so a door could open minutes after the tap. A page therefore
+dates each write by this server's clock. A request without a date is taken as it comes.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from aiohttp import web
+
+from kvagents.web.problem import Problem
+from kvnode.data.clock import SYSTEM
+from kvnode.data.text.times import rfc3339
+
+SENT: Final = "Kvnode-Sent"
+MAX_AGE_S: Final = 10.0
+
+
+async def refuse_if_late(request: web.Request) -> None:
+    """Raise Problem if the request's date is old, or lies ahead and so says nothing about its age."""
+    if SENT not in request.headers:
+        return
+    await request.read()  # the body can arrive long after the headers
+    now = SYSTEM.now()
+    try:
+        age_s = (now - datetime.fromisoformat(request.headers[SENT])).total_seconds()
+    except (ValueError, TypeError):
+        raise Problem("bad_request", f"{SENT} must be a time with its zone, such as {rfc3339(now)}") from None
+    if abs(age_s) > MAX_AGE_S:
+        detail = "this did not arrive in time, and was not carried out"
+        raise Problem("too_late", detail, outcome="not_done", time=rfc3339(now))
