@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.family.test_family import live
 from tests.support.browser import launch
-from tests.support.programs import PATH
+from tests.support.programs import NODE_MODULES, PATH
 
 PICTURE = Path(__file__).parent / "web.png"
 VIEWS = ("home-desktop", "home-phone", "lamp-phone")
@@ -34,6 +34,7 @@ def compose(folder: Path) -> None:
 def main() -> None:
     """Run the story of the home screen, and write the picture."""
     os.environ["PATH"] = PATH
+    os.environ["NODE_PATH"] = str(NODE_MODULES)
     with tempfile.TemporaryDirectory() as folder:
         done = live(1, "home_screen", SCREENSHOTS=folder)
         if done.returncode:

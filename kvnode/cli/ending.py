@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import signal
-import sys
 from collections.abc import Awaitable, Callable
 from typing import Final
 
@@ -31,9 +30,6 @@ async def in_order(work: Callable[[], Awaitable[None]]) -> None:
 
 async def until_signal(work: Callable[[], Awaitable[None]]) -> signal.Signals | None:
     """Run the first part of :func:`in_order`, and return the first signal received, if any."""
-    if sys.platform == "win32":  # its event loop takes no signals, but Ctrl-C cancels the work
-        await work()
-        return None
     first: signal.Signals | None = None
     scope = anyio.CancelScope()
 

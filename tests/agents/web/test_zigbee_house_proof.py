@@ -54,7 +54,7 @@ def test_an_invited_guest_learns_why_the_light_was_on(real_house, chromium):
                 page = tab.open(owners_link(house))
                 page.get_by_role("link", name="Opener 7").click()
                 button(page, "Open: Opener 7").click()
-                button(page.get_by_role("dialog"), "Cancel").click()
+                button(page.locator("dialog.question"), "Cancel").click()
                 tab.open("#/setup")
                 expect(page.locator(".card", has_text="People").locator("h3")).to_have_text(["owner operator"])
                 button(page, "Invite someone").click()
@@ -117,7 +117,7 @@ def test_a_lamp_is_adopted_replaced_and_removed_on_the_page(real_house, chromium
         ):
             old, new = gateway.join(LAMP, "Old"), gateway.join(LAMP, "New")
             page = tab.open(owners_link(house))
-            dialog = page.get_by_role("dialog")
+            dialog = page.locator("dialog.question")
             tab.open("#/setup")
             button(page, "Adopt Old").click()
             dialog.get_by_label("Room").fill("Hall")

@@ -77,8 +77,8 @@ def move_a_time(tab: Tab) -> None:
         tab.settle()
     button(page, "Raise the value from 07:30").tap()
     button(page, "Copy day").tap()
-    page.get_by_role("dialog").get_by_label("Tuesday").tap()
-    button(page.get_by_role("dialog"), "Copy").tap()
+    page.locator("dialog.question").get_by_label("Tuesday").tap()
+    button(page.locator("dialog.question"), "Copy").tap()
     tab.check("week")
     tab.press(button(page, "Save"))
     expect(page.get_by_text("Not saved yet")).to_have_count(0)
@@ -91,7 +91,7 @@ def go_away(tab: Tab) -> None:
     for _ in range(2):
         tab.press(button(page, "Lower the value meanwhile"))
     tab.check("away")
-    tab.press(button(page.get_by_role("dialog"), "Save"))
+    tab.press(button(page.locator("dialog.question"), "Save"))
     expect(page.locator(".absence")).to_contain_text(re.compile("Away until Sunday.*16:00: 16 °C"))
 
 
@@ -138,7 +138,7 @@ def save_a_scene(tab: Tab) -> None:
     page = tab.page
     button(page, "Save this room as a scene: Living").tap()
     button(page, "Rename").tap()
-    page.get_by_role("dialog").get_by_label("Name").fill(MARKUP)
+    page.locator("dialog.question").get_by_label("Name").fill(MARKUP)
     page.keyboard.press("Enter")
     expect(button(page, MARKUP)).to_be_visible()
     tab.check("rooms")
@@ -163,7 +163,7 @@ def rule_and_helper(home: Family, owner: Visit, eva: Visit) -> None:
 def make_a_rule(tab: Tab) -> None:
     page = tab.open("#/setup")
     tab.press(button(page, "New helper"))
-    page.get_by_role("dialog").get_by_label("Name").fill("Guests")
+    page.locator("dialog.question").get_by_label("Name").fill("Guests")
     page.keyboard.press("Enter")
     expect(page.get_by_role("link", name="Guests")).to_be_visible()
     tab.check("setup")

@@ -34,7 +34,7 @@ def story(home: Family) -> None:
 
 def look_at_the_freezer(tab: Tab) -> None:
     page = tab.page
-    expect(button(page, "Attention")).to_contain_text("Freezer: no contact")
+    expect(button(page, "Attention")).to_contain_text("Freezer (Cellar): no contact")
     button(page, "Attention").tap()
     expect(page.locator(".listed .tile .name")).to_have_text(["Freezer", "Bath window"])
     tab.open("#/inbox")
@@ -71,5 +71,5 @@ def delete_a_helper(tab: Tab) -> None:
     expect(page.get_by_text("Working …")).to_be_visible()
     tab.check("working")
     held[0].continue_()
-    tab.press(button(page.get_by_role("dialog"), "Delete"))
+    tab.press(button(page.locator("dialog.question"), "Delete"))
     expect(page.locator(".toasts")).to_contain_text("Deleted Party")

@@ -63,7 +63,7 @@ def make_it_a_gate(tab: Tab) -> None:
     page = tab.page
     page.get_by_role("link", name="Yard drive").tap()
     button(page, "Name and room").tap()
-    dialog = page.get_by_role("dialog")
+    dialog = page.locator("dialog.question")
     expect(dialog.get_by_label("An entrance (outer door or gate)")).not_to_be_checked()
     dialog.get_by_label("Type").select_option(label="Garage door or gate")
     expect(dialog.get_by_label("An entrance (outer door or gate)")).to_be_checked()
@@ -83,7 +83,7 @@ def move_the_gate(tab: Tab, gate: Gate) -> None:
     expect(page.get_by_role("slider")).to_have_count(0)
     tab.check("gate")
     button(page, "Open: Yard drive").click()
-    button(page.get_by_role("dialog"), "Open").click()
+    button(page.locator("dialog.question"), "Open").click()
     until(lambda: gate.follow_relay() or state.inner_text() == "Open", "the open gate")
     button(page, "Close: Yard drive").click()
     until(lambda: gate.follow_relay() or state.inner_text() == "Closed", "the closed gate")
@@ -123,7 +123,7 @@ def group(home: Family, owner: Visit) -> None:
 def make_a_group(tab: Tab) -> None:
     page = tab.open("#/setup")
     button(page, "New group").tap()
-    dialog = page.get_by_role("dialog")
+    dialog = page.locator("dialog.question")
     dialog.get_by_label("Name").fill("Way up")
     for lamp in ("Hall lamp", "Stairs lamp"):
         dialog.get_by_label(lamp).tap()

@@ -250,7 +250,7 @@ def _use_control(row: Row, value: Any, page: Any) -> None:
         dial = dials.last if row.point.endswith("high") else dials.first
         dial.get_by_role("button", name=step).click()
     if (row.sort, value) in (("lock", False), ("door", 100), ("relay door", 100)):
-        page.get_by_role("dialog").get_by_role("button", name=re.compile("Unlock|Open")).click()
+        page.locator("dialog.question").get_by_role("button", name=re.compile("Unlock|Open")).click()
 
 
 class AppleHome:
