@@ -87,6 +87,7 @@ def look_around(tab: Tab) -> None:
     expect(tile(tab, "bath_fan")).to_contain_text(re.compile(r"\d:\d\d left"))
     for name, icon in {"bath_fan": "fan", "freezer": "snowflake", "tv": "tv"}.items():
         expect(tile(tab, name).locator(".glyph")).to_have_attribute("data-icon", icon)
+    expect(tile(tab, "bath_radiator")).to_contain_text("room 20.0 °C")
     tab.check("home")
     tab.press(button(page, "Doors, windows"))
     expect(page.locator(".tile .name").first).to_have_text("Terrace contact")

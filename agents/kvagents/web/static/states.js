@@ -176,8 +176,12 @@ export function stateWords(device) {
   return [movementOf(device) || mainWords(device, main), ...(countdown ? [countdown] : further)].filter(Boolean);
 }
 
-/** A thermostat without a thermometer of its own. @param {Device} device */
-export const lacksThermometer = (device) => device.main.kind === "setpoint" && !!device.room && !partOf(device, "temperature");
+/** True for a thermostat that has no thermometer, or one that gives no reading. @param {Device} device */
+export function lacksThermometer(device) {
+  if (device.main.kind !== "setpoint" || !device.room) return false;
+  const own = partOf(device, "temperature");
+  return !own || (live.judged(own.path)?.quality ?? "fresh") !== "fresh";
+}
 
 /** A probe that is named after a thing, such as the freezer, does not measure its room. @param {Device} device */
 function measuresItsRoom({ main, name, room }) {
@@ -195,8 +199,8 @@ function measuresItsRoom({ main, name, room }) {
 export function roomTemperature(device, neighbours) {
   const sensor = neighbours.find((other) => other.room.toLowerCase() === device.room.toLowerCase() && measuresItsRoom(other));
   const own = partOf(device, "temperature");
-  const part = own ?? sensor?.main;
+  const part = lacksThermometer(device) ? sensor?.main : own;
   if (!part || typeof freshValue(part) !== "number") return { path: part?.path, text: "" };
   const value = withUnit(live.get(part.path), about(part.path));
-  return { path: part.path, text: own ? t("now {value}", { value }) : t("room {value}", { value }) };
+  return { path: part.path, text: part === own ? t("now {value}", { value }) : t("room {value}", { value }) };
 }
