@@ -175,3 +175,32 @@ export function stateWords(device) {
   const further = shownParts(device).filter((part) => part !== main).map((part) => furtherWords(device, part));
   return [movementOf(device) || mainWords(device, main), ...(countdown ? [countdown] : further)].filter(Boolean);
 }
+
+/** True for a thermostat that has no thermometer, or one that gives no reading. @param {Device} device */
+export function lacksThermometer(device) {
+  if (device.main.kind !== "setpoint" || !device.room) return false;
+  const own = partOf(device, "temperature");
+  return !own || (live.judged(own.path)?.quality ?? "fresh") !== "fresh";
+}
+
+/** A probe that is named after a thing, such as the freezer, does not measure its room. @param {Device} device */
+function measuresItsRoom({ main, name, room }) {
+  if (main.kind !== "temperature") return false;
+  const rest = name.toLowerCase().replace(room.toLowerCase(), "").trim();
+  return /^(room|raum)? ?(temp|temperature?|thermometer|climate|klima|sensor)? ?(sensor)?$/.test(rest);
+}
+
+/**
+ * The temperature of a thermostat's room, from its own thermometer or else from the room's. It is empty unless fresh.
+ * @param {Device} device
+ * @param {Device[]} neighbours
+ * @returns {{path?: string, text: string}}
+ */
+export function roomTemperature(device, neighbours) {
+  const sensor = neighbours.find((other) => other.room.toLowerCase() === device.room.toLowerCase() && measuresItsRoom(other));
+  const own = partOf(device, "temperature");
+  const part = lacksThermometer(device) ? sensor?.main : own;
+  if (!part || typeof freshValue(part) !== "number") return { path: part?.path, text: "" };
+  const value = withUnit(live.get(part.path), about(part.path));
+  return { path: part.path, text: part === own ? t("now {value}", { value }) : t("room {value}", { value }) };
+}
