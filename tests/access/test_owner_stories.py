@@ -96,6 +96,8 @@ def test_a_grant_on_one_device_switches_it_without_showing_it(home, name):
         moves = thing.moves + 1
         assert client("tina", thing.path, True)
         home.settle(thing, moves)
+    assert home.by_mqtt("tina", f"{thing.path}.set", True)
+    home.settle(thing, moves + 1)
     assert not home.accepts("tina", lambda client: client.get(thing.point))
     assert "tina still cannot set home.both" in home.kv("grant tina write home.both").err
 

@@ -14,7 +14,7 @@ import anyio
 import anyio.to_thread
 
 from kvagents.framework import Failed, Link, Written
-from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply, excerpt
+from kvagents.framework.toolbox.http_client import HttpClient, HttpError, Origin, Reply
 from kvagents.http.config import Request, Resource, Value
 from kvagents.http.fields import select
 from kvagents.http.forecast import Forecast
@@ -52,7 +52,7 @@ async def fetch(http: HttpClient, request: Request, now: datetime) -> tuple[Any,
     document = reply.json()
     if request.error and (reason := select(document, request.error)[0]):
         origin = Origin.of(request.url)
-        raise HttpError("rejected", f"{origin} reports: {excerpt(str(reason), http.secret(origin))}", reply)
+        raise HttpError("rejected", f"{origin} reports: {http.quoted(str(reason), request.url, origin)}", reply)
     return request.relevant(document), reply.body
 
 

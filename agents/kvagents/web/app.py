@@ -191,6 +191,7 @@ async def _rights(visitor: Visitor) -> dict[str, Any]:
     rules = [
         {"mode": rule.mode, "pattern": rule.pattern.text, "except": [pattern.text for pattern in rule.except_]}
         | ({"everyday": True} if rule.mode == "write" and rule in rights.of_family else {})
+        | ({"devices": True} if rule.on_devices else {})
         for rule in rights.rules
     ]
     if rights.visit is not None:

@@ -52,6 +52,7 @@ async def put(request: web.Request, visitor: Visitor) -> web.Response:
         ttl=duration_of(request, "ttl"),
         if_changed=flag_of(request, "if_changed"),
         author=request.query.get("author"),
+        raw=True,
     )
     warnings = await stray_writes.review(visitor.kv, [path])
     return answer(_row(path, written, warnings), headers={"ETag": f'"{written.dot}"'})

@@ -18,6 +18,7 @@ from kvnode.core.path import Path
 from kvnode.data.checking.conforms import conforms, mistakes, without_annotations
 from kvnode.data.checking.durations import DURATION, duration_hint, has_durations, read_durations
 from kvnode.data.schemas import read_schema
+from kvnode.data.system.redact import URL
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.kinds import kind as find_kind
 from kvnode.model.literals import Domain, Misfit, word_of
@@ -84,7 +85,7 @@ class Checker:
     def entry(self, path: Path, value: Any) -> Iterable[Problem]:
         """Return the problems of one entry."""
         if not isinstance(value, dict):
-            yield Problem(path, f"expected a map of attributes, not {shown(_plain(value))}")
+            yield Problem(path, f"expected a map of attributes, not {URL.sub('an address', shown(_plain(value)))}")
             return
         properties: dict[str, Any] = self._schema["properties"]
         for key in value:
@@ -99,6 +100,9 @@ class Checker:
         wrong |= {key for key, item in plain.items() if isinstance(item, float) and not math.isfinite(item)}
         for key in sorted(wrong):
             expected = properties[key].get("x-expected", "something else")
+            if properties[key].get("x-secret"):
+                yield Problem(path, f"expected {expected}", key)
+                continue
             hint = did_you_mean(plain[key], properties[key].get("enum", ())) if isinstance(plain[key], str) else ""
             hint += duration_hint(plain[key], properties[key])
             yield Problem(path, f"expected {expected}, not {shown(plain[key])}{hint}", str(key))

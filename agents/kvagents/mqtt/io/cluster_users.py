@@ -157,15 +157,17 @@ class ClusterUsers:
             path = path_of(topic)
         except TopicError:
             return False
-        mode = WRITE if write else READ
-        if not rights.may(path, mode):
-            is_command = write and topic.startswith(TYPED)
-            return is_command and all(rights.may(target, mode) for target in paths_used(self._household, path, mode))
+        if not rights.may(path, WRITE if write else READ):
+            return write and topic.startswith(TYPED) and self._may_command(rights, path)
         if topic.startswith(TYPED):
             return write or all(rights.may(member, READ) for member in self._values.groups.members(path))
         if write and rights.depends_on_devices:
             return self.refusal(user, Put(path, None)) is None
         return True
+
+    def _may_command(self, rights: Rights, path: Path) -> bool:
+        targets = paths_used(self._household, self._values.addressee(path), WRITE)
+        return all(rights.may(target, WRITE) for target in targets)
 
     def may_leave(self, user: str, topic: str, payload: bytes) -> bool:
         """See :class:`~kvagents.mqtt.session.Access`. Any rule may be active by the time that a child's will is due."""

@@ -128,7 +128,7 @@ class TypedValues:
 
         Raises ValueError.
         """
-        path = self._addressee(path)
+        path = self.addressee(path)
         group = self._points.group(path)
         if group is not None and group.kind in ("cover", "move") and payload == STOP.encode():
             top = path if self._points.point(path).about.members else path.parent
@@ -146,7 +146,7 @@ class TypedValues:
             return [Put(point, self.value(point, payload))]
         return [Put(source.set, as_written(self._points.point(point), self._parsed(point, payload)))]
 
-    def _addressee(self, path: Path) -> Path:
+    def addressee(self, path: Path) -> Path:
         """Return the device or group above a last level ``set``, unless the path has a meaning of its own."""
         points = self._points
         if path[-1] != "set" or len(path) == 1 or points.is_point(path):
@@ -162,7 +162,7 @@ class TypedValues:
 
     def check_will(self, path: Path) -> None:
         """Raise ValueError for a group: it may have gained members since the rights to the will were checked."""
-        if self._points.group(self._addressee(path)) is not None:
+        if self._points.group(self.addressee(path)) is not None:
             raise ValueError(f"{path} is a group, which a will cannot command")
 
     def _commanded_point(self, path: Path, payload: bytes) -> Path:

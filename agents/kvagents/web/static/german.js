@@ -9,6 +9,10 @@ export const GERMAN_REASONS = {
   "the status of the agent {agent} cannot be read": "der Status des Agenten {agent} ist nicht lesbar", "the agent {agent} has errors that cannot be read": "der Agent {agent} hat Fehler, die nicht lesbar sind",
   "the agent {agent} is too old to report outcomes": "der Agent {agent} ist zu alt, um Ergebnisse zu melden", "the agent {agent} has not answered yet": "der Agent {agent} hat noch nicht geantwortet",
   // Rights
+  "Rights": "Rechte", "Key": "Schlüssel", "Other ways in": "Weitere Zugänge", "{name}, last used {day}": "{name}, zuletzt benutzt am {day}",
+  "Sees {paths}": "Sieht {paths}", "Changes {paths}": "Ändert {paths}", "Acts as {paths}": "Handelt als {paths}", "{paths}, except {others}": "{paths}, außer {others}",
+  "To end it: {how}": "Zum Beenden: {how}", "You may not give this answer.": "Keine Berechtigung für diese Antwort.",
+  "you may not write {path}, which also sets {name}": "{path} schaltet auch {name}, und dafür fehlt die Berechtigung",
   "you may not {reason}": "Nicht erlaubt: {reason}", "you may not write {path}": "Keine Berechtigung, {path} zu ändern",
   "you may not read {path}": "Keine Berechtigung, {path} zu lesen", "you may not use {name}, which is for adults only": "{name} ist nur für Erwachsene",
   "you may not open {name}, which is an entrance": "Keine Berechtigung, {name} zu öffnen, denn das ist ein Zugang zum Haus",

@@ -72,7 +72,7 @@ export async function changeRole(person, allRooms) {
   if (await confirm(person.user, element, t("Save"))) await attempt(() => ask(routeOf(person), { method: "PUT", body: chosen() }));
 }
 
-/** Remove a person, or the login of one of their phones. An operator loses only a login. @param {Person} person */
+/** Remove a person, or the login of one of their phones. An operator loses only a login. Returns what remains. @type {(person: Person) => Promise<string[]>} */
 export async function revoke(person) {
   let login = person.operator ? person.logins[person.logins.length - 1] : "";
   const option = (/** @type {string} */ label) => html`<option value=${label} ?selected=${label === login}>${withLastUse(label, person.used[label])}</option>`;
@@ -81,10 +81,8 @@ export async function revoke(person) {
       ${person.operator ? nothing : html`<option value="">${t("All of these")}</option>`}${person.logins.map(option)}
     </select></div>`;
   const body = html`${person.logins.length > 1 ? choice : nothing}<p>${t("The phone is logged out at once, and its invitation no longer works.")}</p>`;
-  if (!(await confirm(t("Revoke {name}", { name: person.user }), body, t("Revoke"), true))) return;
-  await attempt(async () => {
-    const { remains } = await ask(routeOf(person), { method: "DELETE", query: { login: login || undefined } });
-    if (remains.length) confirm(t("Revoked."), remains.map((/** @type {string} */ line) => html`<p>${line}</p>`), t("Close"), false, false);
-    else say(t("Revoked."));
-  });
+  if (!(await confirm(t("Revoke {name}", { name: person.user }), body, t("Revoke"), true))) return [];
+  const removal = await attempt(() => ask(routeOf(person), { method: "DELETE", query: { login: login || undefined } }));
+  if (removal) say(t("Revoked."));
+  return removal?.remains ?? [];
 }

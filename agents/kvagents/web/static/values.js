@@ -4,7 +4,7 @@ import { parseExact } from "./api.js";
 import { colourName, isColour } from "./colours.js";
 import { live } from "./live.js";
 import { escape, shown, split } from "./paths.js";
-import { may, mayConfigure, session } from "./session.js";
+import { above, may, mayConfigure, session } from "./session.js";
 import { shownAs, toShown } from "./units.js";
 import { TIME_OF_DAY, explained, household, locale, numberOf, t } from "./words.js";
 import { formatted } from "./zone.js";
@@ -104,19 +104,20 @@ export function about(path) {
     isForAdults: !!point?.adults,
     // Most sirens stop by themselves, and do not report that.
     isSiren: kindName === "switch" && !!source?.set && path.endsWith(".siren"),
-    writes: target && mayCommand(target, point) ? target : null,
+    writes: target && mayCommand(target, path, point) ? target : null,
   };
 }
 
 /**
  * Mirrors kvnode/building/access/household.py, to hide the controls that the node would refuse.
  * @param {string} target the path of the commands
+ * @param {string} path
  * @param {import("./live.js").Description | undefined} point
  */
-function mayCommand(target, point) {
+function mayCommand(target, path, point) {
   if (point?.adults && session.role) return false;
   const isSetting = ["setting", "diagnostic"].includes(point?.role ?? "") && (!!point?.source || session.role === "guest");
-  return isSetting || point?.reported ? mayConfigure(target) : may("write", target);
+  return isSetting || point?.reported ? mayConfigure(target, [path]) : may("write", target, session.rules, [path, ...above(path)]);
 }
 
 /**

@@ -38,6 +38,8 @@ export default function setup(kv) {
   let programs = [];
   /** @type {import("../access.js").OtherWay[]} */
   let others = [];
+  /** What the last removal has left. @type {string[]} */
+  let remains = [];
   let canInvite = false;
   /** The address for phones: null while it is closed, and undefined if the server's options decide. @type {string | null | undefined} */
   let phones;
@@ -177,17 +179,23 @@ export default function setup(kv) {
     changed();
   }
 
+  /** @param {import("../roles.js").Person} person */
+  async function remove(person) {
+    remains = await revoke(person);
+    await look();
+  }
+
   function people() {
     if (!users) return nothing;
     const item = (/** @type {NonNullable<typeof users>[0]} */ one) => html`<div class="item plain person">
       <div><h3>${one.user} ${one.operator ? html`<span class="tag">${t("operator")}</span>` : nothing}</h3><p class="quiet small">${[roleInWords(one), ...loginsInWords(one)].filter(Boolean).join(" · ")}</p>${rightsOf(one)}</div>
       <div class="actions"><button aria-label=${t("Invite {name}", { name: one.user })} @click=${() => invite(one.user)}>${t("Invite")}</button>
         ${canInvite && one.role ? html`<button aria-label="${t("Edit")} ${one.user}" @click=${() => changeRole(one, roomNames).then(look)}>${t("Edit")}</button>` : nothing}
-        ${canInvite && (!one.operator || one.logins.length) ? html`<button class="danger" aria-label=${t("Revoke {name}", { name: one.user })} @click=${() => revoke(one).then(look)}>${t("Revoke")}</button>` : nothing}</div>
+        ${canInvite && (!one.operator || one.logins.length) ? html`<button class="danger" aria-label=${t("Revoke {name}", { name: one.user })} @click=${() => remove(one)}>${t("Revoke")}</button>` : nothing}</div>
     </div>`;
     return html`<section class="card">
       <h2>${t("People")}<span class="fill"></span><button @click=${() => invite()}>${parts.icon("add")}${t("Invite someone")}</button></h2>
-      ${phoneAccess()}
+      ${phoneAccess()}${remains.map((line) => html`<p class="notice" role="status">${line}</p>`)}
       ${users.length ? users.map(item) : html`<p class="quiet">${t("There are no users yet, so only browsers on this computer can open these pages.")}</p>`}
     </section>`;
   }
