@@ -1045,6 +1045,7 @@ components:
         pattern: {type: string}
         except: {type: array, items: {type: string}}
         everyday: {type: boolean, description: It does not cover the readings and settings of devices.}
+        devices: {type: boolean, description: Its pattern also stands for the parts and commands of devices.}
     Session:
       type: object
       required: [login, user]
