@@ -9,8 +9,19 @@ from kvhouse.testing.house import run_house
 from kvnode.client import Change
 
 STATUS = "@.status.agent.rules.house"
-VALUES = "agents: {rules: {}}\nvalues: {home.party: {kind: switch, initial: false}, home.lock: {kind: lock}}\n"
-RULES = "rules: {party: {while: home.party, do: {home.lock: false}}}\n"
+VALUES = """
+agents: {rules: {}}
+values:
+  home.party: {kind: switch, initial: false}
+  home.lock: {kind: lock}
+  home.fan: {kind: fan}
+  home.times: {kind: week}
+"""
+RULES = """
+rules:
+  party: {while: home.party, do: {home.lock: false}}
+  fan: {when: home.times, do: {home.fan: {expr: home.times}}}
+"""
 
 
 @pytest.mark.slow
@@ -39,5 +50,6 @@ def test_effects_outlast_the_agent_but_not_their_rule():
 
     statuses, last = run_house(story)
     assert {status["state"] for status in statuses} == {"running", "stopped"}
-    assert all(status.get("effects") for status in statuses)
+    for status in statuses:
+        assert [effect["sets"][0][0] for effect in status["effects"]] == ["home.fan", "home.lock"]
     assert "effects" not in last

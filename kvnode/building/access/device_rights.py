@@ -113,8 +113,9 @@ class DeviceRights(Rights):
         for point in self._points_at(path):
             yield from self._wholes_of(point)
             device = self._household().device_at(point)
-            if mode == WRITE and device is not None and device.main is not None and device.main.point.command:
-                yield device.main.path  # a latch opens the door of its lock, and a brightness switches its lamp on
+            main = None if device is None else device.main
+            if mode == WRITE and main is not None and main.point.command:
+                yield main.path  # a latch opens the door of its lock, and a brightness switches its lamp on
 
 
 def _value_path(path: Elements) -> Path | None:

@@ -8,6 +8,7 @@ from typing import Final
 from kvnode.codec.values import pack
 from kvnode.core.effects import Change
 from kvnode.core.path import Path
+from kvnode.core.policy import live
 from kvnode.data.clock import SYSTEM
 from kvnode.node import acks
 from kvnode.node.driver import Driver
@@ -30,7 +31,7 @@ class LoginUses:
         if not self._due.is_first(place, today):
             return
         entries = self._driver.replica.tree.scan(place)
-        stored = [Path.from_key(key) for key, siblings in entries if not all(one.is_tombstone for one in siblings)]
+        stored = [Path.from_key(key) for key, siblings in entries if live(siblings, self._driver.wall_ms())]
         changes = [
             Change(path, None if value is None else pack(value), author="node")
             for path, value in writes_for(place, stored, today).items()

@@ -12,6 +12,7 @@ from typing import Any, Final
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.toolbox.inbox import answer_path, asks
 from kvagents.rules.parsing.rule import ANSWER, ANSWERED, FIELD, Rule, Send, Step
+from kvagents.rules.parsing.weeks import followers
 from kvnode.core.path import Path
 from kvnode.model.effects import Effect
 
@@ -23,9 +24,11 @@ _Guarded = tuple[_Guard, Step]
 
 
 def effects_of(rule: Rule) -> Iterator[Effect]:
-    """Yield the effects of writing each value that triggers a rule and belongs to no device."""
+    """Yield the effects of writing a rule's weeks, and each value that triggers it and belongs to no device."""
     if rule.is_on_trial:
         return
+    for week in rule.weeks:
+        yield Effect(rule.author, str(week), tuple((str(write.path), None) for write in followers(rule, week)))
     for path in rule.plain_values:
         if path not in rule.triggers:
             continue

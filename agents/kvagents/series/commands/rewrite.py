@@ -50,8 +50,11 @@ async def rename_series(kv: Client, old: Path, new: Path, agent: str | None = No
 
 async def rename(console: Console, *, old: Path, new: Path, agent: str | None) -> None:
     """Move series to another path."""
+    from kvnode.cli.access import warn_of_move
+
     async with console.session() as session:
         moved = await rename_series(session.client, old, new, agent)
+        await warn_of_move(session.client, {Path.parse(source): Path.parse(target) for source, target in moved.items()})
     if not moved:
         raise click.ClickException(f"nothing is recorded at {old}; see kv series list")
     console.answer(moved, "\n".join(f"moved {source} to {target}" for source, target in moved.items()))
