@@ -10,6 +10,7 @@ from kvnode.client import Change
 
 STATUS = "@.status.agent.rules.house"
 VALUES = """
+zone: UTC
 agents: {rules: {}}
 values:
   home.party: {kind: switch, initial: false}

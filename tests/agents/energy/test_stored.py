@@ -18,12 +18,19 @@ RUN, CARS, BATTERY, HEATING = values_in("controllers.jsonl").values()
 OF_RELEASE_0_8 = {"by": RUN["by"], "energy": 0.0, "started": START - timedelta(minutes=20)}
 
 
-@pytest.mark.parametrize("need", [RUN, OF_RELEASE_0_8])
+@pytest.mark.parametrize("need", [RUN | {"started": START - timedelta(minutes=25)}, OF_RELEASE_0_8])
 def test_a_run_gets_its_last_ten_minutes(need):
     rig = Rig(washer=WASHER)
     rig.values |= {"washer/need": need, "washer/request": True}
     rig.restart()
     assert [rig.run({}, seconds)["washer.set.on"] for seconds in (600, 5)] == [True, False]
+
+
+def test_a_run_is_not_resumed_after_a_long_outage():
+    rig = Rig(washer=WASHER)
+    rig.values |= {"washer/need": RUN, "washer/request": True}
+    rig.restart()
+    assert rig.run({}, 5)["washer.set.on"] is False
 
 
 def test_a_car_goes_on_with_its_phases_and_without_a_delay():
