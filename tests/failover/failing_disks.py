@@ -90,7 +90,7 @@ def main(runs: int) -> None:
             medians = (f"{key} {statistics.median(one[key] for one in results):.1f} s" for key in results[0])
             say(f"load {os.getloadavg()[0]:.1f}: {fault} disk: {', '.join(medians)}")
         tour.browser.close()
-        expect_content_doctor(tour.hosts)
+        expect_content_doctor(tour.hosts, but=("MiB are free",))  # these disks are small
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sqlite3
 from contextlib import closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import anyio
 import pytest
@@ -166,5 +167,5 @@ async def test_the_stored_stamps_show_which_retained_messages_are_new(tmp_path: 
     await SessionKeeper(SessionFile(tmp_path), memory_broker()[0], lambda: 0, lambda: 0, downtime=downtime).load()
     topics = ["lamp/set", "lamp/mode"]
     for topic in topics:
-        downtime.note(topic, 117892670000000000)
+        downtime.note(topic, Mock(stamp=117892670000000000))
     assert downtime.end(topics, is_store_whole=True) == ["lamp/mode"]

@@ -131,7 +131,7 @@ class Broker:
         is_reading = not self.upstream.is_full
         for connection in list(self.connections):
             if not is_reading:
-                connection.heard = now  # its pings wait in the socket
+                connection.unread_until = now  # its pings wait in the socket
             connection.check(now)
         for session in [s for s in self.sessions.values() if s.ends is not None and s.ends <= now]:
             self._end_session(session)

@@ -49,6 +49,8 @@ class Connection:
         self.dialled = ""
         """The broker's address that the client has dialled."""
         self.heard = self.since = now
+        self.unread_until = now
+        """The last time at which the broker was not reading. That excuses silence, but is no sign of life."""
         self.out: list[bytes] = []
         self._unwritten = 0
         self.dirty = False
@@ -102,7 +104,7 @@ class Connection:
         if self.connect is None:
             if self.login is None and now - self.since > self._owner.limits.connect_s:
                 self.end("timed out waiting for CONNECT", will=False)
-        elif self.keep_alive_s and now - self.heard > self.keep_alive_s * GRACE:
+        elif self.keep_alive_s and now - max(self.heard, self.unread_until) > self.keep_alive_s * GRACE:
             self.fail(Reason.KEEP_ALIVE_TIMEOUT, "")
 
     # -- messages to the client --------------------------------------------------------------------------------

@@ -60,7 +60,7 @@ class TreeView:
             message = self.typed.message(topic, change, self._clock())
             if change.path in self.typed.groups:  # its members say what it is
                 return None
-        self.downtime.note(topic, change.stamp if message.payload else None)
+        self.downtime.note(topic, change if message.payload else None)
         if message.payload:
             self.index.put(message)
             self.dots[topic] = change.dot
