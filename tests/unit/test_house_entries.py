@@ -26,6 +26,7 @@ from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.config import AdoptionRequest, requests_in
 from kvagents.mqtt.shared_topics import SharedTopics
 from kvagents.mqtt.tree.large import LargeMessages, is_head
+from kvagents.mqtt.tree.records import entry_of
 from kvagents.notify.access import Access
 from kvagents.notify.agent import Notify
 from kvagents.notify.config import Webhook
@@ -414,6 +415,12 @@ def test_a_computed_value_has_an_origin_but_is_no_point() -> None:
 
 def test_the_pattern_of_an_ets_import() -> None:
     assert pattern_in_tree(values_in("knx-setpoints.jsonl"), P("agent.knx.house")) == "Consigne*"
+
+
+def test_a_clients_entry_keeps_its_first_stamp() -> None:
+    (value,) = values_in("will-since.jsonl").values()
+    entry = entry_of(SimpleNamespace(value=value, deleted=False, stamp=9))
+    assert (entry.since, entry.will.payload) == (7, b"offline")
 
 
 def test_a_grant_on_devices_and_the_last_use_of_a_login() -> None:

@@ -82,7 +82,7 @@ PINNED: list[tuple[p.Message, list[Any]]] = [
     (tm.TrustPut(7, (msgspec.Raw(b"\x05"),)), [110, 7, [5]]),
     (tm.Joins(7), [111, 7]),
     (tm.Admit(7, 3, b"w"), [112, 7, 3, b"w"]),
-    (tm.May(7, "eva", (("a",),), True), [113, 7, "eva", [["a"]], True]),
+    (tm.May(7, "eva", (("a",),), True), [113, 7, "eva", [["a"]], True, None]),
     (tm.Secure(7, b"k", (msgspec.Raw(b"\x05"),)), [114, 7, b"k", [5], False]),
 ]
 
