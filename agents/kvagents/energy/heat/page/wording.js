@@ -43,6 +43,7 @@ export const degrees = ({ values }, value) => (typeof value === "number" ? value
 
 /** The only part of its type is called after that type. */
 export function nameOf({ t, values, paths }, part, parts) {
+  if (part.name === "rooms") return t("Rooms"); // the usual name of a single circuit
   const { title } = lookOf(part);
   const isOnly = title && parts.filter((other) => lookOf(other).title === title).length === 1;
   return isOnly ? t(title) : values.title([paths.escape(part.name)]);
