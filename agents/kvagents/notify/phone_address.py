@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path as FilePath
@@ -10,7 +9,7 @@ from typing import Final
 
 from kvagents.framework.toolbox.http_client import Origin
 from kvagents.notify.config import Ntfy
-from kvnode.model.lan import default_gateways, read_routes
+from kvnode.model.lan import lan_address
 
 SOCKET_TABLES: Final = (FilePath("/proc/net/tcp"), FilePath("/proc/net/tcp6"))
 _LISTENING: Final = "0A"
@@ -27,15 +26,6 @@ def server_for_phones(target: Ntfy, server: str) -> str | None:
         return None
     address = lan_address()
     return None if address is None else f"http://{address}:{origin.port}"
-
-
-def lan_address() -> str | None:
-    """Return this host's address in the network of its router."""
-    with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as route:
-        if gateways := default_gateways(read_routes()):
-            route.connect((gateways[0], 9))  # this looks up the route, and sends nothing
-            return str(route.getsockname()[0])
-    return None
 
 
 def _is_loopback(host: str) -> bool:

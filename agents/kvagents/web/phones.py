@@ -24,6 +24,7 @@ from kvagents.web.guard import Guard, name_of
 from kvagents.web.problem import Problem
 from kvagents.web.tls_site import listening_socket, serve_tls
 from kvagents.web.visitors import Visitors
+from kvnode.model.lan import host_for_phones
 
 log: Final = logging.getLogger(__name__)
 
@@ -89,7 +90,7 @@ class Phones:
         everywhere = "::" if socket.has_dualstack_ipv6() else "0.0.0.0"  # noqa: S104  # that is its purpose
         try:
             with anyio.CancelScope() as self._serving, listening_socket(everywhere, self._port) as listener:
-                self.url = f"https://{here}:{self._port}/"
+                self.url = f"https://{host_for_phones()}:{self._port}/"
                 task_status.started()
                 await serve_tls(listener, runner.server, context)
         finally:

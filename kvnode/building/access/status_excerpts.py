@@ -24,7 +24,7 @@ from .device_index import DeviceIndex, unpacked
 from .household import paths_in
 
 _STATUS_KEY: Final = STATUS.key
-_PUBLIC_FIELDS: Final = ("agent", "state", "since", "seen", "every", "errors", "answers", "explains")
+_PUBLIC_FIELDS: Final = ("agent", "state", "since", "seen", "every", "errors", "answers", "explains", "zone")
 _LISTS_OF_VALUES: Final = ("weeks", "scratch", "timers")
 """Each of their items is the path of a value, or has one under ``path``."""
 

@@ -54,6 +54,8 @@ class Outline:
         if any(share):
             self._shares[rule.path] = share
             self._publish(link)
+        if rule.place.zone != "UTC":
+            link.facts(zone=rule.place.zone)  # for the pages of those who may not read the rules
         self._count_found(rule, 1, link)
         try:
             yield

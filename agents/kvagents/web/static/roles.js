@@ -7,6 +7,7 @@ import { attempt, confirm, say } from "./parts.js";
 import { html, nothing, render } from "./vendor/lit.js";
 import { localTime } from "./week.js";
 import { locale, t } from "./words.js";
+import { formatted, instantOf } from "./zone.js";
 
 /** @typedef {{user: string, operator: boolean, groups: string[], logins: string[], key: boolean, service: boolean, used: Record<string, string>, rights: import("./access.js").Grant[], role?: string, entrances?: boolean, rooms?: string[], until?: string}} Person */
 
@@ -41,7 +42,7 @@ export function roleFields(allRooms, person = {}) {
     <label><input type="checkbox" .checked=${entrances} @change=${(/** @type {any} */ event) => (entrances = event.target.checked)} />${t("May open outer doors and gates")}</label></fieldset>`;
   const elsewhere = () => html`<p class="quiet small">${t("Apple Home and Home Assistant have their own users. These limits do not apply there.")}</p>`;
   function chosen() {
-    if (role === "guest") return { role, rooms: [...rooms], until: new Date(`${lastDay}T23:59:59`).toJSON() };
+    if (role === "guest") return { role, rooms: [...rooms], until: instantOf(`${lastDay}T23:59:59`).toJSON() };
     return role === "child" ? { role, entrances } : { role };
   }
   function draw() {
@@ -63,7 +64,7 @@ export function roleInWords({ role, groups, entrances, rooms = [], until }) {
   if (entrances) return t("Child, may open outer doors and gates");
   if (!until) return t(ROLES[role].title);
   if (Date.parse(until) < live.now()) return t("The visit has ended.");
-  return t("Guest in {rooms} until {day}", { rooms: rooms.join(", "), day: new Date(until).toLocaleDateString(locale, { day: "numeric", month: "long" }) });
+  return t("Guest in {rooms} until {day}", { rooms: rooms.join(", "), day: formatted(until, locale, { day: "numeric", month: "long" }) });
 }
 
 /** @type {(person: Person, allRooms: () => string[]) => Promise<void>} */
