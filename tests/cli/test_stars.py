@@ -64,5 +64,7 @@ def test_a_grant_refuses_it_and_the_doctor_names_a_stored_one(kv, attic, monkeyp
     assert "warning" not in kv(corrected)
     kv("may eva read home.camera.door", expect=1)
     assert "did you mean home.camera?" in kv("grant eva write home.# --except home.cameras.#")
-    assert "does not cover the values below" in kv("grant eva write home.# --except home.camera")
+    kv("revoke eva write")
+    kv("grant eva write home.# --except home.camera")
+    kv("may eva write home.camera.door", expect=1)
     assert "has no effect" in kv("grant eva write home.# --except camera.#")
