@@ -15,8 +15,7 @@ import anyio
 from xknx.dpt.payload import DPTArray
 
 from kvagents.framework import Failed, Link
-from kvagents.framework.driving.driver_interface import DriverInterface
-from kvagents.framework.driving.parts import Loss, PartState
+from kvagents.framework.driving.driver_interface import DriverInterface, Loss, PartState
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, Payload, address_text
