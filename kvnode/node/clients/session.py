@@ -80,6 +80,7 @@ class ClientSession:
         self._tasks: Final = tasks
         self._writes: Final = ClientWrites(shared, self._gate, self._send, self._author_of, caller.user, hello.features)
         self._read_at = 0
+        self._is_on_this_host: Final = connection.peer.startswith(("unix", "memory:"))
         self._greeted_at: Final = SYSTEM.steady()
         self._room = READ_BYTES
         """The bytes of writes and events that may come before the reader waits for the driver."""
@@ -315,7 +316,8 @@ class ClientSession:
             self._writes.take(request, self._read_at)
 
     def _send_event(self, request: p.SendEvent) -> None:
-        if not self._refuse_if_late(request):
+        """Within a host, an event is late only if the host is busy. Its sender would not repeat a press."""
+        if self._is_on_this_host or not self._refuse_if_late(request):
             self._calls.handlers[p.SendEvent](request)
 
     def _clock_ms(self) -> int:
