@@ -80,9 +80,9 @@ async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...
 
 def _marks(trust: TrustSet, name: str, patterns: tuple[str, ...]) -> list[str]:
     """Mark a rule as one on devices, unless it is an agent's, or can match none."""
-    from kvnode.security.rights import DEVICES, rights_of
+    from kvnode.security.rights import DEVICES, may_name_devices, rights_of
 
-    has_values = any(Pattern(text).prefix[:1] not in (("@",), ("agent",), ("mqtt",)) for text in patterns)
+    has_values = any(may_name_devices(Pattern(text)) for text in patterns)
     return [DEVICES] if has_values and not rights_of(trust, name).is_agent else []
 
 
