@@ -2,6 +2,9 @@
 
 A node resets a watch if it lacks anything that the watch's earlier node knew, even at unrelated paths. Its snapshot
 shows whether that matters.
+
+The watch's context can lack a version that was replaced before it got there. Such a version is recognised as in
+:mod:`.guard`: by a later tick of its incarnation, or by a later stamp at its path.
 """
 
 from __future__ import annotations
@@ -16,10 +19,11 @@ from .resume import Dots, key_of_row
 
 
 class SnapshotCheck:
-    """Compares a snapshot with the live dots that a watch has `seen` at each path, and with its `context`."""
+    """Compares a snapshot with the live dots that a watch has `seen`, their `stamps`, and its `context`."""
 
-    def __init__(self, seen: Mapping[bytes, Dots], context: Known) -> None:
-        self._context: Final = context
+    def __init__(self, seen: Mapping[bytes, Dots], context: Known, stamps: Mapping[bytes, int] | None = None) -> None:
+        self._highest: Final = {incarnation: ticks.highest for incarnation, ticks in context.map.items()}
+        self._stamps: Final = stamps or {}
         self._absent: Final = dict(seen)
         self._replaced: Final[dict[bytes, Dots]] = {}
         """The seen dots that the snapshot no longer has, at paths that still have a value."""
@@ -33,11 +37,14 @@ class SnapshotCheck:
                 continue
             key = key_of_row(row)
             seen = set(self._absent.pop(key, ()))
-            shown = {(version.inc, version.tick) for version in row.siblings[: row.live]}
-            if seen - shown:
-                self._replaced[key] = tuple(seen - shown)
-            for dot in shown - seen:
-                (self._revived if self._context.has(*dot) else self._with_news).add(key)
+            shown = {(version.inc, version.tick): version.body.stamp for version in row.siblings[: row.live]}
+            if replaced := seen - shown.keys():
+                self._replaced[key] = tuple(replaced)
+            for incarnation, tick in shown.keys() - seen:
+                if tick <= self._highest.get(incarnation, 0):
+                    self._revived.add(key)
+                elif shown[incarnation, tick] > self._stamps.get(key, 0):
+                    self._with_news.add(key)
 
     def unknown(self, known: Known) -> set[bytes]:
         """Return the paths that are absent because the node, which has `known`, never got their value."""

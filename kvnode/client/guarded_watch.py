@@ -54,6 +54,7 @@ class GuardedWatch(WatchStream):
         self._wait_s: Final = wait_s
         self.seen_earlier: Mapping[bytes, Dots] = {}
         """The live dots that an earlier run has seen. They count until the first snapshot is complete."""
+        self.stamps_earlier: Mapping[bytes, int] = {}
         self._deadline: float | None = None
         self._reset: p.Begin | None = None
         self._check: SnapshotCheck | None = None
@@ -71,6 +72,7 @@ class GuardedWatch(WatchStream):
         item = await super().__anext__()
         if isinstance(item, Uptodate):
             self.seen_earlier = {}
+            self.stamps_earlier = {}
         return item
 
     def _reopen(self) -> None:
@@ -112,7 +114,8 @@ class GuardedWatch(WatchStream):
             super()._message(message, 0)
         else:
             seen = {**self.seen_earlier, **self.state.live_dots}
-            self._check = SnapshotCheck(seen, known_of(self.state.context()))
+            stamps = {**self.stamps_earlier, **self.state.live_stamps}
+            self._check = SnapshotCheck(seen, known_of(self.state.context()), stamps)
 
     def _decide(self, check: SnapshotCheck, marker: p.Marker) -> None:
         assert self._reset is not None

@@ -153,6 +153,11 @@ class WatchState:
         """The live dots that were last delivered, by key."""
         return self._dots
 
+    @property
+    def live_stamps(self) -> Mapping[bytes, int]:
+        """The stamps of the values that were last delivered, by key."""
+        return self._stamps.live
+
     def fingerprint(self) -> int:
         """Return the XOR over all entries of :func:`kvnode.codec.client.reading_print`."""
         out = 0

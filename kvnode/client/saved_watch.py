@@ -51,6 +51,7 @@ class SavedWatch:
             self._stream.needs_strict_context = True
             if isinstance(self._stream, GuardedWatch):
                 self._stream.seen_earlier = seen
+                self._stream.stamps_earlier = self._file.stamps()
             await self._stream.__aenter__()
         except BaseException:
             self._file.close()
@@ -85,7 +86,7 @@ class SavedWatch:
             self._file.save_context(context)
             self._context = context
         if isinstance(item, Change):
-            self._file.save_version(item.path.key, " ".join([_UNHANDLED, *map(str, item.dots)]))
+            self._file.save_version(item.path.key, " ".join([_UNHANDLED, *map(str, item.dots)]), item.stamp)
             self._delivered = item
         return item
 
@@ -105,7 +106,7 @@ class SavedWatch:
 
     def _acknowledge(self) -> None:
         if self._delivered is not None:
-            self._file.save_version(self._delivered.path.key, _version_of(self._delivered))
+            self._file.save_version(self._delivered.path.key, _version_of(self._delivered), self._delivered.stamp)
             self._delivered = None
 
 

@@ -1,6 +1,8 @@
 """The state file of a watch that resumes: an SQLite database with the version of each path that the reader has handled.
 
 A version vector alone would lose deletes, because nodes forget them. The file holds no values.
+
+A version is followed by ``@`` and its stamp, except where a release before 1.0 has saved it.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from .errors import KvError, refused
 
 APPLICATION_ID: Final = int.from_bytes(b"kvws")
 FORMAT: Final = 1
+_BEFORE_STAMP: Final = " @"
 _SCHEMA: Final = (
     f"PRAGMA application_id = {APPLICATION_ID}",
     f"PRAGMA user_version = {FORMAT}",
@@ -69,16 +72,25 @@ class WatchFile:
 
     def versions(self) -> dict[bytes, str]:
         """Return the version of each path, by its key."""
-        with self._errors():
-            return dict(self._db.execute("SELECT key, version FROM paths"))
+        return {key: version for key, version, _ in self._rows()}
 
-    def save_version(self, key: bytes, version: str | None) -> None:
+    def stamps(self) -> dict[bytes, int]:
+        """Return the stamps that are known, by key."""
+        return {key: int(stamp) for key, _, stamp in self._rows() if stamp.isdecimal()}
+
+    def _rows(self) -> Iterator[tuple[bytes, str, str]]:
+        with self._errors():
+            for key, text in self._db.execute("SELECT key, version FROM paths"):
+                version, _, stamp = text.partition(_BEFORE_STAMP)
+                yield key, version, stamp
+
+    def save_version(self, key: bytes, version: str | None, stamp: int = 0) -> None:
         """Record the version of a path. None forgets the path."""
         with self._errors():
             if version is None:
                 self._db.execute("DELETE FROM paths WHERE key = ?", (key,))
             else:
-                self._db.execute("REPLACE INTO paths VALUES (?, ?)", (key, version))
+                self._db.execute("REPLACE INTO paths VALUES (?, ?)", (key, f"{version}{_BEFORE_STAMP}{stamp}"))
 
     def close(self) -> None:
         """Sync and unlock the file."""

@@ -85,6 +85,23 @@ async def test_a_value_that_was_replaced_does_not_come_back(tmp_path: Path, is_d
 
 
 @pytest.mark.anyio
+@pytest.mark.parametrize("writer", ["a", "b"])
+async def test_a_value_that_was_replaced_before_the_watch_saw_it_is_not_news(tmp_path: Path, writer: str) -> None:
+    async with served_client("a") as (_, kv), served_client("b") as (_, cut_off):
+        first, second = (kv, cut_off) if writer == "a" else (cut_off, kv)
+        await first.set("home.x", 7)
+        await copy(first, second)
+        await kv.set("home.x", 8)
+        async with kv.resume_watch(tmp_path / "state", "home") as watch:
+            assert (await anext(watch)).value == 8
+        with closing(sqlite3.connect(tmp_path / "state")) as database, database:
+            database.execute("UPDATE watch SET context = '{}'")  # as if the run had ended before the snapshot's marker
+        with pytest.raises(Unavailable, match="lacks changes"):
+            await news(cut_off, tmp_path / "state", wait_s=0.01)
+        assert await news(kv, tmp_path / "state") == {}
+
+
+@pytest.mark.anyio
 async def test_a_restored_node_does_not_show_a_deleted_value_while_it_catches_up(tmp_path: Path) -> None:
     network, file = MemoryTransport(), tmp_path / "state"
     async with served_client(network=network) as (node, kv), running_node(ServedNode("b"), network, seeds=["a"]) as b:
@@ -145,9 +162,10 @@ async def test_a_file_that_does_not_fit_is_refused_and_kept(tmp_path: Path) -> N
 
 
 @pytest.mark.anyio
-async def test_the_first_format_is_read(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", ["state.sql", "with-stamps.sql"])
+async def test_the_first_format_is_read(tmp_path: Path, name: str) -> None:
     with closing(sqlite3.connect(tmp_path / "state")) as database:
-        database.executescript(FIXTURE.read_text())
+        database.executescript(FIXTURE.with_name(name).read_text())
     async with served_client() as (_, kv):
         await kv.set("home.same", 1)
         changes = await news(kv, tmp_path / "state", wait_s=0.01, allow_older=True)
