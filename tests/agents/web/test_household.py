@@ -229,6 +229,27 @@ def test_a_rule_is_changed_in_the_form_of_its_recipe(tab, web):
     web.wait_for("agent.rules.shed.lamp", None)
 
 
+def test_a_verdict_that_arrives_while_save_is_pressed_does_not_lose_the_click(tab, web):
+    rule = {"in": "home.pir", "when": "motion", "if": "humidity < 40", "again": "ignore", "do": {"home.valve": True}}
+    web.write({"agent.rules.shed.water": rule})
+    page = tab.open("#/rules/shed")
+    held = []
+    page.route("**/rules.check", lambda route: held.append(route))
+    button(page, "Edit shed.water").click()
+    page.get_by_role("group", name="Only if").get_by_label("Value").fill("35")
+    while not any("35" in route.request.post_data for route in held):
+        tab.settle()
+    button(page, "Save").hover(position={"x": 20, "y": 3})
+    page.evaluate("{ const now = performance.now(); performance.now = () => now; } 0")  # the press is short
+    page.mouse.down()
+    with page.expect_request_finished(lambda request: request == held[-1].request):
+        held[-1].continue_()
+    tab.settle()
+    page.unroute("**/rules.check")
+    page.mouse.up()
+    web.wait_for("agent.rules.shed.water", rule | {"if": "humidity < 35"})
+
+
 def test_any_other_rule_is_changed_field_by_field_and_keeps_the_rest(tab, web):
     steps = [{"home.valve": True, "event": {"home.notify": "Wet " * 1200}}, "20 min", {"home.valve": False}]
     rule = {"in": "home.pir", "when": "motion", "if": "humidity < 40", "again": "ignore", "do": steps}
