@@ -54,7 +54,7 @@ async def plan(console: Console, folder: FilePath, since: float | None) -> Exit:
 @command("apply", examples=("kv apply house", "kv apply house --yes --force", "kv apply house --invite cellar"))
 @folder_argument
 @yes_option
-@click.option("--force", is_flag=True, help="Let the files win over edits that were made outside them.")
+@click.option("--force", is_flag=True, help="Let the files win over edits outside them, and over newer files.")
 @click.option("--invite", metavar="HOST", help="Then write the file HOST.invitation for a new host of the house.")
 @click.option("--broker", hidden=True, metavar="JSON", help="First write these options of this host's broker.")
 async def apply(
@@ -63,7 +63,8 @@ async def apply(
     """Put the changes of the house in DIR into effect, in one atomic batch. Agents start and stop as needed.
 
     Entries that were removed from the files are deleted, with the values and commands of their bindings. Edits outside
-    the files, as on the page, are kept. If an attribute was changed in both places, nothing is applied.
+    the files, as on the page, are kept. If an attribute was changed in both places, nothing is applied. The same goes
+    for a host's folder that has missed what was applied elsewhere; kv export brings it up to date.
     """
     from kvhouse.host import agreeing
     from kvhouse.planning import applying
@@ -76,7 +77,7 @@ async def apply(
     if broker is not None:
         async with console.client() as client:
             _write_broker(folder, client.node, json.loads(broker))
-    async with planning(console, folder, force=force) as (link, found):
+    async with planning(console, folder, force=force, must_be_current=not force) as (link, found):
         if invite is not None and invite not in found.checked.house.hosts:
             raise usage(f"--invite: add {invite} to hosts in the house's file first")
         out = console.output()

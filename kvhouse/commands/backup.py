@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import sys
 import tempfile
@@ -197,7 +198,7 @@ def _mention_folders(commands: list[list[str]]) -> None:
     for words in commands:
         match words:
             case ["up", folder, *_] if not os.path.isdir(folder):
-                complain(f"the house's files are not in the backup; first copy them to {folder}")
+                complain(f"once the host is up, kv export {shlex.quote(folder)} restores the house's files")
 
 
 def _restore_from_pipe(user: bool | None, data: FilePath | None) -> tuple[Layout, Header]:

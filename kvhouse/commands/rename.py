@@ -29,9 +29,12 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
     Bindings, rules, dashboards, grants, values, counters, recorded series and Home Assistant's entities all follow. The
     files of the house are edited, with their comments kept, and applied. Without such files, only the tree changes.
     """
+    from kvhouse.editing.catching_up import refuse_behind
     from kvhouse.editing.moving import carry_out, plan_move
     from kvhouse.editing.renaming import Rename
     from kvhouse.files.folder import files_in, read_texts
+    from kvhouse.planning.applying import load
+    from kvhouse.planning.kept_files import KeptFiles
     from kvhouse.planning.tree import read_tree, require_configuration, rows_below
 
     if old.is_below(new) or new.is_below(old):
@@ -44,6 +47,8 @@ async def rename(console: Console, old: Path, new: Path, folder: FilePath, yes: 
         if tree.record is not None and not files_in(folder):
             raise usage(f"this cluster is configured from files, and {folder} has none; name their folder with --dir")
         texts = {} if tree.record is None else read_texts(folder)
+        if texts:
+            refuse_behind(await KeptFiles.read(link, tree, folder), load(folder), "nothing was renamed")
         values, is_taken = await rows_below(link, old), bool(await rows_below(link, new))
         move = plan_move(Rename(old, new), tree, texts, values, is_taken)
         warn(move.warnings)

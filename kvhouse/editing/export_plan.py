@@ -101,6 +101,12 @@ def plan_export(house: House, texts: Mapping[str, str], head: str, running: Runn
     return Export(changed, new, compile_house(merge({**texts, **changed, "the new file": new})), paths)
 
 
+def exported_texts(applied: Mapping[str, str], running: Running, new_name: str) -> dict[str, str]:
+    """Return the applied files after an export. Those in the folder may have further edits. Raises Invalid."""
+    export = plan_export(compile_house(merge(applied)), applied, "", running)
+    return {**applied, **export.changed, **({new_name: export.new} if export.new else {})}
+
+
 def _first_values(tree: Tree, present: Mapping[Path, Any]) -> dict[Path, Any]:
     """Return the annotations that need the present value as their first one."""
     annotations = {}

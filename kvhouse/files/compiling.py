@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import cache
 from ipaddress import IPv4Address
 from numbers import Real
+from pathlib import Path as FilePath
 from typing import Any, Final
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -28,7 +29,7 @@ from kvnode.core.path import Path, PathError
 from kvnode.data.schemas import read_schema
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.model.about import ABOUT, About
-from kvnode.model.applied import RECORD
+from kvnode.model.applied import FILES, RECORD
 from kvnode.model.device_model import PartRole
 from kvnode.model.device_model.doors import DOOR, MAX_CONTACTS
 from kvnode.model.kinds import KindError, device_types, kinds
@@ -117,7 +118,10 @@ class _Compiler:
         self._sections: Final = sections
         self._kinds: Final = frozenset(registry.known())
         self._kind: Final = cache(_loaded)
-        self._house: Final = House()
+        self._house: Final = House(
+            folder=FilePath(next(iter(sections.texts), "")).parent,
+            texts={FilePath(file).name: text for file, text in sections.texts.items()},
+        )
         self._problems: Final[list[str]] = []
         self._keys: Final[dict[str, Path]] = {}
 
@@ -177,7 +181,7 @@ class _Compiler:
 
     def _entry(self, text: str, item: Item) -> None:
         path = _path(text)
-        if path.is_below(RECORD):
+        if path.is_below(RECORD) or path.is_below(FILES):
             raise Mistake("kv apply maintains this entry")
         self._add(path, item.value, item)
 

@@ -48,14 +48,21 @@ class Sections:
 
     items: dict[str, dict[str, Item]] = field(default_factory=lambda: {name: {} for name in SECTIONS})
     settings: dict[str, Item] = field(default_factory=dict)
+    texts: Mapping[str, str] = field(default_factory=dict)
+
+
+def is_house_file(name: str) -> bool:
+    """Return True for the name of a file of a house. Hidden files, such as an editor's locks, are not part of it."""
+    file = FilePath(name)
+    is_visible = file.name == name and not name.startswith(".") and "\0" not in name
+    return is_visible and file.suffix.lower() in _SUFFIXES and file.stem.lower() != "secrets"
 
 
 def files_in(folder: FilePath) -> list[FilePath]:
-    """List the files that make up a house. Hidden files, such as an editor's locks, are not part of it."""
+    """List the files that make up a house."""
     if not folder.is_dir():
         return []
-    found = [file for file in folder.iterdir() if file.suffix.lower() in _SUFFIXES and not file.name.startswith(".")]
-    return sorted(file for file in found if file.stem.lower() != "secrets")
+    return sorted(file for file in folder.iterdir() if is_house_file(file.name))
 
 
 def read_text(file: FilePath) -> str:
@@ -90,7 +97,7 @@ def write_texts(texts: Mapping[str, str], originals: dict[FilePath, bytes]) -> N
 
 def merge(texts: Mapping[str, str]) -> Sections:
     """Parse and merge files. Pure. Raises Invalid."""
-    found, problems = Sections(), list[str]()
+    found, problems = Sections(texts=texts), list[str]()
     for file, text in texts.items():
         for document in parse(file, text):
             if isinstance(document, Map):

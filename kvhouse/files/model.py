@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from pathlib import Path as FilePath
 from typing import Any, NamedTuple
 
 from kvhouse.files.errors import Where
@@ -50,6 +51,9 @@ class House:
     """Those of the `values` that are gone. Rules may name them, and have an error while they do."""
     reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
     """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
+    folder: FilePath = field(default=FilePath(), compare=False)
+    texts: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
+    """The text of each file in the `folder`, by its name."""
 
     def place_of(self, path: Path, key: str | None = None) -> Where | None:
         """Return the place of an entry's key, or of the nearest entry above it. None if it is not from the files."""

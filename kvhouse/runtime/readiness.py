@@ -149,7 +149,7 @@ async def report_hosts(client: Client, hosts: Collection[str]) -> None:
                 if (error := ErrorRecord.from_value(row.value)) is not None and error.is_open:
                     complain(f"warning: {error.message if host in error.message else f'{host}: {error.message}'}")
         if (await acknowledgement(client, host) or {}).get(STALE_FILES):
-            complain(f"{host} has the changes, but its own copy of the files differs; copy the folder there")
+            complain(f"{host} has the changes, but its own copy of the files differs; run kv export there")
 
 
 async def acknowledge(

@@ -32,6 +32,7 @@ from typing import Any, BinaryIO, Final, NamedTuple, cast
 
 import msgspec
 
+from kvhouse.files import folder_note
 from kvhouse.host.hosts import SOCKETS, Layout
 from kvnode.cli.errors import CliError, complain, usage
 from kvnode.cli.key_files import admin_folder
@@ -73,6 +74,8 @@ def _files(folder: FilePath, links: int) -> Iterator[FilePath]:
 def _is_wanted(top: str, folder: FilePath, name: str) -> bool:
     if top == "node":
         return name != SOCKETS and not name.startswith(FILE_NAME)
+    if name.endswith(folder_note.SUFFIX):
+        return False
     return not (folder / name / FILE_NAME).exists()  # a node's folder, where state and configuration share a place
 
 

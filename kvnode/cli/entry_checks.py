@@ -46,6 +46,7 @@ _OTHERS: Final = [
     "claims",
     "commands",
     "errors",
+    "files",
     "holds",
     "hosts",
     "house",

@@ -29,6 +29,9 @@ SUBTREES: Final = {
         "the MQTT password hashes at @.mqtt.passwords", "give each login a new password with kv mqtt user add"
     ),
     Path.parse("@.homekit"): SecretPlace("Apple Home's key at @.homekit", "delete its entry there, and pair again"),
+    Path.parse("@.files"): SecretPlace(
+        "the house's files at @.files", "replace any secret in their comments or options where it was issued"
+    ),
     Path.parse("@.logins"): SecretPlace("the logins of browsers, sealed with their cookies"),
     Path.parse("@.inbox"): SecretPlace("the IDs of open questions, from which their buttons are derived"),
     Path.parse("@.notify"): SecretPlace("waiting messages with their buttons"),

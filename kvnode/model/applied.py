@@ -20,6 +20,8 @@ from kvnode.codec.values import to_json
 from kvnode.core.path import Path
 
 RECORD: Final = Path(("@", "house"))
+FILES: Final = Path(("@", "files"))
+"""The texts of the files; see ``kvhouse.files.revisions``."""
 FORMAT: Final = 1
 PAUSED: Final = "paused"
 """The attribute that ``kv rules pause`` writes. It is state rather than configuration, so it is not hashed."""

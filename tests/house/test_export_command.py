@@ -61,7 +61,9 @@ def test_first_values_weeks_and_the_order_of_rooms_are_exported(kv: Kv) -> None:
     kv("set", "web.rooms", ["Hall", "Bath"])
     kv("set", "agent.notify.house.eva", {"telegram": 1})
     assert "not exported: the token or password of agent.notify.house.eva" in kv("export", "copy").err
-    for text in (Path("copy/house.yaml").read_text(), exported(kv)):
+    copied = "".join(file.read_text() for file in Path("copy").iterdir())
+    for text in (copied, exported(kv)):
+        assert "# stays" in text
         assert "home.helpers.guests:\n    kind: switch\n    initial: true\n" in text
         assert "tue 06:00 21" in text
         assert "web.rooms: [Hall, Bath]" in text

@@ -70,7 +70,7 @@ async def _stale_files(client: Client) -> AsyncIterator[Finding]:
         followed = await visible(client, RECORD / ("hosts", host))
         if followed is not None and isinstance(followed.value, dict) and followed.value.get(STALE_FILES):
             what = f"the house's files on {host} differed from the applied ones when it last read them"
-            yield ADVICE, "configuration", what, f"bring the folder on {host} up to date, and run kv apply"
+            yield ADVICE, "configuration", what, f"on {host}, run kv export, and then kv apply if it has edits"
 
 
 async def _backups(client: Client) -> AsyncIterator[Finding]:
