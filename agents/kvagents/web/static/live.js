@@ -41,7 +41,7 @@ let isDue = false;
 /** A redraw can move a form's button away between press and release, which loses the click. It waits this long at most. */
 const PRESS_MS = 1000;
 let pressedUntil = 0;
-document.addEventListener("pointerdown", ({ target }) => (pressedUntil = target instanceof Element && target.closest("form button") ? performance.now() + PRESS_MS : 0), true);
+document.addEventListener("pointerdown", ({ target }) => (pressedUntil = target instanceof Element && target.closest("button")?.form ? performance.now() + PRESS_MS : 0), true);
 for (const end of ["pointerup", "pointercancel"]) document.addEventListener(end, () => (pressedUntil = 0), true);
 
 /** Schedule a redraw for the next frame. Calls before that frame are coalesced. */
