@@ -17,9 +17,10 @@ from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.listening import Effect
+from kvagents.knx.operating_mode import ServedMode
 from kvagents.knx.point import ANSWER_S, ServedPoint
 from kvagents.knx.running_points import points_on
-from kvagents.knx.setpoint import ServedMode, ServedSetpoint
+from kvagents.knx.setpoint import ServedSetpoint
 from kvnode.client import KvError
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.sources import Quality
