@@ -57,6 +57,11 @@ class ServedPoint:
         """Its configuration."""
         return self._point
 
+    @property
+    def reported_value(self) -> Any:
+        """The value of the last telegram at the state address, or None."""
+        return None if self._reported is None else self._point.datapoint.decode(self._reported)
+
     def begin(self) -> Callable[[], None]:
         """Subscribe to the point's addresses, and have its state read. Returns the function that ends this."""
         point, ends = self._point, self._ends

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
@@ -68,6 +68,9 @@ class RunningPoints:
         self._key_errors.add(runner.point, link, connection.unlinked(runner.point.address))
         self._listeners = None
         return partial(self._remove, runner.point.path)
+
+    def __iter__(self) -> Iterator[Runner]:
+        return iter(self._runners.values())
 
     def _remove(self, entry: Path) -> None:
         del self._runners[entry]

@@ -87,6 +87,8 @@ class Assumptions:
     """True if the thermostat is known to take the setpoint itself in the present mode."""
     former_setpoint: float | None = None
     """The setpoint before the last change that no command has caused."""
+    is_set_back: bool = False
+    """True if the mode is known to keep the setpoint away from the comfort setpoint."""
     min_shift_k: float = -math.inf
     max_shift_k: float = math.inf
 
@@ -161,7 +163,8 @@ class SetpointSearch:
         elif not await self._turn(goal) and abs(goal - self._start) > ROUNDING_K:
             if may_be_there:
                 return False  # the control was at the goal already, and a mode has moved the setpoint
-            if not await self._turn(goal):  # the telegram may have been lost
+            has_unseen_base = known.is_set_back and known.last_position is None
+            if not await self._turn(goal) and not has_unseen_base:  # the telegram may have been lost
                 raise Unreached("it is at its limit, or does not follow in its present mode")
         if known.is_plain and self._is_on_the_way(goal):
             return True

@@ -123,6 +123,8 @@ class Seeker:
         message = f"the thermostat is at {device.setpoint:g} °C, and cannot be set {attempt}: {reason}"
         if device.point.shift is None:
             message += f"; that address was left at {device.last_position:g} °C"
+            if device.last_position == goal:
+                message += "; if it takes the comfort setpoint, set its read flag in ETS"
         return Failed("out_of_range", message)
 
     def _assumptions(self, control: Control) -> Assumptions:
@@ -139,7 +141,7 @@ class Seeker:
                 return Assumptions()
             if device.shows_position() or (follows and self._is_plain):
                 return replace(assumptions, position=None, is_plain=True)
-            return replace(assumptions, former_setpoint=device.former_setpoint)
+            return replace(assumptions, former_setpoint=device.former_setpoint, is_set_back=device.is_set_back)
         if (reported := device.reported_position(control)) is not None:
             position = reported
         return replace(assumptions, position=position, gain=shift.step, min_shift_k=shift.min, max_shift_k=shift.max)

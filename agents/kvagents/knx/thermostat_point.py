@@ -19,6 +19,7 @@ from kvagents.framework.driving.driver_interface import DriverInterface, PartSta
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, address_text
+from kvagents.knx.operating_mode import is_set_back
 from kvagents.knx.point import ServedPoint
 from kvagents.knx.setpoint_origins import Origin, read_origins
 from kvagents.knx.setpoint_search import ROUNDING_K, Control, is_same
@@ -97,6 +98,11 @@ class ThermostatPoint(ServedPoint):
         if self._reported is None:
             raise unreported(self.point.state_address)
         return float(self.point.datapoint.decode(self._reported))
+
+    @property
+    def is_set_back(self) -> bool:
+        """True if it is known to be in standby or night mode."""
+        return is_set_back(self.point, self._bus)
 
     def _hear_position(self, heard: Heard) -> None:
         if not isinstance(heard.payload, DPTArray) or self.control is Control.STEPS:

@@ -6,13 +6,15 @@ import random
 
 import anyio
 import pytest
+from xknx.telegram.apci import GroupValueResponse
 
+from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.setpoint_search import RESOLUTION_K
-from kvagents.knx.simulated_thermostat import Thermostat
+from kvagents.knx.simulated_thermostat import COMMAND, Thermostat
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from tests.agents.knx.test_points import wire
-from tests.agents.knx.test_setpoints import RESTORE, SCHEDULE, SHIFTS, Room, every_control, room_with
+from tests.agents.knx.test_setpoints import MODE, RESTORE, SCHEDULE, SHIFTS, Room, every_control, room_with
 from tests.support.virtual_node import anyio_backend, running
 
 __all__ = ["anyio_backend", "wire"]
@@ -155,6 +157,31 @@ async def test_the_comfort_temperature_can_be_had_at_night(wire):
     async with room_with(wire, "9.001", False) as room:
         await room.change_mode("night")
         assert await room.ask(21) == (21, "done")
+
+
+@pytest.mark.parametrize("author", [None, SCHEDULE])
+@pytest.mark.parametrize("habits", [{}, {"sends_changes": False}, {"night_reduction_k": -3}], ids=str)
+async def test_a_comfort_temperature_that_was_never_seen_can_be_had_in_a_known_night_mode(wire, author, habits):
+    async with Room(wire, Thermostat("9.001", mode="night", **habits)).with_mode().served() as room:
+        room.say({MODE: Datapoint("20.102").encode("economy")}, GroupValueResponse)
+        assert await room.ask(21, author, wait_s=90) == (21, "done")
+        assert room.kv.errors() == []
+
+
+async def test_a_comfort_temperature_that_can_be_read_can_be_had_at_night(wire):
+    class Readable(Thermostat):
+        def states(self):
+            return super().states() | {COMMAND: Datapoint("9.001").encode(self.comfort)}
+
+    async with Room(wire, Readable("9.001", mode="night", sends_changes=False)).served() as room:
+        assert await room.ask(21, wait_s=90) == (21, "done")
+
+
+async def test_a_plain_thermostat_that_is_found_at_its_limit_gets_only_the_wish(wire):
+    async with Room(wire, Thermostat("9.001", comfort=24, range_celsius=(18, 24))).with_mode().served() as room:
+        room.say({MODE: Datapoint("20.102").encode("comfort")}, GroupValueResponse)
+        assert await room.ask(27, wait_s=120) == (24, "failed")
+        assert room.writes == [27, 27]
 
 
 def random_room(wire, dice: random.Random) -> Room:
