@@ -28,10 +28,11 @@ from kvagents.framework import (
     first_error,
     reading_at,
 )
+from kvagents.framework.supervision.calls import CallSource
 from kvagents.framework.toolbox.topics import message_path, value_topic
 from kvagents.hass.adopted import config as adopted
 from kvagents.hass.adopted.api import Login, WrongToken, login_for
-from kvagents.hass.adopted.bindings import AdoptedPoint, ServiceBridge
+from kvagents.hass.adopted.bindings import AdoptedPoint, ServiceBridge, service_sources
 from kvagents.hass.adopted.states import States, following
 from kvagents.hass.config import SCHEMA, Spec, read_plan
 from kvagents.hass.removed import Sent
@@ -105,6 +106,10 @@ class Hass(AgentKind[Binding]):
     def connection(self, spec: Binding) -> Connection | None:
         """Return the Home Assistant of an adopted entity."""
         return None if isinstance(spec, Spec) else spec.server
+
+    def call_sources(self, spec: Binding) -> list[CallSource]:
+        """Return the events that call services."""
+        return service_sources(spec) if isinstance(spec, adopted.ServiceCalls) else []
 
     @asynccontextmanager
     async def open_with(self, connection: Connection, machine: Machine) -> AsyncIterator[States]:

@@ -28,9 +28,10 @@ from kvagents.framework import (
     network_bus,
     valid_text,
 )
+from kvagents.framework.supervision.calls import CallSource
 from kvagents.knx.bus import connected
 from kvagents.knx.config import EVENT, SEND, Binding, Bus, KnxPoint, TelegramExchange, TelegramLog, parse_host, plan
-from kvagents.knx.exchange import Exchange
+from kvagents.knx.exchange import Exchange, send_source
 from kvagents.knx.keys import secrets_of
 from kvagents.knx.point import ServedPoint
 from kvagents.knx.special_points import served
@@ -64,6 +65,10 @@ class Knx(AgentKind[Binding]):
     def connection(self, spec: Binding) -> Connection:
         """The bus."""
         return Connection(spec.bus_path, spec.bus)
+
+    def call_sources(self, spec: Binding) -> list[CallSource]:
+        """The events that send single telegrams."""
+        return [send_source(spec)] if isinstance(spec, TelegramExchange) else []
 
     def open_with(self, connection: Connection, machine: Machine) -> AbstractAsyncContextManager[Any]:
         """Connect to a bus."""

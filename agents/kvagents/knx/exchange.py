@@ -12,7 +12,8 @@ from xknx.dpt.payload import DPTArray, DPTBinary
 from xknx.exceptions import ConversionError
 from xknx.telegram import AddressFilter, GroupAddress
 
-from kvagents.framework import Failed, Link, Lost, WatchItem, shown
+from kvagents.framework import Failed, Link, Lost, shown
+from kvagents.framework.supervision.calls import CallSource
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import EVENT, SEND, TelegramExchange
 from kvagents.knx.datapoints import Datapoint, Payload, address_number, address_text, type_number
@@ -22,7 +23,8 @@ from kvnode.data.errors import Severity
 from kvnode.model.trial import HELD_BACK
 
 MAX_WAITING: Final = 1000
-"""The most telegrams that may wait, in each direction."""
+"""The most telegrams that may wait for the node."""
+SENDS: Final = "sends"
 
 
 def event_of(heard: Heard, datapoint: Datapoint | None) -> dict[str, Any]:
@@ -58,6 +60,20 @@ def payload_of(request: Mapping[str, Any]) -> Payload:
     raise ValueError(f"without a type, the payload is a number up to 63 or a list of bytes, not {shown(payload)}")
 
 
+def send_source(spec: TelegramExchange) -> CallSource:
+    """Return the source of the requests for telegrams, without those that another bus sends."""
+
+    def name_of(event: EventItem) -> str | None:
+        if isinstance(event.value, dict):
+            with suppress(ValueError):
+                address = address_number(str(event.value.get("address")))
+                if address in spec.elsewhere and address not in spec.sends:
+                    return None
+        return SENDS if event.path == SEND else None
+
+    return CallSource(SEND, name_of)
+
+
 class Exchange:
     """Runs the ``events`` and ``sends`` of one bus."""
 
@@ -73,31 +89,28 @@ class Exchange:
     async def run(self) -> None:
         """Run until cancelled."""
         report, reports = anyio.create_memory_object_stream[dict[str, Any]](MAX_WAITING)
-        request, requests = anyio.create_memory_object_stream[Any](MAX_WAITING)
+        calls = self._link.calls
+        assert calls is not None
 
         def hear_bus(heard: Heard) -> None:
             types = [datapoint for pattern, datapoint in self._filters if pattern.match(GroupAddress(heard.address))]
             if types:
                 self._enqueue(report, event_of(heard, next(filter(None, types), None)))
 
-        def hear_tree(item: WatchItem) -> None:
-            if isinstance(item, EventItem):
-                self._enqueue(request, item.value)
-
         ends = [
             self._bus.on(None, hear_bus),
-            self._link.subscribe(SEND, hear_tree),
             self._bus.unreadable.watch(self._check_keys),
         ]
         self._check_keys(None)
         try:
-            async with report, reports, request, requests, anyio.create_task_group() as tasks:
+            async with report, reports, anyio.create_task_group() as tasks:
                 tasks.start_soon(self._report_all, reports)
                 for heard in self._bus.take_backlog(self._link.path):
                     hear_bus(heard)
                 self._link.up()
-                async for one in requests:
-                    await self._send(one)
+                async for call in calls:
+                    with calls.delivering(call):
+                        await self._send(call.event.value)
         finally:
             for end in ends:
                 end()
@@ -127,7 +140,7 @@ class Exchange:
                 self._link.works(self._link.path / "queue")
 
     async def _send(self, request: Any) -> None:
-        place = self._link.path / "sends"
+        place = self._link.path / SENDS
         if self._link.in_trial(SEND):
             self._link.failed(place, "trial", HELD_BACK.message, Severity.WARNING)
             return
@@ -136,8 +149,6 @@ class Exchange:
                 raise ValueError(f"expected a map such as {{address: 1/2/3, payload: 1}}, not {shown(request)}")
             address = address_number(str(request.get("address")))
             if address not in self._spec.sends:
-                if address in self._spec.elsewhere:
-                    return
                 raise Failed("not_allowed", f"{address_text(address)} is not among the sends of {self._spec.bus_path}")
             payload, is_answer = payload_of(request), bool(request.get("response"))
             await (self._bus.answer if is_answer else self._bus.write)(address, payload)

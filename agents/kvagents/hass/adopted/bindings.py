@@ -10,9 +10,10 @@ from typing import Any, Final
 import anyio
 from anyio.streams.memory import MemoryObjectSendStream
 
-from kvagents.framework import Failed, Feed, Link, Lost, WatchItem, shown
+from kvagents.framework import Failed, Feed, Link, Lost, shown
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.planning.habits import MAIN
+from kvagents.framework.supervision.calls import Call, CallSource
 from kvagents.framework.toolbox.inbox_writes import keep_unsent
 from kvagents.framework.toolbox.moved_in import CALLED
 from kvagents.hass.adopted.config import CALLS, EVENTS, NOTIFY, TRIGGERS, Adopted, ServiceCalls, is_allowed
@@ -40,6 +41,8 @@ MAX_WAITING: Final = 100
 """The most service calls that may be in progress, and the most events that may wait for the node."""
 TURN_S: Final = 10.0
 """The longest that a service call waits for the one before it. A script answers only when it has ended."""
+MESSAGE_AGE_S: Final = 3600.0
+"""A message moves no device, so it may wait this long for Home Assistant."""
 
 
 class AdoptedPoint:
@@ -156,6 +159,20 @@ def _notification(message: Any) -> dict[str, Any]:
     return {key: value for key, value in message.items() if key in ("message", "title", "data")}
 
 
+def service_sources(spec: ServiceCalls) -> list[CallSource]:
+    """Return the sources of calls and messages. Each call is named after its service."""
+    messages = [CallSource(NOTIFY / (name,), _notify_service_of, MESSAGE_AGE_S) for name in spec.notify]
+    return [CallSource(CALLS, _service_of), *messages]
+
+
+def _service_of(event: EventItem) -> str | None:
+    return f"{event.path[-2]}.{event.path[-1]}" if len(event.path) == len(CALLS) + 2 else None
+
+
+def _notify_service_of(event: EventItem) -> str | None:
+    return f"notify.{event.path[-1]}" if event.path.parent == NOTIFY else None
+
+
 class ServiceBridge:
     """Calls the services that events in the tree ask for, and forwards Home Assistant's events."""
 
@@ -164,6 +181,8 @@ class ServiceBridge:
         self._link: Final = link
         self._states: Final[States] = link.shared
         self._allowed: Final[Sequence[str]] = link.machine.options.get("allow") or ()
+        assert link.calls is not None
+        self._waiting: Final = link.calls
         self._calls: Final = anyio.CapacityLimiter(MAX_WAITING)
         self._last_calls: Final[dict[str, anyio.Event]] = {}
         """By author. Each is set when its call has ended."""
@@ -173,31 +192,28 @@ class ServiceBridge:
         """Run until cancelled."""
         queue, events = anyio.create_memory_object_stream[tuple[Path, Any]](MAX_WAITING)
         async with anyio.create_task_group() as tasks, queue, events:
+            for event_type in self._spec.events:
+                await self._states.forward(event_type, partial(self._enqueue, queue, EVENTS / (event_type,)))
+            for name, trigger in self._spec.triggers.items():
+                await self._forward_trigger(name, trigger, partial(self._enqueue, queue, TRIGGERS / (name,)))
+            tasks.start_soon(self._serve_calls)
+            tasks.start_soon(self._serve_trial, queue)
+            tasks.start_soon(ReplacedAutomations(self._link).run)
+            self._link.facts(allows=list(self._allowed))
+            self._link.up()
+            async for path, data in events:
+                await self._send(path, data)
 
-            def hear(item: WatchItem) -> None:
-                if isinstance(item, EventItem) and len(item.path) == len(CALLS) + 2:
-                    tasks.start_soon(self._call, f"{item.path[-2]}.{item.path[-1]}", item.value, item)
-
-            def hear_message(item: WatchItem) -> None:
-                if isinstance(item, EventItem) and self._link.in_trial(item.path):
-                    keep_unsent(self._link, item.path, item.value, item.author)
-                elif isinstance(item, EventItem):
-                    tasks.start_soon(self._call, f"notify.{item.path[-1]}", _notification(item.value), item)
-
-            with ExitStack() as stack:
-                for name in self._spec.notify:
-                    stack.callback(self._link.subscribe(NOTIFY / (name,), hear_message))
-                stack.callback(self._link.subscribe(CALLS, hear, below=True))
-                for event_type in self._spec.events:
-                    await self._states.forward(event_type, partial(self._enqueue, queue, EVENTS / (event_type,)))
-                for name, trigger in self._spec.triggers.items():
-                    await self._forward_trigger(name, trigger, partial(self._enqueue, queue, TRIGGERS / (name,)))
-                tasks.start_soon(self._serve_trial, queue)
-                tasks.start_soon(ReplacedAutomations(self._link).run)
-                self._link.facts(allows=list(self._allowed))
-                self._link.up()
-                async for path, data in events:
-                    await self._send(path, data)
+    async def _serve_calls(self) -> None:
+        async with anyio.create_task_group() as tasks:
+            async for call in self._waiting:
+                event = call.event
+                if event.path.is_below(CALLS):
+                    tasks.start_soon(self._call, call, event.value)
+                elif self._link.in_trial(event.path):
+                    keep_unsent(self._link, event.path, event.value, event.author)
+                else:
+                    tasks.start_soon(self._call, call, _notification(event.value))
 
     async def _serve_trial(self, queue: MemoryObjectSendStream[tuple[Path, Any]]) -> None:
         """During a trial, mirror the helpers, and report Home Assistant's own calls of the allowed services."""
@@ -236,18 +252,20 @@ class ServiceBridge:
         else:
             self._link.works(place)
 
-    async def _call(self, service: str, data: Any, event: EventItem) -> None:
-        if self._link.in_trial(event.path):
+    async def _call(self, call: Call, data: Any) -> None:
+        service = call.name
+        if self._link.in_trial(call.event.path):
             self._link.failed(self._link.path / (service,), "trial", HELD_BACK.message, Severity.WARNING)
             return
-        with self._reported_at(self._link.path / (service,)):
+        with self._waiting.delivering(call), self._reported_at(self._link.path / (service,)):
             if not is_allowed(service, self._allowed):
                 raise Failed("not_allowed", f"{service} is not allowed; run the agent with --allow {service}")
             if not isinstance(data, dict):
                 raise Failed("bad_value", f"{service} takes a map, not {shown(data)}")
             if not self._calls.available_tokens:
                 raise Failed("too_many", f"{service} is not called: {MAX_WAITING} calls are in progress")
-            async with self._calls, self._turn(event.author):
+            async with self._calls, self._turn(call.event.author):
+                call.check_age()
                 await self._states.api.call(service, to_data(self._with_present_names(data)))
 
     @asynccontextmanager

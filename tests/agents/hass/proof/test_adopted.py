@@ -214,3 +214,20 @@ def test_a_rename_and_a_restart_break_nothing_and_press_nothing(demo: Demo):
     demo.hass.start()
     demo.has_quality("light.ceiling_lights", Quality.FRESH)
     assert demo.kv.get(button).dots == pressed
+
+
+def test_a_call_waits_for_a_start_unless_it_is_stale(demo: Demo):
+    def error() -> dict[str, Any] | None:
+        rows = list(demo.kv.tree("@.errors.hass.house.adopted.services"))
+        return next((row.value for row in rows if row.path[-1] == "media_player.turn_off"), None)
+
+    demo.hass.stop()
+    demo.has_quality("sensor.outside_temperature", Quality.LOST)
+    demo.kv.send("home.hass.call.media_player.turn_off", {"entity_id": "media_player.bedroom"})
+    demo.hass.until(error, 120)
+    for letter in "xy":
+        demo.kv.send("home.hass.call.script.note", {"letter": letter, "seconds": 0})
+    demo.hass.start()
+    demo.hass.until(lambda: demo.state("input_text.log")["state"] == "-xy")
+    assert demo.state("media_player.bedroom")["state"] == "playing"
+    assert (error()["code"], error().get("resolved")) == ("not_sent", None)
