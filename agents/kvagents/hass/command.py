@@ -39,6 +39,7 @@ from kvnode.model.sources import STATUS, Source, source_of, state_of
 from kvnode.service.installation import how_to_run
 
 HOUSE: Final = "house"
+MOST_NAMED: Final = 10
 PATH: Final = PathParam()
 
 _AGENT: Final = click.Option(["--agent"], metavar="NAME", default=HOUSE, show_default=True, help="Name of the agent.")
@@ -161,7 +162,19 @@ async def _on(console: Console, pattern: tuple[str, ...], agent: str, **given: s
     text = f"Home Assistant shows {counted(entities, 'value')} of {counted(len(view.devices), 'device')}"
     if not is_running:
         text = f"{text} as soon as the agent runs: {how_to_run('hass', agent)}"
-    console.answer({"agent": agent, "entities": entities, "devices": len(view.devices), "running": is_running}, text)
+    skipped = [str(item.path) for item in view.hidden if item.lacks_kind]
+    if skipped:
+        text = f"{text}\n{_skipped_text(skipped)}"
+    counts = {"entities": entities, "devices": len(view.devices)}
+    console.answer({"agent": agent, **counts, "running": is_running, "skipped": skipped}, text)
+
+
+def _skipped_text(paths: list[str]) -> str:
+    names = ", ".join(paths[:MOST_NAMED])
+    if len(paths) > MOST_NAMED:
+        names += f" and {len(paths) - MOST_NAMED} more, which kv hass check lists"
+    advice = "to show one, give it a kind, or run kv hass expose PATH --kind KIND"
+    return f"skipped {counted(len(paths), 'value')} of unknown kind: {names}\n{advice}"
 
 
 @hass.subcommand("off", examples=("kv hass off",))

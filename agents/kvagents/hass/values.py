@@ -64,6 +64,7 @@ class Hidden:
 
     path: Path
     reason: str
+    lacks_kind: bool = field(default=False, compare=False)
 
     def __str__(self) -> str:
         return f"{self.path}: {self.reason}"
@@ -93,7 +94,7 @@ def read_values(
             continue
         name = describe(path, source, about).kind_name
         if name is None:
-            hidden.append(Hidden(path, f"its kind is unknown: kv hass expose {path} --kind KIND"))
+            hidden.append(Hidden(path, f"its kind is unknown: kv hass expose {path} --kind KIND", lacks_kind=True))
             continue
         try:
             found = kind(name)

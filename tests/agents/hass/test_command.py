@@ -35,13 +35,24 @@ def written(fake: FakeClient, path: str):
 
 def test_on_and_off(kv, house):
     done = kv("hass", "on", "home.#", "garden.#", "--by", "agent")
-    assert done.out == "Home Assistant shows 2 values of 1 device as soon as the agent runs: kv agent run hass house\n"
+    assert done.out.splitlines()[:2] == [
+        "Home Assistant shows 2 values of 1 device as soon as the agent runs: kv agent run hass house",
+        "skipped 1 value of unknown kind: home.attic.raw",
+    ]
     assert written(house, "agent.hass.house") == {"pattern": ["home.#", "garden.#"], "by": "agent", "enabled": True}
     house.put(reading("@.status.agent.hass.house", RUNNING))
     assert kv("hass", "on", "--format", "json").json["running"] is True
     assert written(house, "agent.hass.house")["by"] == "agent", "what was said before holds"
     assert kv("hass", "off").code == 0
     assert written(house, "agent.hass.house")["enabled"] is False
+
+
+def test_on_names_only_the_first_of_the_selected_values_without_a_kind(kv, house):
+    paths = [f"shed.{letter}" for letter in "abcdefghijkl"]
+    house.put(*(reading(str(source_of(P(path))), source(None).value()) for path in paths))
+    assert "shed.j and 2 more, which kv hass check lists" in kv("hass", "on", "shed.#").out
+    assert kv("hass", "on", "--format", "json").json["skipped"] == paths
+    assert "skipped" not in kv("hass", "on", "home.attic.lamp").out
 
 
 def test_off_takes_away_what_no_agent_would(kv, house):
