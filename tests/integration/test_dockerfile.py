@@ -52,7 +52,9 @@ def test_make_installs_the_shipped_versions_and_pinned_tools() -> None:
     assert {canonicalize_name(tool.name) for tool in wanted("dev", "bench")} <= dict(development).keys()
 
 
-@pytest.mark.parametrize("name", ["asyncclick", "dbus-fast", "pyownet"])
+@pytest.mark.parametrize(
+    "name", ["aioesphomeapi", "asyncclick", "dbus-fast", "hap-python", "pymodbus", "pyownet", "xknx"]
+)
 def test_a_library_whose_private_names_we_use_has_an_upper_bound(name: str) -> None:
     (library,) = (library for library in wanted("all") if library.name == name)
     assert "<" in {clause.operator for clause in library.specifier}

@@ -168,6 +168,26 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
             return {"status": NO_RESPONSE}
         return {"status": HAP_SERVER_STATUS.SUCCESS, "value": char.get_value()}
 
+    # -- called by HAP-python 6, which passes by the public methods ---------------------------------------------
+
+    async def _get_characteristics_for_controller(self, char_ids: Iterable[str], *_: Any, **__: Any) -> Any:
+        return self.get_characteristics(char_ids)
+
+    async def _set_characteristics_for_controller(
+        self, query: Mapping[str, Any], phone: tuple[str, int], _: float, *, client_uuid: Any, connection: Any
+    ) -> Any:
+        items = [item for item in query["characteristics"] if _has_ids(item)]
+        if "pid" in query and not self._take_prepared_write(query["pid"], connection):
+            return _replies(items, [HAP_SERVER_STATUS.INVALID_VALUE_IN_REQUEST] * len(items))
+        self._notify(items, phone, client_uuid, connection)
+        writes = [item for item in items if "value" in item]
+        if not writes:
+            return None
+        statuses = await write(self._link, self.tiles, writes, phone, self.points)
+        return _replies(writes, statuses) if any(statuses) else None
+
+    # -- called by HAP-python 5 --------------------------------------------------------------------------------
+
     def set_characteristics(self, query: Mapping[str, Any], phone: tuple[str, int]) -> Any:
         """Take subscriptions, and defer the response to writes until their outcomes are known."""
         items = [item for item in query["characteristics"] if _has_ids(item)]
