@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -28,9 +28,13 @@ _SHOWN_PARTS: Final = {
 
 
 class WithGroups:
-    """Describes a group that no bus has as a point of its members' kind, and likewise each of its parts."""
+    """Describes a group that no bus has as a point of its members' kind, and likewise each of its parts.
 
-    def __init__(self, points: Points) -> None:
+    `parts` names further parts to list, beside the usual ones of each kind.
+    """
+
+    def __init__(self, points: Points, parts: Collection[str] = ()) -> None:
+        self._parts: Final = parts
         self._points: Final = points
         self.sources: Final = points.sources
         self.abouts: Final = points.abouts
@@ -56,6 +60,8 @@ class WithGroups:
                 part = self._points.group(top / (name,))
                 if part is not None and part.points and part.points != whole.points:
                     groups[top / (name,)] = part
+        if self._parts:
+            groups |= self._points.groups(self._parts)
         return groups
 
     def is_point(self, path: Path) -> bool:

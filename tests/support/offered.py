@@ -131,6 +131,24 @@ def python_names(checkout: Path) -> set[str]:
     return lines
 
 
+def new_parameters(lines: list[str]) -> set[str]:
+    """Return a line for each listed name that takes more parameters, in the kvnode that is first on the path."""
+    known: dict[str, set[str]] = {}
+    for line in lines:
+        if line.startswith("name "):
+            name, _, parameters = line.removeprefix("name ").removesuffix(")").partition("(")
+            known.setdefault(name, set()).update(parameters.split(","))
+    grown = set()
+    for name, parameters in known.items():
+        module, _, dotted = name.partition(":")
+        with suppress(ImportError, AttributeError):  # a field of instances, or a name of another release
+            thing = attrgetter(dotted)(import_module(module))
+            is_ours = str(thing.__module__).startswith("kv") and not isinstance(thing, EnumType)
+            if is_ours and not parameters.issuperset(_parameters(thing)):
+                grown.add(_described(module, dotted))
+    return grown
+
+
 def _described(module: str, dotted: str) -> str:
     thing = attrgetter(dotted)(import_module(module))
     parameters = [] if isinstance(thing, EnumType) else _parameters(thing)
@@ -194,7 +212,8 @@ def main(words: list[str]) -> None:
         case ["add", version, commit]:
             add(version, commit)
         case ["describe", checkout]:
-            sys.stdout.write("\n".join(interfaces(Path(checkout)) | python_names(Path(checkout))))
+            names = python_names(Path(checkout)) | new_parameters(listed())
+            sys.stdout.write("\n".join(interfaces(Path(checkout)) | names))
         case ["check"]:
             sys.exit("\n".join(missing(listed())) or None)
         case _:

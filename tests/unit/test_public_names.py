@@ -51,6 +51,13 @@ def test_a_new_name_is_offered_only_if_it_is_chosen(tmp_path) -> None:
     assert offered.python_names(tmp_path) == {"module kvnode.client", "name kvnode.client:Del(path,expect)"}
 
 
+def test_a_parameter_that_an_offered_name_gains_is_offered_too() -> None:
+    old, new = "name kvnode.client:Del(path)", "name kvnode.client:Del(path,expect)"
+    assert offered.new_parameters([old]) == {new}
+    assert offered.new_parameters([old, new]) == set()
+    assert "name kvnode.model.with_groups:WithGroups(points,parts)" in offered.listed()
+
+
 def test_all_that_the_client_exports_is_offered() -> None:
     lines = [*offered.listed(), *offered.python_names(offered.ROOT)]
     names = {line.removeprefix("name kvnode.client:").partition("(")[0] for line in lines}

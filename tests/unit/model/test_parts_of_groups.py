@@ -63,3 +63,9 @@ def test_a_helper_called_mode_stays_a_helper():
 def test_thermostats_show_their_most_common_mode_and_are_off_only_if_all_are(modes, shown):
     members = {P(f"home.room{number}"): Member(mode, FRESH) for number, mode in enumerate(modes.split())}
     assert reading_of(Group("climate", (), ()), members).value == shown
+
+
+def test_further_parts_are_listed_on_request():
+    points = grouped("cover", BLIND)
+    assert ALL / "position" not in WithGroups(points).groups()
+    assert ALL / "position" in WithGroups(points, parts=["position"]).groups()
