@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from distribution.commands import ROOT, BuildError, build_python, run
-from distribution.shards import due_shards, latest_release
+from distribution.shards import due_shards, latest_release, proofs_by_shard
 
 FIXTURES: Final = Path("tests/fixtures/releases")
 _VERSION: Final = re.compile(r"(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}")
@@ -44,7 +44,11 @@ def check_ready(repository: Path, version: str) -> None:
         raise BuildError(f"the first section of CHANGELOG.md must be '## {version}, not released yet'")
     if not re.search(r"^[*-] \S", body, re.MULTILINE):
         raise BuildError(f"CHANGELOG.md lists no changes for {version}")
-    if due := due_shards(repository):
+    try:
+        due = due_shards(repository, proofs_by_shard(repository))
+    except ValueError as error:
+        raise BuildError(str(error)) from None
+    if due:
         raise BuildError(f"these shards have not passed since {current}: {', '.join(due)}; run make proofs, and commit")
 
 

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
+import sys
 import tomllib
-from collections.abc import Iterable, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Final, Literal
 
+from distribution.commands import run
+
 SHARDS: Final = Path("tests/proofs/shards.toml")
 RESULTS: Final = Path("tests/proofs/results.json")
+PYTEST: Final = (sys.executable, "-m", "pytest", "-m", "proof")
 
 
 @dataclass(frozen=True)
@@ -26,11 +31,26 @@ class Shard:
 
 @dataclass(frozen=True)
 class Result:
-    """A run of a shard, with the latest release and the commit at its beginning."""
+    """A run of a shard, with the latest release and the commit on which all of it ran."""
 
     outcome: Literal["unfinished", "failed", "passed"]
     after_release: str
     commit: str
+    proofs: str = ""
+    """The checksum of the ids of its proofs."""
+    attempts: list[str] = field(default_factory=list)
+    """The commit and the outcome of each run since that release, ending with this one."""
+
+
+def checksum(lines: Iterable[str]) -> str:
+    """Return a short checksum that does not depend on the order."""
+    return hashlib.sha256("\n".join(sorted(lines)).encode()).hexdigest()[:16]
+
+
+def all_proofs(repository: Path) -> list[str]:
+    """Return the ids of the proofs, including those whose counterparts are missing."""
+    listing = run(*PYTEST, "-n0", "--collect-only", "-q", cwd=repository, REQUIRE_COUNTERPARTS="1", PYTEST_ADDOPTS="")
+    return [line for line in listing.splitlines() if line.startswith("tests/") and "::" in line]
 
 
 def read_shards(repository: Path) -> list[Shard]:
@@ -58,6 +78,11 @@ def divide(proofs: Iterable[str], shards: Sequence[Shard]) -> dict[str, list[str
     return divided
 
 
+def proofs_by_shard(repository: Path) -> dict[str, list[str]]:
+    """Collect the proofs, and divide them. Raises BuildError and ValueError."""
+    return divide(all_proofs(repository), read_shards(repository))
+
+
 def latest_release(repository: Path) -> str:
     """Return the version in pyproject.toml, which only a release changes."""
     return str(tomllib.loads((repository / "pyproject.toml").read_text())["project"]["version"])
@@ -75,13 +100,16 @@ def save_result(repository: Path, name: str, result: Result) -> None:
     (repository / RESULTS).write_text(json.dumps(kept, indent=2) + "\n")
 
 
-def due_shards(repository: Path) -> list[str]:
-    """Return the shards that have not passed since the latest release."""
+def due_shards(repository: Path, proofs: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return the shards that have not passed since the latest release, with the `proofs` that they have now."""
     release = latest_release(repository)
-    results = read_results(repository).items()
-    passed = {name for name, result in results if result.outcome == "passed" and result.after_release == release}
-    return [shard.name for shard in read_shards(repository) if shard.name not in passed]
+    passed = {
+        name: result.proofs
+        for name, result in read_results(repository).items()
+        if result.outcome == "passed" and result.after_release == release
+    }
+    return [name for name, ids in proofs.items() if passed.get(name) != checksum(ids)]
 
 
 if __name__ == "__main__":
-    print(json.dumps([shard.name for shard in read_shards(Path.cwd())]))  # the matrix of the nightly workflow
+    print(json.dumps([shard.name for shard in read_shards(Path.cwd())]))  # the matrix of the weekly workflow

@@ -1,7 +1,7 @@
 name: Proofs
 on:
   schedule:
-    - cron: "17 1 * * *"
+    - cron: "17 1 * * 0"
   workflow_dispatch:
 
 permissions:

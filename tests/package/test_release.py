@@ -9,7 +9,7 @@ import pytest
 
 from distribution.commands import ROOT, BuildError, run
 from distribution.release import FIXTURES, check_ready
-from distribution.shards import RESULTS, SHARDS, Result, latest_release, read_shards, save_result
+from distribution.shards import RESULTS, SHARDS, Result, checksum, latest_release, proofs_by_shard, save_result
 
 CHANGELOG = "# Changelog\n\n## 90.10.0, not released yet\n\n* A change.\n\n## 90.9.0, 2026-01-01\n\n* Another.\n"
 
@@ -24,16 +24,18 @@ def commit(repository: Path, file: str | Path, text: str) -> str:
 
 
 def commit_results(repository: Path, outcome: str, after_release: str) -> None:
-    for shard in read_shards(repository):
-        save_result(repository, shard.name, Result(outcome, after_release, "0" * 40))
+    for name, proofs in proofs_by_shard(repository).items():
+        save_result(repository, name, Result(outcome, after_release, "0" * 40, checksum(proofs)))
     run("git", "commit", "--all", "--message=Results", cwd=repository)
 
 
-def test_unfinished_work_is_refused(tmp_path: Path) -> None:
+def test_unfinished_work_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuses(version: str, why: str) -> None:
         with pytest.raises(BuildError, match=why):
             check_ready(tmp_path, version)
 
+    proofs = ["tests/houses/a", "tests/houses/b"]
+    monkeypatch.setattr("distribution.shards.all_proofs", lambda repository: proofs)
     run("git", "init", tmp_path)
     commit(tmp_path, FIXTURES / "90.9.0/dump.jsonl", "")
     commit(tmp_path, "pyproject.toml", '[project]\nversion = "90.9.5"\n')
@@ -46,6 +48,8 @@ def test_unfinished_work_is_refused(tmp_path: Path) -> None:
         refuses("90.10.0", "not passed")
     commit_results(tmp_path, "passed", "90.9.5")
     check_ready(tmp_path, "90.10.0")
+    proofs.append("tests/houses/c")
+    refuses("90.10.0", "not passed since 90.9.5: twin-1;")
     for version in ("", "v90.10.0", "90.10", "90.010.0"):
         refuses(version, "MAJOR.MINOR.PATCH")
     refuses("90.9.0", "already has a tag or fixtures")

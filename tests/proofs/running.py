@@ -1,45 +1,59 @@
-"""Runs a shard, or the rest of one that has failed or was interrupted."""
+"""Runs a shard, or the rest of one that has failed or was interrupted on the same source."""
 
 from __future__ import annotations
 
 import subprocess
-import sys
-from dataclasses import replace
 from pathlib import Path
 
-from distribution.commands import run
-from distribution.shards import Result, Shard, latest_release, read_results, save_result
+from distribution.commands import BuildError, run
+from distribution.shards import PYTEST, RESULTS, Result, Shard, checksum, latest_release, read_results, save_result
 from tests.proofs.progress import passed_tests
 
-PYTEST = (sys.executable, "-m", "pytest", "-m", "proof")
-
-
-def all_proofs(repository: Path) -> list[str]:
-    """Return the ids of the proofs, including those whose counterparts are missing."""
-    listing = run(*PYTEST, "-n0", "--collect-only", "-q", cwd=repository, REQUIRE_COUNTERPARTS="1", PYTEST_ADDOPTS="")
-    return [line for line in listing.splitlines() if line.startswith("tests/") and "::" in line]
+MOST_NAMED = 3
 
 
 def run_shard(repository: Path, shard: Shard, proofs: list[str]) -> Result:
-    """Run a shard and save its result. A proof that was skipped or left out has not passed."""
-    release = latest_release(repository)
-    progress = repository / "build/proofs" / release / f"{shard.name}.jsonl"
+    """Run a shard and save its result. A proof that was skipped or left out has not passed. Raises BuildError."""
+    if changes := _uncommitted(repository):
+        raise BuildError(f"a shard passes only on a commit, so commit or remove these changes first:\n{changes}")
+    source = _source(repository)
+    progress = repository / "build/proofs" / source / f"{shard.name}.jsonl"
     progress.parent.mkdir(parents=True, exist_ok=True)
+    release = latest_release(repository)
     earlier = read_results(repository).get(shard.name)
-    commit = earlier.commit if earlier and progress.exists() else run("git", "rev-parse", "HEAD", cwd=repository)
-    result = Result("unfinished", release, commit)
-    save_result(repository, shard.name, result)
+    attempts = earlier.attempts if earlier and earlier.after_release == release else []
+    commit = run("git", "rev-parse", "HEAD", cwd=repository)
 
-    if pending := set(proofs).difference(passed_tests(progress)):
-        print(f"\n== {shard.name}: running {len(pending)} of {len(proofs)} proofs", flush=True)
-        _run_pytest(repository, shard, pending, progress)
+    def save(outcome: str, detail: str = "") -> Result:
+        result = Result(outcome, release, commit, checksum(proofs), [*attempts, f"{commit[:8]} {outcome}{detail}"])
+        save_result(repository, shard.name, result)
+        return result
 
-    has_passed = set(proofs).issubset(passed_tests(progress))
-    result = replace(result, outcome="passed" if has_passed else "failed")
-    save_result(repository, shard.name, result)
-    if has_passed:
-        progress.unlink(missing_ok=True)
-    return result
+    save("unfinished")
+    try:
+        if pending := set(proofs).difference(passed_tests(progress)):
+            print(f"\n== {shard.name}: running {len(pending)} of {len(proofs)} proofs", flush=True)
+            _run_pytest(repository, shard, pending, progress)
+    finally:
+        has_changed = bool(_uncommitted(repository)) or _source(repository) != source
+        if has_changed:
+            progress.unlink(missing_ok=True)
+    if has_changed:
+        raise BuildError(f"the source has changed while {shard.name} ran, so that run does not count")
+    if failed := sorted(set(proofs).difference(passed_tests(progress))):
+        return save("failed", f" {len(failed)} of {len(proofs)}: {', '.join(failed[:MOST_NAMED])}")
+    progress.unlink(missing_ok=True)
+    return save("passed")
+
+
+def _uncommitted(repository: Path) -> str:
+    return run("git", "status", "--porcelain", "--", ".", f":!{RESULTS}", cwd=repository)
+
+
+def _source(repository: Path) -> str:
+    """Return a checksum of the committed files, apart from the results."""
+    files = run("git", "ls-tree", "-r", "HEAD", cwd=repository).splitlines()
+    return checksum(line for line in files if not line.endswith(f"\t{RESULTS}"))
 
 
 def _run_pytest(repository: Path, shard: Shard, proofs: set[str], progress: Path) -> None:

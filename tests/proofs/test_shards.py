@@ -7,19 +7,21 @@ from pathlib import Path
 
 import pytest
 
-from distribution.commands import ROOT, run
-from distribution.shards import RESULTS, SHARDS, Shard, divide, due_shards, read_results, read_shards
+from distribution.commands import ROOT, BuildError, run
+from distribution.shards import RESULTS, SHARDS, Shard, all_proofs, divide, due_shards, read_results, read_shards
 from tests.package.test_release import commit
-from tests.proofs.running import all_proofs, run_shard
+from tests.proofs.running import run_shard
 
 PROJECT = '[project]\nversion = "1.0.0"\n[tool.pytest.ini_options]\nmarkers = ["proof"]\n'
 PROOFS = """
-import os, pytest
+import os, pathlib, pytest
+
+FAULT = pathlib.Path("fault").read_text()
 
 @pytest.fixture
 def valve():
     yield
-    assert os.environ["FAULT"] != "teardown"
+    assert FAULT != "teardown"
 
 @pytest.mark.proof
 @pytest.mark.parametrize("name", ["a::[1]", "b"])
@@ -28,11 +30,14 @@ def test_it(name, request):
         runs.write(name[0])
     if name == "b":
         request.getfixturevalue("valve")
-        if os.environ["FAULT"] == "skip":
+        if FAULT == "skip":
             pytest.skip()
-        if os.environ["FAULT"] == "crash":
+        if FAULT == "crash":
             os._exit(0)
+        if FAULT == "edit":
+            pathlib.Path("edited").touch()
 """
+IDS = ["tests/test_valves.py::test_it[a::[1]]", "tests/test_valves.py::test_it[b]"]
 
 
 @pytest.mark.slow
@@ -56,31 +61,50 @@ def test_the_longest_prefix_wins_and_a_stray_proof_is_named() -> None:
         divide(["a/c", "new/d"], shards)
 
 
-@pytest.mark.slow
-def test_a_shard_goes_on_where_it_stopped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def outcome(fault: str) -> tuple[str, str]:
-        monkeypatch.setenv("FAULT", fault)
-        (tmp_path / "runs").write_text("")
-        return run_shard(tmp_path, shard, proofs).outcome, (tmp_path / "runs").read_text()
-
+@pytest.fixture
+def repository(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     run("git", "init", tmp_path)
+    commit(tmp_path, ".gitignore", "build\nruns\nfault\n__pycache__\n.hypothesis\n")
     commit(tmp_path, "pyproject.toml", PROJECT)
     commit(tmp_path, SHARDS, '[all]\ntests = [""]\n')
     commit(tmp_path, RESULTS, "{}")
-    first = commit(tmp_path, "tests/test_valves.py", PROOFS)
-    (shard,) = read_shards(tmp_path)
-    proofs = all_proofs(tmp_path)
+    commit(tmp_path, "tests/test_valves.py", PROOFS)
+    return tmp_path
 
-    assert outcome("crash") == ("failed", "ab")
-    assert outcome("skip") == ("failed", "b")
-    assert due_shards(tmp_path) == ["all"]
-    commit(tmp_path, "mended", "")
-    assert outcome("none") == ("passed", "b")
-    assert due_shards(tmp_path) == []
-    assert read_results(tmp_path)["all"].commit == first
 
-    assert outcome("teardown") == ("failed", "ab")
-    assert due_shards(tmp_path) == ["all"]
-    commit(tmp_path, "pyproject.toml", PROJECT.replace("1.0.0", "1.1.0"))
-    assert outcome("none") == ("passed", "ab")
+def outcome(repository: Path, fault: str) -> tuple[str, str]:
+    (repository / "fault").write_text(fault)
+    (repository / "runs").write_text("")
+    (shard,) = read_shards(repository)
+    return run_shard(repository, shard, IDS).outcome, (repository / "runs").read_text()
+
+
+@pytest.mark.slow
+def test_a_shard_resumes_only_on_the_same_source(repository: Path) -> None:
+    assert outcome(repository, "crash") == ("failed", "ab")
+    run("git", "commit", "--all", "--message=Results", cwd=repository)
+    assert outcome(repository, "skip") == ("failed", "b")
+    mended = commit(repository, "mended", "")
+    assert outcome(repository, "teardown") == ("failed", "ab")
+    assert due_shards(repository, {"all": IDS}) == ["all"]
+    assert outcome(repository, "none") == ("passed", "b")
+    assert due_shards(repository, {"all": IDS}) == []
+    assert due_shards(repository, {"all": [*IDS, "tests/test_new.py::test_it"]}) == ["all"]
+
+    result = read_results(repository)["all"]
+    assert result.commit == mended
+    assert result.attempts[2:] == [f"{mended[:8]} failed 1 of 2: {IDS[1]}", f"{mended[:8]} passed"]
+    commit(repository, "pyproject.toml", PROJECT.replace("1.0.0", "1.1.0"))
+    assert due_shards(repository, {"all": IDS}) == ["all"]
+
+
+@pytest.mark.slow
+def test_nothing_passes_on_a_dirty_tree(repository: Path) -> None:
+    with pytest.raises(BuildError, match="has changed while all ran"):
+        outcome(repository, "edit")
+    assert due_shards(repository, {"all": IDS}) == ["all"]
+    with pytest.raises(BuildError, match="edited"):
+        outcome(repository, "none")
+    (repository / "edited").unlink()
+    assert outcome(repository, "none") == ("passed", "ab")

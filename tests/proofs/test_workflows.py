@@ -24,3 +24,10 @@ def test_a_push_runs_each_stage() -> None:
 def test_the_shards_are_listed_without_any_library() -> None:
     names = json.loads(run(sys.executable, "-S", "-m", "distribution.shards", cwd=ROOT))
     assert names == [shard.name for shard in read_shards(ROOT)]
+
+
+def test_the_shards_run_weekly_and_on_demand() -> None:
+    triggers = yaml.load((ROOT / ".github/workflows/proofs.yml").read_text(), yaml.BaseLoader)["on"]
+    (schedule,) = triggers["schedule"]
+    assert re.fullmatch(r"\d+ \d+ \* \* \d", schedule["cron"])
+    assert set(triggers) == {"schedule", "workflow_dispatch"}
