@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from distribution.commands import ROOT, BuildError
+from distribution.commands import ROOT, BuildError, run
 from kvnode.testing.cable import Cable
 from tests.docs.console import unwrapped
 from tests.package.podman import Podman, eventually
@@ -93,12 +93,22 @@ class Host:
 
 
 @pytest.fixture
-def hosts(tmp_path: Path) -> Iterator[dict[str, Host]]:
+def store(tmp_path: Path) -> Iterator[Path]:
+    """A folder for Podman, which refuses one on an overlay, such as /tmp in a container. It holds no image."""
+    folder = tmp_path / "podman"
+    folder.mkdir()
+    run("mount", "-t", "tmpfs", "podman", folder)
+    yield folder
+    run("umount", "--lazy", folder)
+
+
+@pytest.fixture
+def hosts(tmp_path: Path, store: Path) -> Iterator[dict[str, Host]]:
     holder = ["unshare", "--net", "sh", "-c", "ip link set lo up; echo; cat"]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen(holder, **pipes) as namespace, Cable(tmp_path, baud=115_200) as cable:
         namespace.stdout.readline()
-        podman = Podman(tmp_path / "podman", namespace.pid)
+        podman = Podman(store, namespace.pid)
         podman("network", "create", "--disable-dns", "--subnet=10.78.0.0/24", "three")
         made = {}
         try:
