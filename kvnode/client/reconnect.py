@@ -16,6 +16,7 @@ from kvnode.codec.client import WireError, decode_answer, framed
 from kvnode.codec.framing import FrameDecoder, FrameError
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection, ConnectionClosed, DialFailed, Transport
+from kvnode.transport.names import is_being_looked_up, silence
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport
 
@@ -83,6 +84,9 @@ async def _first_connection(session: Session, addresses: Sequence[Address], time
         await session.first_connection()
     if scope.cancelled_caught:
         names = ", ".join(map(str, addresses))
+        for address in addresses:
+            if is_being_looked_up(address.host):
+                raise unavailable(f"{names}: {silence(address.host, timeout_s)}")
         raise unavailable(f"{names}: no answer within {timeout_s:g} s")
 
 

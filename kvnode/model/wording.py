@@ -40,6 +40,7 @@ _UNDONE: Final = ("missed", "not_moved")
 _STILL: Final = re.compile(r", and is still (\w+):")
 _PATH: Final = re.compile(r"(?<![\w./])\w+(?:\.[\w-]+)+")
 _GATEWAY: Final = re.compile(r"(Zigbee2MQTT|Z-Wave JS UI) is offline")
+_UNRESOLVED: Final = re.compile(r"\bthe name (\S+) does not resolve")
 _PYTHON: Final = (
     (re.compile(r"^[A-Z]\w+(?:Error|Exception)\b"), "internal error"),
     (re.compile(r"\[Errno -?\d+\] "), ""),
@@ -112,6 +113,9 @@ ADVICE_BY_CODE: Final = {
     "stopped": "Check whether something is in its way.",
 }
 """For one device, the code of the error says more than the headline."""
+CHECK_NAME: Final = "The host name does not resolve. Check the name and the name server, or use an IP address."
+CHECK_LOCAL_NAME: Final = "The .local name does not resolve. If the device is on, use its IP address."
+"""A device answers for such a name itself."""
 
 
 class Explanation(NamedTuple):
@@ -219,7 +223,14 @@ class Wording:
         return _PATH.sub(name, message)
 
     def explain(self, record: ErrorRecord) -> Explanation:
-        """Find out whom an error concerns."""
+        """Find out whom an error concerns, and what to try."""
+        explanation = self._of_subject(record)
+        if name := _UNRESOLVED.search(record.message):
+            is_local = name[1].rstrip(".").lower().endswith(".local")
+            return explanation._replace(own_advice=CHECK_LOCAL_NAME if is_local else CHECK_NAME)
+        return explanation
+
+    def _of_subject(self, record: ErrorRecord) -> Explanation:
         kind, _, name = record.subsystem.partition("/")
         if record.code == HOST_DOWN:
             return Explanation(Headline.HOST_DOWN, {"name": listed(hosts_named_in(record))}, "nodes")

@@ -8,7 +8,6 @@ attempt is waiting is cached briefly for the next one.
 
 from __future__ import annotations
 
-import errno
 import math
 import socket
 import threading
@@ -23,6 +22,8 @@ from anyio.lowlevel import EventLoopToken, RunVar, current_token
 
 LOOKUP_TIMEOUT_S: Final = 10.0
 """The lookup timeout. It leaves time for a second name server, which is asked after 5 s."""
+NAME_CHECK_S: Final = 2.0
+"""After a timeout, the name server gets this long to show that it was not the cause."""
 KEPT_S: Final = 30.0
 """How long an answer is cached if it arrives while no task is waiting."""
 MAX_LOOKUPS: Final = 512
@@ -30,6 +31,13 @@ MAX_LOOKUPS: Final = 512
 
 LookUp = Callable[..., Iterable[tuple[Any, ...]]]
 """A function with the signature of :func:`socket.getaddrinfo`."""
+
+
+class Unresolved(socket.gaierror):
+    """A host name does not resolve. Its text is meant for users."""
+
+    def __str__(self) -> str:
+        return str(self.strerror)
 
 
 class _Lookup:
@@ -47,8 +55,9 @@ _lookups: Final[RunVar[dict[str, _Lookup]]] = RunVar("kvnode_lookups")
 
 
 async def resolve(host: str, *, look_up: LookUp | None = None) -> tuple[str, ...]:
-    """Resolve a host name to IP addresses, best first. An IP address resolves to itself. Raises OSError: the name does
-    not exist (socket.gaierror), or the name server did not answer within :data:`LOOKUP_TIMEOUT_S` (TimeoutError).
+    """Resolve a host name to IP addresses, best first. An IP address resolves to itself.
+
+    Raises :class:`Unresolved`, after :data:`LOOKUP_TIMEOUT_S` at the latest.
     """
     if is_ip_address(host):
         return (host,)
@@ -60,9 +69,9 @@ async def resolve(host: str, *, look_up: LookUp | None = None) -> tuple[str, ...
     finally:
         lookup.waiting -= 1
     if not lookup.done.is_set():
-        raise TimeoutError(errno.ETIMEDOUT, silence(host, LOOKUP_TIMEOUT_S))
+        raise Unresolved(socket.EAI_AGAIN, silence(host, LOOKUP_TIMEOUT_S))
     if lookup.error is not None:
-        raise lookup.error
+        raise Unresolved(lookup.error.errno, unresolved(host, _reason(lookup.error)))
     return lookup.addresses
 
 
@@ -75,11 +84,51 @@ def is_ip_address(host: str) -> bool:
     return True
 
 
+def is_being_looked_up(host: str) -> bool:
+    """Return True while the name server owes the answer for a name."""
+    lookup = _lookups.get({}).get(host)
+    return lookup is not None and not lookup.done.is_set()
+
+
 def silence(host: str, within_s: float) -> str:
     """Describe a connection attempt that got no answer, naming the party that did not respond."""
-    lookup = _lookups.get({}).get(host)
-    who = "" if lookup is None or lookup.done.is_set() else " from the name server"
-    return f"no answer{who} within {within_s:.2g} s"
+    if not is_being_looked_up(host):
+        return f"no answer within {within_s:.2g} s"
+    return unresolved(host, f"no answer from the name server within {within_s:.2g} s")
+
+
+def unresolved(host: str, reason: str) -> str:
+    """Say that a name does not resolve. :mod:`kvnode.model.wording` recognises these words."""
+    return f"the name {host} does not resolve: {reason}"
+
+
+def failed_lookup(host: str, error: BaseException) -> str | None:
+    """Describe an error of a library that looks up `host` by itself. Returns None unless that lookup has caused it."""
+    cause: BaseException | None = error
+    while cause is not None:
+        if isinstance(cause, socket.gaierror):
+            return unresolved(host, _reason(cause))
+        cause = cause.__cause__ or cause.__context__
+    return None
+
+
+async def why_unresolved(host: str, within_s: float = math.inf) -> str | None:
+    """Look up a name, and describe the failure. Returns None if it resolves."""
+    with anyio.move_on_after(within_s):
+        try:
+            await resolve(host)
+        except Unresolved as error:
+            return str(error)
+        return None
+    return silence(host, within_s)
+
+
+def _reason(error: OSError) -> str:
+    if error.errno == socket.EAI_NONAME:
+        return "no such host"
+    if error.errno == socket.EAI_AGAIN:
+        return "no answer from the name server"
+    return str(error.strerror or error).lower()
 
 
 def _lookup_of(host: str, look_up: LookUp) -> _Lookup:
@@ -94,7 +143,8 @@ def _lookup_of(host: str, look_up: LookUp) -> _Lookup:
     if host in lookups:
         return lookups[host]
     if len(lookups) >= MAX_LOOKUPS:
-        raise OSError(errno.EAGAIN, f"{MAX_LOOKUPS} names are already waiting for the name server")
+        reason = f"{MAX_LOOKUPS} names are already waiting for the name server"
+        raise Unresolved(socket.EAI_AGAIN, unresolved(host, reason))
     lookup = lookups[host] = _Lookup()
     arguments = (host, look_up, lookup, lookups, current_token())
     threading.Thread(target=_run, args=arguments, name=f"look up {host}", daemon=True).start()

@@ -78,8 +78,6 @@ class TcpTransport:
                 listener = await anyio.create_unix_listener(address.path, mode=self._socket_mode)
                 return SocketListeners([listener], address)
             listeners = await listen_on(await resolve(address.host), address.port)
-        except TimeoutError as err:
-            raise ListenFailed(f"{address}: {err.strerror}") from None
         except OSError as err:
             raise ListenFailed(f"{address}: {_plain(err)}") from err
         port = listeners[0].extra(SocketAttribute.local_port)
@@ -209,7 +207,7 @@ def _plain(err: BaseException) -> str:
     seen: BaseException | None = err
     while seen is not None:
         if isinstance(seen, socket.gaierror):
-            return "no such host" if seen.errno == socket.EAI_NONAME else str(seen.strerror)
+            return str(seen.strerror)
         if isinstance(seen, OSError) and seen.errno:
             return os.strerror(seen.errno).lower()
         if isinstance(seen, BaseExceptionGroup):

@@ -16,8 +16,7 @@ from dbus_fast.introspection import Node
 
 from kvagents.dbus.access import Address
 from kvagents.framework import Failed, Lost
-from kvagents.framework.toolbox.tcp import discard_late_data
-from kvnode.transport.names import resolve
+from kvagents.framework.toolbox.tcp import discard_late_data, resolve_host
 
 DAEMON: Final = "org.freedesktop.DBus"
 PROPERTIES: Final = f"{DAEMON}.Properties"
@@ -163,9 +162,10 @@ def owner_change(message: Message) -> tuple[str, str] | None:
 @asynccontextmanager
 async def connect(address: Address) -> AsyncIterator[Bus]:
     """Connect to a bus. The block is interrupted with :class:`Lost` if the connection dies."""
+    ips = await resolve_host(address.host) if address.host else ()
     try:
         with anyio.fail_after(TIMEOUT_S):
-            raw = await _open(address)
+            raw = await _open(address, ips)
     except (OSError, EOFError, AuthError, DBusError, ValueError) as error:
         number = getattr(error, "errno", None) or 0
         reason = os.strerror(number) if number > 0 else repr(str(error)[:MAX_REASON] or "no answer")
@@ -184,10 +184,10 @@ async def connect(address: Address) -> AsyncIterator[Bus]:
             await anyio.sleep(0.005)  # dbus-fast closes the socket in the next round of the event loop
 
 
-async def _open(address: Address) -> MessageBus:
+async def _open(address: Address, ips: tuple[str, ...]) -> MessageBus:
     if not address.host:
         return await MessageBus(bus_type=BusType[address.transport.upper()]).connect()
-    hosts = [f"tcp:host={ip},port={address.port}" for ip in await resolve(address.host) if ":" not in ip]
+    hosts = [f"tcp:host={ip},port={address.port}" for ip in ips if ":" not in ip]
     if not hosts:
         raise ValueError("the host has no IPv4 address")
     bus = await MessageBus(";".join(hosts), auth=AuthAnonymous()).connect()

@@ -24,6 +24,7 @@ from kvagents.framework.toolbox.tcp import discard_late_data
 from kvnode.client import KvError
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.transport.names import NAME_CHECK_S, unresolved, why_unresolved
 
 log: Final = logging.getLogger(__name__)
 
@@ -98,7 +99,7 @@ class BoardConnection:
             with anyio.move_on_after(CONNECT_S):
                 await self._was_tried.wait()
             if not self._was_tried.is_set():
-                self._away("offline", "does not answer")
+                await self._report_silence()
             async with anyio.create_task_group() as tasks:
                 for channel, output in self._outputs:
                     apply, answer_s = partial(self._apply, channel.name), ANSWER_S if channel.input else 0.0
@@ -118,6 +119,14 @@ class BoardConnection:
                     await self._client.disconnect()
                 self._client.force_disconnect()
                 await reconnecting.stop()
+
+    async def _report_silence(self) -> None:
+        """Report a first attempt that is still under way. The library looks up local names by mDNS too."""
+        host = self._board.attributes["host"]
+        is_local = "." not in host or host.rstrip(".").endswith(".local")
+        reason = None if is_local else await why_unresolved(host, NAME_CHECK_S)
+        if not self._was_tried.is_set():
+            self._away("offline", "does not answer" if reason is None else f"is out of reach: {reason}")
 
     async def _connected(self) -> None:
         try:
@@ -182,6 +191,9 @@ class BoardConnection:
             self._away("key", f"{trouble}; see secrets.yaml")
         elif isinstance(error, api.BadNameAPIError):
             self._away("wrong_board", f"is not at {self._client.address}, where {error.received_name} answers")
+        elif isinstance(error, api.ResolveAPIError):
+            reason = unresolved(self._board.attributes["host"], "neither mDNS nor the name server has an address")
+            self._away("offline", f"is out of reach: {reason}")
         else:
             self._away("offline", f"does not answer: {error}")
 

@@ -14,6 +14,7 @@ import anyio
 from anyio.abc import ByteStream
 from anyio.streams.buffered import BufferedByteReceiveStream
 
+from kvagents.framework.toolbox.tcp import connect_host
 from kvagents.gpio.chip import Edge, LineInfo, LineSettings
 from kvnode.data.text.host_port import split_host
 
@@ -32,8 +33,7 @@ async def open_remote(address: str) -> AsyncGenerator[RemoteChip]:
     except ValueError as error:
         raise OSError(errno.EINVAL, str(error)) from None
     try:
-        with anyio.fail_after(CONNECT_S):
-            stream = await anyio.connect_tcp(host, port)
+        stream = await connect_host(host, port, CONNECT_S)
     except TimeoutError:
         raise OSError(errno.ECONNREFUSED, "no answer") from None
     except OSError:

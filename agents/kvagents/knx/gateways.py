@@ -17,6 +17,7 @@ from xknx.knxip import ErrorCode
 from kvagents.framework import Failed, TurnedAway
 from kvagents.knx.config import DEFAULT_PORT, Bus
 from kvagents.knx.keys import mistake
+from kvnode.transport.names import why_unresolved
 
 FIND_S: Final = 3
 """A search is a multicast with no last answer, so it always takes this long. This is xknx's default."""
@@ -87,6 +88,8 @@ async def explain(bus: Bus, error: Exception, *, has_secrets: bool) -> Failed:
         return mistake(bus, "the gateway does not grant this tunnel; check user_id and individual_address")
     if isinstance(error, InvalidSecureConfiguration):
         return mistake(bus, f"the keyring does not fit the gateway: {error}")
+    if bus.host is not None and (reason := await why_unresolved(bus.host)):
+        return Failed("unreachable", reason)
     message = f"KNX {bus}: {str(error) or 'no answer'}"
     if status is ErrorCode.E_CONNECTION_TYPE and not bus.secure:
         message += "; if the gateway demands keys, give the bus secure: true"

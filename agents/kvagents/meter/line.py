@@ -10,6 +10,7 @@ from typing import Final
 import anyio
 
 from kvagents.framework import Failed
+from kvagents.framework.toolbox.tcp import connect_host
 from kvagents.meter.reader import Reader
 from kvagents.meter.telegram import Telegram
 from kvnode.client import Address, AddressError, parse_address
@@ -85,9 +86,7 @@ async def _open(line: MeterLine, baud: int) -> AsyncIterator[Receive]:
 
                 yield read
         else:
-            with anyio.fail_after(CONNECT_S):
-                stream = await anyio.connect_tcp(line.address.host, line.address.port)
-            async with stream:
+            async with await connect_host(line.address.host, line.address.port, CONNECT_S) as stream:
                 yield lambda: stream.receive(READ_BYTES)
     except PortError as error:
         raise Failed("unreachable", f"{line}: {error}") from None

@@ -15,6 +15,7 @@ from pymodbus.client.base import ModbusBaseClient
 from pymodbus.transport import CommParams, CommType
 
 from kvagents.framework import Failed, Lost, TurnedAway
+from kvagents.framework.toolbox.tcp import resolve_host
 from kvagents.framework.toolbox.tls import client_context
 from kvagents.modbus.config import ModbusLine
 
@@ -92,6 +93,8 @@ def tls_context(files: Mapping[str, Any]) -> ssl.SSLContext:
 
 async def connect_client(client: ModbusBaseClient, line: ModbusLine) -> None:
     """Connect, or raise :class:`Lost`. The library hides the cause of a failure, so this wraps its connect call."""
+    if line.serial is None and line.host:
+        await resolve_host(line.host)
     reason, create = "the connection timed out", client.ctx.call_create
     failure = Lost
 

@@ -9,6 +9,7 @@ import anyio.to_thread
 
 from kvagents.framework import Failed, Machine
 from kvagents.framework.toolbox.http_client import ALLOW, HttpClient, HttpError, Origin, is_allowed
+from kvagents.framework.toolbox.tcp import connect_host
 from kvagents.notify import ntfy, services
 from kvagents.notify.config import Mail, Ntfy, PushService, Target, Webhook
 from kvagents.notify.mail import send_mail
@@ -44,8 +45,7 @@ async def check_reachable(target: Target, machine: Machine) -> None:
     check_allowed(target, machine)
     server = server_of(target)
     try:
-        with anyio.fail_after(CONNECT_S):
-            stream = await anyio.connect_tcp(server.host, server.port)
+        stream = await connect_host(server.host, server.port, CONNECT_S)
     except OSError:
         raise Failed("unreachable", f"cannot reach {server}") from None
     await stream.aclose()

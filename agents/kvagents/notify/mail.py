@@ -16,6 +16,7 @@ from kvagents.framework import Failed
 from kvagents.framework.toolbox.tls import context_from_secrets
 from kvagents.notify.config import Mail
 from kvagents.notify.message import Deferred, Notification, Rejected, headline
+from kvnode.transport.names import failed_lookup
 
 TIMEOUT_S: Final = 30.0
 PERMANENT: Final = 500
@@ -62,7 +63,8 @@ def send_mail(mail: Mail, message: Notification, secret: Mapping[str, Any]) -> N
     except UnicodeError:
         raise Failed("secrets", f"the user and password for {server} must be ASCII") from None
     except OSError as error:
-        raise Failed("unreachable", f"cannot send mail through {server}: {headline(str(error))}") from None
+        reason = failed_lookup(server.host, error) or headline(str(error))
+        raise Failed("unreachable", f"cannot send mail through {server}: {reason}") from None
     if refused:
         text = f"{server} accepted the other recipients, but not {_refusals(refused)}"
         later = tuple(address for address, (code, _) in refused.items() if code < PERMANENT)

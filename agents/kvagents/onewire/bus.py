@@ -226,7 +226,7 @@ async def open_session(host: str, port: int, *, timeout_s: float = CALL_TIMEOUT_
     try:
         found = [_socket_address(ip, port) for ip in await resolve(host)]
     except OSError as error:
-        raise ServerError("unreachable", f"{where}: the name {host!r} cannot be resolved ({error})") from None
+        raise ServerError("unreachable", f"{where}: {error}") from None
     session = OwserverSession(await _first_that_answers(found, where), where, timeout_s)
     try:
         yield session

@@ -14,7 +14,7 @@ from anyio.abc import ByteStream, SocketAttribute
 from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.framework import Failed, Lost, first_error, shown
-from kvagents.framework.toolbox.tcp import discard_late_data
+from kvagents.framework.toolbox.tcp import connect_host, discard_late_data
 from kvagents.wago.protocol import (
     MAX_LINE,
     MAX_TIME_S,
@@ -295,10 +295,10 @@ class ControllerLink:
 Controller = ControllerLink  # its former name
 
 
-async def dial(host: str) -> ByteStream:
+async def dial(host: str, timeout_s: float = TIMEOUT_S) -> ByteStream:
     """Open a TCP connection to ``HOST[:PORT]``."""
     address = parse_host(host)
-    stream = await anyio.connect_tcp(address.host, address.port)
+    stream = await connect_host(address.host, address.port, timeout_s)
     discard_late_data(stream.extra(SocketAttribute.raw_socket))
     return stream
 
@@ -312,11 +312,10 @@ async def connect(
     `poll_s` sets how often the controller samples its inputs, for all of its clients.
     """
     try:
-        with anyio.fail_after(timeout_s):
-            stream = await dial(host)
+        stream = await dial(host, timeout_s)
     except TimeoutError:
         raise Lost("unreachable", f"cannot connect to {host}: no answer within {timeout_s:g} s") from None
-    except (OSError, UnicodeError) as error:
+    except OSError as error:
         cause = first_error(error.__cause__) if isinstance(error.__cause__, Exception) else error
         number = getattr(cause, "errno", None) or 0
         reason = os.strerror(number) if number > 0 else getattr(cause, "strerror", None) or cause

@@ -287,7 +287,7 @@ async def test_nobody_listens():
 
 
 async def test_a_name_that_does_not_resolve():
-    with pytest.raises(ServerError, match="cannot be resolved") as caught:
+    with pytest.raises(ServerError, match="does not resolve") as caught:
         async with open_session("no.such.host.invalid", 4304):
             pass
     assert caught.value.code == "unreachable"

@@ -93,9 +93,10 @@ class Rack(DaemonServer):
         self.is_plugged = True
         tasks.start_soon(self.run_timers)
 
-    async def dial(self, host: str) -> Any:
+    async def dial(self, host: str, timeout_s: float) -> Any:
         if not self.is_plugged:
-            await anyio.sleep_forever()
+            await anyio.sleep(timeout_s)
+            raise TimeoutError
         self._cables.append(cable := Cable())
         self._tasks.start_soon(self.serve, cable.far)
         return cable

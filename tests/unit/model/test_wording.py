@@ -13,6 +13,7 @@ from kvnode.data.errors import ErrorRecord, Severity
 from kvnode.model.points import Points
 from kvnode.model.sources import Source
 from kvnode.model.wording import Wording, detail_of
+from kvnode.transport.names import unresolved
 
 P = Path.parse
 NOW = datetime(2027, 1, 5, 17, 40, tzinfo=UTC)
@@ -105,3 +106,12 @@ def test_only_silence_is_blamed_on_power_or_battery(code: str, advice: str) -> N
     text, _ = explained(record("mqtt.house.a.command", code))
     assert advice in text
     assert ("battery" in text) == ("battery" in advice)
+
+
+@pytest.mark.parametrize("entry", ["mqtt.house", "mqtt.house.a", "mqtt.house.a.command", "notify.house.phone"])
+@pytest.mark.parametrize(("host", "advice"), [("plug.lan", "the name server"), ("plug.local", "If the device is on")])
+def test_a_name_that_does_not_resolve_is_not_blamed_on_the_power(entry: str, host: str, advice: str) -> None:
+    text, _ = explained(record(entry, "unreachable", unresolved(host, "no such host")))
+    assert "does not resolve" in text
+    assert advice in text
+    assert "power" not in text

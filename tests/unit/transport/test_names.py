@@ -15,7 +15,7 @@ import pytest
 from kvnode.testing.inprocess import WAIT_S, eventually
 from kvnode.testing.processes import COMMAND_TIMEOUT_S, environment
 from kvnode.transport import names
-from kvnode.transport.names import resolve, silence
+from kvnode.transport.names import Unresolved, resolve, silence
 
 pytestmark = pytest.mark.anyio
 
@@ -67,9 +67,9 @@ async def test_who_asks_for_the_same_name_shares_the_answer(server: NameServer) 
 async def test_a_silent_name_server_holds_up_its_name_only(server: NameServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(names, "LOOKUP_TIMEOUT_S", 0.01)
     for number in range(50):
-        with pytest.raises(TimeoutError, match="no answer from the name server"):
+        with pytest.raises(Unresolved, match="does not resolve: no answer from the name server"):
             await resolve(f"n{number}.lan", look_up=server)
-    assert silence("n7.lan", 1.5) == "no answer from the name server within 1.5 s"
+    assert silence("n7.lan", 1.5) == "the name n7.lan does not resolve: no answer from the name server within 1.5 s"
     monkeypatch.undo()
     assert "127.0.0.1" in await resolve("localhost")
     assert silence("localhost", 10) == "no answer within 10 s"
@@ -139,4 +139,5 @@ def test_a_process_ends_though_the_name_server_is_silent(backend: str) -> None:
         timeout=COMMAND_TIMEOUT_S,
         check=True,
     )
-    assert (done.stdout, done.stderr) == (2 * "b.lan:1: no answer from the name server within 0.1 s\n", "")
+    line = "b.lan:1: the name b.lan does not resolve: no answer from the name server within 0.1 s\n"
+    assert (done.stdout, done.stderr) == (2 * line, "")

@@ -46,6 +46,7 @@ from kvagents.framework.toolbox.tls import context_from_secrets
 from kvnode.data.clock import SYSTEM
 from kvnode.data.system.redact import SHORTEST, keys_in_url
 from kvnode.data.system.versions import software
+from kvnode.transport.names import NAME_CHECK_S, failed_lookup, why_unresolved
 
 TIMEOUT_S: Final = 30.0
 """The time limit for a whole request, including redirects and the body."""
@@ -176,8 +177,7 @@ class HttpClient:
                 try:
                     status, received, body = await self._send(origin, request, secret, user, max_bytes, each_line)
                 except (httpx2.HTTPError, httpx2.InvalidURL, OSError, UnicodeError) as error:
-                    reason = self.quoted(str(error), url, origin) or "the connection was closed"
-                    raise HttpError("unreachable", f"the request to {origin} failed: {reason}") from None
+                    raise self._failure(origin, error, url) from None
                 reply = Reply(status, str(target), received, body)
                 if 200 <= status < 300 or status in accept:
                     return reply
@@ -193,7 +193,8 @@ class HttpClient:
                 if status == 303:
                     method, content = "GET", None
             raise HttpError("redirect", f"{origin} redirects more than {MAX_REDIRECTS} times")
-        raise HttpError("timeout", f"{origin} did not answer within {timeout_s:g} s")
+        reason = await why_unresolved(origin.host, NAME_CHECK_S)
+        raise HttpError("timeout", reason or f"{origin} did not answer within {timeout_s:g} s")
 
     def secret(self, origin: Origin) -> Mapping[str, Any]:
         """The entry of the secrets file for a server. Raises :class:`HttpError`."""
@@ -276,6 +277,10 @@ class HttpClient:
             except StopIteration:
                 attempt = None
         return response.status_code, response.headers, bytes(body)
+
+    def _failure(self, origin: Origin, error: Exception, url: str) -> HttpError:
+        reason = failed_lookup(origin.host, error) or self.quoted(str(error), url, origin)
+        return HttpError("unreachable", f"the request to {origin} failed: {reason or 'the connection was closed'}")
 
     def _refusal(self, origin: Origin, reply: Reply, url: str) -> HttpError:
         codes = {401: "unauthorized", 403: "unauthorized", 408: "timeout", 429: "rate_limited"}

@@ -1,4 +1,4 @@
-"""Keeps TCP from delivering a command late.
+"""Connects agents to hosts by name, and keeps TCP from delivering a command late.
 
 The kernel goes on sending for minutes, even after the socket is closed or its program has died. When a pulled cable is
 back, the device would get a command that has failed long ago, or that another host has since replaced.
@@ -11,9 +11,34 @@ import struct
 from contextlib import suppress
 from typing import Final
 
+import anyio
+from anyio.abc import SocketStream
+
+from kvagents.framework.supervision.connection import Lost
+from kvnode.transport.multihomed import connect_any
+from kvnode.transport.names import Unresolved, resolve
+
 DISCARD_AT_CLOSE: Final = (socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 VANISHED_S: Final = 10.0
 """A connection ends if its data is not acknowledged for this long. That tells a vanished host from a slow device."""
+
+
+async def resolve_host(host: str) -> tuple[str, ...]:
+    """Return the IP addresses of a host, or raise :class:`Lost`.
+
+    Call it before the time limit of a connection begins, so that a silent name server is not taken for a silent device.
+    """
+    try:
+        return await resolve(host)
+    except Unresolved as error:
+        raise Lost("unreachable", str(error)) from None
+
+
+async def connect_host(host: str, port: int, timeout_s: float) -> SocketStream:
+    """Connect to a host. Raises :class:`Lost` if its name does not resolve, and otherwise OSError or TimeoutError."""
+    addresses = await resolve_host(host)
+    with anyio.fail_after(timeout_s):
+        return await connect_any(addresses, port)
 
 
 def discard_late_data(connection: socket.socket | None) -> None:

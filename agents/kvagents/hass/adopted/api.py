@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import urlsplit
 
 import anyio
 
 from kvagents.framework import SECRETS, Failed, Lost, Machine, first_error
-from kvagents.framework.toolbox.tcp import discard_late_data
+from kvagents.framework.toolbox.tcp import discard_late_data, resolve_host
 from kvagents.framework.toolbox.tls import context_from_secrets
 from kvnode.data.system.extras import install_command
 
@@ -130,7 +131,12 @@ async def _log_in(login: Login, stack: AsyncExitStack) -> aiohttp.ClientWebSocke
     except ImportError:
         raise Failed("missing_package", f"aiohttp is not installed: {install_command('hass')}") from None
 
-    session = await stack.enter_async_context(aiohttp.ClientSession())
+    with suppress(ValueError):  # aiohttp names the mistake in an address
+        if host := urlsplit(login.url).hostname:
+            await resolve_host(host)
+    # Where aiodns is installed, aiohttp would use it instead of the system's resolver, and find no .local name.
+    connector = aiohttp.TCPConnector(resolver=aiohttp.ThreadedResolver())
+    session = await stack.enter_async_context(aiohttp.ClientSession(connector=connector))
     try:
         with anyio.fail_after(CONNECT_S):
             socket = await session.ws_connect(

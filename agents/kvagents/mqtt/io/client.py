@@ -35,6 +35,7 @@ from kvagents.mqtt.io.unread import Unread
 from kvnode.transport.address import Address
 from kvnode.transport.base import Connection as Wire
 from kvnode.transport.base import ConnectionClosed, DialFailed, running
+from kvnode.transport.names import why_unresolved
 from kvnode.transport.stream import StreamConnection
 from kvnode.transport.tasks import background_tasks
 from kvnode.transport.tcp import TcpTransport
@@ -277,6 +278,8 @@ async def _dialled(address: Address, tls: ssl.SSLContext | None) -> AsyncIterato
         async with TcpTransport().dial(address) as wire:
             yield wire
         return
+    if reason := await why_unresolved(address.host):
+        raise DialFailed(f"{address}: {reason}")
     try:
         with anyio.fail_after(CONNECT_S):
             stream = await anyio.connect_tcp(address.host, address.port, ssl_context=tls, tls_standard_compatible=False)

@@ -16,6 +16,7 @@ import anyio
 from kvagents.framework import AttributeProblem, Failed, Machine, attribute_errors, shown
 from kvagents.framework.past.track import Track
 from kvagents.framework.toolbox.origins import ALLOW, Origin, is_allowed
+from kvagents.framework.toolbox.tcp import connect_host
 from kvnode.data.system.entry_points import complaint, installed
 from kvnode.data.system.streams import send_eof
 
@@ -85,8 +86,8 @@ class Remote(ABC):
         if not is_allowed(origin, self.machine.options.get(ALLOW.key, ())):
             raise Failed("not_allowed", f"{origin} is not allowed: start the agent with --allow {origin}")
         try:
-            with anyio.fail_after(TIMEOUT_S):
-                async with await anyio.connect_tcp(origin.host, origin.port) as stream:
+            async with await connect_host(origin.host, origin.port, TIMEOUT_S) as stream:
+                with anyio.fail_after(TIMEOUT_S):
                     if data:
                         await stream.send(data)
                     await send_eof(stream)
