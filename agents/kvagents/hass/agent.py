@@ -13,6 +13,7 @@ from kvagents.framework import (
     READS,
     WRITES,
     AgentKind,
+    CallSource,
     Config,
     Connection,
     Failed,
@@ -28,7 +29,6 @@ from kvagents.framework import (
     first_error,
     reading_at,
 )
-from kvagents.framework.supervision.calls import CallSource
 from kvagents.framework.toolbox.topics import message_path, value_topic
 from kvagents.hass.adopted import config as adopted
 from kvagents.hass.adopted.api import Login, WrongToken, login_for

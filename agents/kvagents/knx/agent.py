@@ -12,6 +12,7 @@ from kvagents.framework import (
     READS,
     WRITES,
     AgentKind,
+    CallSource,
     Config,
     Connection,
     Link,
@@ -28,7 +29,6 @@ from kvagents.framework import (
     network_bus,
     valid_text,
 )
-from kvagents.framework.supervision.calls import CallSource
 from kvagents.knx.bus import connected
 from kvagents.knx.config import EVENT, SEND, Binding, Bus, KnxPoint, TelegramExchange, TelegramLog, parse_host, plan
 from kvagents.knx.exchange import Exchange, send_source

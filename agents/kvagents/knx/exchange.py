@@ -12,8 +12,7 @@ from xknx.dpt.payload import DPTArray, DPTBinary
 from xknx.exceptions import ConversionError
 from xknx.telegram import AddressFilter, GroupAddress
 
-from kvagents.framework import Failed, Link, Lost, shown
-from kvagents.framework.supervision.calls import CallSource
+from kvagents.framework import CallSource, Failed, Link, Lost, shown
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import EVENT, SEND, TelegramExchange
 from kvagents.knx.datapoints import Datapoint, Payload, address_number, address_text, type_number

@@ -98,7 +98,7 @@ async def test_names_are_looked_up_in_bounded_number(server: NameServer, monkeyp
     monkeypatch.setattr(names, "MAX_LOOKUPS", 2)
     monkeypatch.setattr(names, "LOOKUP_TIMEOUT_S", 0.01)
     for host in ("a.lan", "b.lan"):
-        with pytest.raises(TimeoutError):
+        with pytest.raises(Unresolved):
             await resolve(host, look_up=server)
     with pytest.raises(OSError, match="2 names are already waiting for the name server"):
         await resolve("c.lan", look_up=server)

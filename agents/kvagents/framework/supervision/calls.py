@@ -21,7 +21,6 @@ import anyio.lowlevel
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
 from kvagents.framework.supervision.connection import Lost
-from kvagents.framework.tree.kv import WatchItem
 from kvnode.client import EventItem
 from kvnode.core.path import Path
 
@@ -98,7 +97,7 @@ class WaitingCalls:
             self._report(call, "not_sent", "may not have been carried out, because the connection ended")
             raise
 
-    def _add(self, source: CallSource, item: WatchItem) -> None:
+    def _add(self, source: CallSource, item: object) -> None:
         if not isinstance(item, EventItem) or (name := source.name_of(item)) is None:
             return
         if len(self._waiting) >= MAX_WAITING:

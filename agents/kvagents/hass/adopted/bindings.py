@@ -10,10 +10,9 @@ from typing import Any, Final
 import anyio
 from anyio.streams.memory import MemoryObjectSendStream
 
-from kvagents.framework import Failed, Feed, Link, Lost, shown
+from kvagents.framework import Call, CallSource, Failed, Feed, Link, Lost, shown
 from kvagents.framework.driving.drive import drive
 from kvagents.framework.planning.habits import MAIN
-from kvagents.framework.supervision.calls import Call, CallSource
 from kvagents.framework.toolbox.inbox_writes import keep_unsent
 from kvagents.framework.toolbox.moved_in import CALLED
 from kvagents.hass.adopted.config import CALLS, EVENTS, NOTIFY, TRIGGERS, Adopted, ServiceCalls, is_allowed
