@@ -83,7 +83,7 @@ UNRUN: Final = {
         "(umask 077; docker compose run --rm -T admin backup - > ~/attic.tar)": DOCKER,
         "docker compose run --rm -T admin restore - < ~/attic.tar": DOCKER,
         "python3 -m venv /opt/kvnode": PACKAGES,
-        "/opt/kvnode/bin/pip install '.[all]'": PACKAGES,
+        "/opt/kvnode/bin/pip install -c distribution/requirements.lock '.[all]'": PACKAGES,
         "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv": PACKAGES,
         "pip install 'kvnode[all] @ git+file://localhost/srv/kvnode'": PACKAGES,
         "kv plugins add ./kvnode-agent-boiler": PACKAGES,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import socket
 import tempfile
 import time
 from collections import Counter
@@ -59,22 +58,11 @@ def _time_sync(folder: Path) -> float:
         return (time.perf_counter() - began) * 1000
 
 
-async def resolve(host: str) -> str | None:
-    """Return why the host name does not resolve, or None if it does."""
-    try:
-        await names.resolve(host)
-    except socket.gaierror as err:
-        return f"{host}: no such host: {err.strerror or err}"
-    except OSError as err:
-        return f"{host}: {err.strerror or err}"
-    return None
-
-
 async def probe(address: Address) -> str | None:
     """Return why no node answers at this address, or None if one does."""
     if address.kind == "serial":
         return await _probe_line(address)
-    if address.kind == "tcp" and (why := await resolve(address.host)):
+    if address.kind == "tcp" and (why := await names.why_unresolved(address.host)):
         return why
     try:
         async with TcpTransport(dial_timeout_s=PROBE_TIMEOUT_S).dial(address) as connection:

@@ -10,7 +10,7 @@ from kvnode.data.errors import Severity
 from kvnode.model.kinds import catalogue, device_types
 from kvnode.model.outcomes import Outcome
 from kvnode.model.sources import Quality
-from kvnode.model.wording import ADVICE, ADVICE_BY_CODE, Headline
+from kvnode.model.wording import ADVICE, ADVICE_BY_CODE, CHECK_LOCAL_NAME, CHECK_NAME, Headline
 
 MODULES = sorted({*STATIC.glob("*.js"), *STATIC.glob("pages/*.js"), *STATIC.parents[1].glob("**/page/*.js")})
 PAIRS = re.findall(r'"([^"]+)": "([^"]+)"', (STATIC / "german.js").read_text(encoding="utf-8"))
@@ -84,6 +84,7 @@ def test_the_words_that_come_from_python_have_german_ones():
     words = {text for kind in kinds for text in (kind["title"], *kind.get("states", ()))}
     words |= {page.title for page in installed_pages().values()} | {one.value for one in (*Outcome, *Quality)}
     words |= {*Headline, *(ADVICE[headline] for headline in Headline), *ADVICE_BY_CODE.values()}
+    words |= {CHECK_NAME, CHECK_LOCAL_NAME}
     words |= {type.title for type in device_types().values()} | {str(severity).title() for severity in Severity}
     assert words - GERMAN.keys() == set()
 

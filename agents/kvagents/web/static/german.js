@@ -135,6 +135,8 @@ export const GERMAN = {
   "Together": "Zusammen", "not recorded": "nicht aufgezeichnet",
   "At the price of power from the grid, also while the sun shines.": "Zum Preis des Netzstroms, auch wenn die Sonne scheint.",
   "Check its power or battery, and its connection.": "Strom oder Batterie und die Verbindung prüfen.",
+  "The host name does not resolve. Check the name and the name server, or use an IP address.": "Der Hostname lässt sich nicht auflösen. Namen und Nameserver prüfen oder eine IP-Adresse verwenden.",
+  "The .local name does not resolve. If the device is on, use its IP address.": "Der .local-Name lässt sich nicht auflösen. Falls das Gerät an ist, seine IP-Adresse verwenden.",
   "Check that the gateway has power and is running.": "Prüfen, ob das Gateway Strom hat und läuft.", "Pair it again, replace it, or remove it.": "Neu anlernen, ersetzen oder entfernen.",
   "Check the device and its settings.": "Das Gerät und seine Einstellungen prüfen.", "Check the phone and its app.": "Das Telefon und seine App prüfen.",
   "Bring that back, or edit the rule.": "Das Fehlende wiederherstellen oder die Regel ändern.", "Open the rule and check it.": "Die Regel öffnen und prüfen.",
