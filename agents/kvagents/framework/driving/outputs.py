@@ -21,6 +21,7 @@ from kvagents.framework.driving.device_turns import DeviceTurns
 from kvagents.framework.driving.followed_devices import FollowedDevices
 from kvagents.framework.driving.followed_holds import FollowedHolds
 from kvagents.framework.driving.followed_trial import FollowedTrial
+from kvagents.framework.driving.last_commands import LastCommands
 from kvagents.framework.driving.machine import DeviceMachine
 from kvagents.framework.planning.attributes import Input, Output
 from kvagents.framework.planning.habits import MAIN, place_of
@@ -117,6 +118,7 @@ class Outputs:
         self.trial: Final = FollowedTrial()
         self.holds: Final = FollowedHolds()
         self.devices: Final = FollowedDevices()
+        self.last_commands: Final = LastCommands()
         self._is_gathering = False
         self._operated_at: Final[dict[Path, float]] = {}
         """When wall switches have spoken to the devices of outputs that had yet to start."""
@@ -307,6 +309,7 @@ class Outputs:
         in_use = {key for src, device, _ in self._driven.values() for key in (("src", src), ("device", device))}
         for entry, (src, device, machine) in removed.items():
             machine.remove(entry)
+            self.last_commands.forget(entry)
             for key in {("src", src), ("device", device)} - in_use:
                 self._machines.pop(key, None)
             if ("src", src) not in in_use and self._records.pop(src, None) is not None:

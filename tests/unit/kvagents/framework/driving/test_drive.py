@@ -318,7 +318,14 @@ async def test_a_device_that_hangs_does_not_keep_the_agent_from_ending(caplog):
         stopped_at = anyio.current_time()
     assert anyio.current_time() - stopped_at < 10
     assert kv.at("is") == "on"
-    assert "its fail-safe value was not confirmed in time" in caplog.messages
+    assert "is may not have been set to 'off': its fail-safe value was not confirmed in time" in caplog.messages
+
+
+@pytest.mark.parametrize("is_broken", [False, True])
+async def test_a_fail_safe_value_is_logged_only_if_it_is_refused(caplog, is_broken):
+    async with running(tree({"agent.pump.t": PUMP}), Pump(broken=is_broken)):
+        pass
+    assert caplog.messages == (["is may not have been set to 'off': the pump does not answer"] if is_broken else [])
 
 
 async def test_an_instance_that_loses_its_claim_leaves_the_device_to_the_other():
