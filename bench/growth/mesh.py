@@ -131,7 +131,7 @@ class Node:
             return
         self.replica.receive(link, seq, message, now)
         known = self.replica.links.get(link)
-        if known is not None and known.ready and known.seq_in == 1:
+        if known is not None and known.ready and known.channel.seq_in == 1:
             self._obey(self.liveness.up(link, known.name, now.mono))
 
     def drained(self, link: LinkId) -> None:

@@ -20,10 +20,10 @@ def behind_by(state: State, links: Iterable[PeerState]) -> int | None:
     """
     full = [link for link in links if link.ready and not link.partial]
     if state.view is not None:
-        is_waiting = bool(full) and not any(link.settled for link in full)
+        is_waiting = bool(full) and not any(link.repair.settled for link in full)
         return None if is_waiting else 0
-    greeted_with = [link.base for link in full if not link.end_got]
-    by_now = _count_lacking(state.known, [*greeted_with, *(link.durable for link in full)])
+    greeted_with = [link.progress.base for link in full if not link.end_got]
+    by_now = _count_lacking(state.known, [*greeted_with, *(link.progress.durable for link in full)])
     return by_now if by_now > state.limits.behind_changes else _count_lacking(state.known, greeted_with)
 
 

@@ -15,6 +15,8 @@ from typing import Final
 from . import coverage
 from .effects import Now
 from .messages import Digest, DigestAsk, DigestBuckets, DigestParts, PeerMessage, Ranges
+from .peer.exchange import Owed
+from .peer.inbound import InboundPhase
 from .peer_state import PeerState
 from .state import State
 from .ticks import EMPTY, Incarnation, Known, Ticks, is_incarnation
@@ -48,11 +50,11 @@ class Digests:
         only if neither can.
         """
         if equal:
-            self._on_resolved(link, link.announced.copy(), now)
+            self._on_resolved(link, link.exchange.announced.copy(), now)
         elif link.dialled:
             self.send_digest(link, now)
         else:
-            link.owes_digest = True
+            link.exchange.await_digest()
 
     def send_digest(
         self, link: PeerState, now: Now, listed: list[Incarnation] | None = None, *, lost: bool = False
@@ -61,18 +63,16 @@ class Digests:
 
         The incarnations in `listed`, by default the most recently changed, are included in full.
         """
-        link.holding = self._state.view is None and self._is_fed_beside(link, now)
-        link.received_at = None if link.holding or link.partial else now.mono
-        if link.told and not link.end_got:
-            link.owes_report = True
-        link.digests_out += 1
-        link.end_got = False
-        link.refused.clear()
-        known = link.announced = self._state.known.trimmed(self._state.limits.digest_holes)
+        hold = self._state.view is None and self._is_fed_beside(link, now)
+        if link.inbound.phase is not InboundPhase.COMPLETE:
+            link.acks.overtaken()
+        link.inbound.request(now.mono, hold=hold, is_partial=link.partial)
+        known = self._state.known.trimmed(self._state.limits.digest_holes)
+        link.exchange.announce(known)
         if listed is None or len(listed) > _MOST_LISTED:
             listed = list(known.map)[-self._state.limits.recent_incarnations :]
         recent = {inc: known[inc].bounds for inc in listed}
-        self._send(link, Digest(recent, known.hash(without=listed), lost, link.holding))
+        self._send(link, Digest(recent, known.hash(without=listed), lost, hold))
 
     def _is_fed_beside(self, link: PeerState, now: Now) -> bool:
         """Return whether another link has an inbound session that one on this link would duplicate."""
@@ -81,24 +81,24 @@ class Digests:
 
     def is_fed(self, link: PeerState, now: Now) -> bool:
         """Return whether an inbound session is in progress on this link."""
-        return link.received_at is not None and link.received_at + self._state.limits.hold_ms > now.mono
+        return link.inbound.received_at is not None and link.inbound.received_at + self._state.limits.hold_ms > now.mono
 
     def fed_until(self, link: PeerState) -> int | None:
         """Return the time until which sessions on other links count as active if nothing more arrives."""
-        times = [k.received_at for k in self._links.values() if k is not link and k.received_at is not None]
+        times = [at for k in self._links.values() if k is not link and (at := k.inbound.received_at) is not None]
         return max(times) + self._state.limits.hold_ms if times else None
 
     def go_on(self, now: Now) -> None:
         """Let one waiting peer start its session, if no inbound session is in progress."""
         for link in self._links.values():
-            if link.holding and not self._is_fed_beside(link, now):
-                listed = None if link.estimate is None else self._state.known.differing(link.estimate)
+            if link.inbound.phase is InboundPhase.HELD and not self._is_fed_beside(link, now):
+                estimate = link.progress.estimate
+                listed = None if estimate is None else self._state.known.differing(estimate)
                 self.send_digest(link, now, listed)
 
     def answer(self, link: PeerState, estimate: Known, now: Now) -> None:
         """Send our *known* as a difference from the peer's resolved one, if a reply is owed."""
-        if link.owes_digest or link.owes_exact:
-            link.owes_digest = link.owes_exact = False
+        if link.exchange.resolved():
             self.send_digest(link, now, self._state.known.differing(estimate))
 
     # -- hearing ---------------------------------------------------------------------------------------------
@@ -107,75 +107,59 @@ class Digests:
         """Handle the peer's digest. If its hash of the unlisted incarnations differs from ours, compare buckets."""
         known = self._state.known
         recent = read_ranges(message.recent)
-        link.digests_in += 1
-        link.late_answers = link.asks
-        # Acknowledgements relative to the previous digest would claim too much if applied to this one.
-        link.early_acks = [state for state in link.early_acks if not state.as_digest]
-        link.held = message.hold
-        if link.sending is not None:
+        owes_first = link.exchange.owed is Owed.FIRST_DIGEST
+        link.exchange.received(message)
+        link.outbound.requested()
+        if link.outbound.sending is not None:
             coverage.hit("session-restarted")
         if known.hash(without=recent) == message.rest_hash:
             estimate = known.copy()
             for inc, ticks in recent.items():
                 estimate.replace(inc, ticks)
-            link.owes_exact = link.owes_exact or message.lost
             self._on_resolved(link, estimate, now)
             return
-        link.estimate, link.sending, link.lazy_at, link.hold_at = None, None, None, None
-        link.awaited.clear()
-        link.owes_exact = link.owes_exact or message.lost
-        link.resolving = Known()
-        if link.owes_digest:
-            link.owes_digest = False
+        link.progress.forget_estimate()
+        link.outbound.suspend()
+        link.deferred.cancel_all()
+        link.exchange.begin_resolving()
+        if owes_first:
             self.send_digest(link, now, lost=True)
         else:
             coverage.hit("digest-buckets")
             self._ask(link, None)
 
     def _ask(self, link: PeerState, buckets: tuple[int, ...] | None) -> None:
-        link.asks += 1
+        link.exchange.asked()
         self._send(link, DigestAsk(buckets))
-
-    def _is_answered(self, link: PeerState) -> bool:
-        """Record a reply and return whether it concerns the peer's last digest. Replies arrive in request order."""
-        if not link.asks:
-            return False
-        link.asks -= 1
-        if link.late_answers:
-            coverage.hit("digest-overtaken")
-            link.late_answers -= 1
-            return False
-        return link.resolving is not None
 
     def on_ask(self, link: PeerState, message: DigestAsk, now: Now) -> None:
         """Reply using *known* as of our digest, since acknowledgements in flight refer to exactly that state."""
         if message.buckets is None:
-            self._send(link, DigestBuckets(_bucket_hashes(link.announced)))
+            self._send(link, DigestBuckets(_bucket_hashes(link.exchange.announced)))
             return
         asked = {bucket for bucket in message.buckets if 0 <= bucket < _BUCKETS}
-        full = {inc: ticks.bounds for inc, ticks in link.announced.map.items() if _bucket_of(inc) in asked}
+        full = {inc: ticks.bounds for inc, ticks in link.exchange.announced.map.items() if _bucket_of(inc) in asked}
         self._send(link, DigestParts(tuple(sorted(asked)), full))
 
     def on_buckets(self, link: PeerState, message: DigestBuckets, now: Now) -> None:
         """Use our own data for buckets whose hashes match, and request the others in full."""
-        if not self._is_answered(link) or len(message.hashes) != _BUCKETS:
+        if not link.exchange.answered() or len(message.hashes) != _BUCKETS:
             return
-        assert link.resolving is not None
         known = self._state.known
         differing = {bucket for bucket, own in enumerate(_bucket_hashes(known)) if own != message.hashes[bucket]}
-        link.resolving.union_all({inc: ticks for inc, ticks in known.map.items() if _bucket_of(inc) not in differing})
+        equal = {inc: ticks for inc, ticks in known.map.items() if _bucket_of(inc) not in differing}
+        estimate = link.exchange.add_buckets(equal)
         if differing:
             self._ask(link, tuple(sorted(differing)))
         else:
-            self._on_resolved(link, link.resolving, now)
+            self._on_resolved(link, estimate, now)
 
     def on_parts(self, link: PeerState, message: DigestParts, now: Now) -> None:
         """Complete the estimate with the differing buckets."""
-        if not self._is_answered(link):
+        if not link.exchange.answered():
             return
-        assert link.resolving is not None
-        link.resolving.union_all(read_ranges(message.known))
-        self._on_resolved(link, link.resolving, now)
+        estimate = link.exchange.add_buckets(read_ranges(message.known))
+        self._on_resolved(link, estimate, now)
 
 
 def read_ranges(ranges: Ranges) -> dict[Incarnation, Ticks]:

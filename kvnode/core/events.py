@@ -13,7 +13,7 @@ from .digests import SendTo
 from .effects import Change, Deliver, Now, Refused
 from .messages import Event
 from .path import Path, Pattern
-from .peer_state import PeerState
+from .peer_state import LinkPhase, PeerState
 from .state import State
 from .ticks import MAX_TICK, check_name
 from .validation import refusal, unfit_value
@@ -80,15 +80,15 @@ class Events:
         is_heartbeat = event.path == HEARTBEATS
         windows = _HEARTBEAT_WINDOWS if is_heartbeat else 1
         for link in self._links.values():
-            if link is source or not link.ready or not link.sees(event.path):
+            if link is source or link.phase is LinkPhase.CONNECTED or not link.sees(event.path):
                 continue
             if link.metered and is_heartbeat and event.author == REPEATED:
                 continue
             origin = (event.name, event.session)
-            if source is not None and (origin in link.links or origin == (link.name, link.session)):
+            if source is not None and (origin in link.neighbours.links or origin == (link.name, link.session)):
                 continue
-            if link.window >= windows * link.window_bytes:
+            if link.channel.window >= windows * link.channel.window_bytes:
                 coverage.hit("event-dropped")  # the link is congested, and events are never queued
                 continue
-            link.window += len(event.value) + 64
+            link.channel.charge(len(event.value) + 64)
             self._send(link, event)

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from . import coverage
-from .peer_state import Covered, PeerState
+from .peer.repair import Covered
+from .peer_state import PeerState
 from .state import State
 from .ticks import Incarnation, Ticks, name_of, volatile_twin
 
@@ -24,29 +25,30 @@ def covered(state: State, link: PeerState, incs: Iterable[Incarnation]) -> dict[
         return {}
     known = state.known
     others = (inc for inc in incs if name_of(inc) != link.name)
-    return {inc: known[inc] for inc in others if known[inc] - link.base[inc] - link.durable[inc]}
+    return {inc: known[inc] for inc in others if known[inc] - link.progress.base[inc] - link.progress.durable[inc]}
 
 
 def has_too_many(state: State, link: PeerState) -> bool:
     """Return whether a partial peer has enough gaps to be worth a comparison."""
-    if link.estimate is None or not link.partial:
+    estimate = link.progress.estimate
+    if estimate is None or not link.partial:
         return False
-    closable = covered(state, link, link.estimate.map)
-    extra_bounds = sum(max(len(link.estimate[inc].bounds) - len(ticks.bounds), 0) for inc, ticks in closable.items())
+    closable = covered(state, link, estimate.map)
+    extra_bounds = sum(max(len(estimate[inc].bounds) - len(ticks.bounds), 0) for inc, ticks in closable.items())
     return extra_bounds // 2 > state.limits.partial_gaps
 
 
 def close(state: State, link: PeerState, offer: Covered | None) -> None:
     """Adopt the ticks that were covered before a comparison began, unless something has been refused since."""
-    if offer is None or offer.epoch <= link.taint:
+    if offer is None or offer.epoch <= link.inbound.taint:
         return
     for inc, ticks in offer.ticks.items():
         if name_of(inc) != state.name and state.learn(inc, ticks):
             coverage.hit("partial-gaps-closed")
     # Closing marks would pile up too. One can go when the peer has dropped it and both have the whole run (R3).
-    for base in sorted(state.closed - link.marks):
+    for base in sorted(state.closed - link.progress.marks):
         runs = (base, volatile_twin(base))
         if name_of(base) != state.name and all(
-            state.known[i].is_whole and state.known[i] == link.durable[i] for i in runs
+            state.known[i].is_whole and state.known[i] == link.progress.durable[i] for i in runs
         ):
             state.finish(base)

@@ -16,7 +16,7 @@ def may_be_late(link: PeerState, version: Version, held: Siblings, named: Collec
     """
     if any(old.covers(version) for old in held):
         return False
-    asked_since = link.unsure.get(version.key)
+    asked_since = link.doubts.unsure.get(version.key)
     emptied = asked_since is not None and not (asked_since and named is not None)
     if emptied and not any(version.covers(old) for old in held):
         return True

@@ -13,7 +13,8 @@ from typing import Final
 
 from . import coverage
 from .effects import Now
-from .peer_state import Awaited, PeerState
+from .peer.outbound import OutboundPhase
+from .peer_state import PeerState
 from .state import State
 from .ticks import Incarnation
 
@@ -24,52 +25,45 @@ class LazyPush:
     def __init__(self, state: State) -> None:
         self._state: Final = state
 
-    def leave(self, link: PeerState, inc: Incarnation, tick: int, now: Now) -> None:
-        """Leave this change, and later ones of its incarnation, for other nodes to send."""
-        if inc not in link.awaited:
-            link.awaited[inc] = Awaited(tick, now.mono)
-
     def leave_missing(self, link: PeerState, incs: Iterable[Incarnation], now: Now) -> None:
         """Leave the peer's missing ticks of these incarnations for other nodes to send."""
-        assert link.estimate is not None
+        assert link.progress.estimate is not None
         for inc in incs:
-            link.awaited.pop(inc, None)
-            missing = self._state.known[inc] - link.estimate[inc]
+            link.deferred.cancel((inc,))
+            missing = self._state.known[inc] - link.progress.estimate[inc]
             if missing:
-                link.awaited[inc] = Awaited(missing.bounds[0], now.mono)
+                link.deferred.wait_for(inc, missing.bounds[0], now.mono)
 
     def hold(self, link: PeerState, now: Now) -> None:
         """Leave the peer's whole backlog to the node it is catching up from."""
         coverage.hit("session-held")
-        link.hold_at = now.mono + self._state.limits.held_most_ms
+        link.outbound.hold(now.mono + self._state.limits.held_most_ms)
 
     def acknowledged(self, link: PeerState, now: Now) -> None:
         """Record that the peer has acknowledged more and is making progress."""
-        assert link.estimate is not None
-        if link.hold_at is not None:
+        estimate = link.progress.estimate
+        assert estimate is not None
+        if link.outbound.phase is OutboundPhase.HELD:
             self.hold(link, now)
-        arrived = [inc for inc, awaited in link.awaited.items() if link.estimate.has(inc, awaited.tick)]
+        arrived = [inc for inc, awaited in link.deferred.awaited.items() if estimate.has(inc, awaited.tick)]
         for inc in arrived:
-            took = now.mono - link.awaited[inc].since
-            link.ack_lag_ms += (took - link.ack_lag_ms) // 4
+            link.deferred.arrived(inc, now.mono)
         self.leave_missing(link, arrived, now)
 
     def overdue(self, link: PeerState, now: Now) -> list[Incarnation]:
         """Stop deferring the incarnations that no other node seems to be sending, and return them."""
         patience = self._patience_ms(link)
-        due = [inc for inc, awaited in link.awaited.items() if awaited.since + patience <= now.mono]
-        for inc in due:
-            del link.awaited[inc]
-        if due:  # back off until its acknowledgement latency has been measured (Karn's algorithm in TCP)
-            link.ack_lag_ms = patience
+        due = [inc for inc, awaited in link.deferred.awaited.items() if awaited.since + patience <= now.mono]
+        if due:
+            link.deferred.time_out(due, patience)
         return due
 
     def next_deadline(self, link: PeerState) -> int | None:
         """Return the next time at which :meth:`overdue` may have a result."""
-        for awaited in link.awaited.values():  # the first one is the oldest
+        for awaited in link.deferred.awaited.values():  # the first one is the oldest
             return awaited.since + self._patience_ms(link)
         return None
 
     def _patience_ms(self, link: PeerState) -> int:
         limits = self._state.limits
-        return min(max(limits.lazy_ms, 2 * link.ack_lag_ms), limits.lazy_most_ms)
+        return min(max(limits.lazy_ms, 2 * link.deferred.ack_lag_ms), limits.lazy_most_ms)

@@ -12,6 +12,7 @@ from typing import Final
 
 from .digests import SendTo
 from .messages import AckAsk, Process
+from .peer.ack_queue import remember
 from .peer_state import PeerState
 from .state import State
 from .ticks import EMPTY, Dot, Incarnation, durable_twin, name_of
@@ -43,17 +44,10 @@ class Wanted:
             self._send(link, AckAsk(dict(self._ticks)))
 
 
-def remember(ticks: dict[Incarnation, int], inc: Incarnation, tick: int, most: int) -> None:
-    """Raise the wanted tick of an incarnation. Beyond `most` incarnations, the one asked for longest ago is dropped."""
-    ticks[inc] = max(ticks.pop(inc, 0), tick)
-    if len(ticks) > most:
-        del ticks[next(iter(ticks))]
-
-
 def unanswered(link: PeerState, process: Process) -> set[Incarnation]:
     """Return the incarnations for which a leaf still waits to hear from this process."""
-    told = link.told[process].known if process in link.told else {}
-    return {inc for inc, tick in link.wanted.items() if not told.get(inc, EMPTY).covers(1, tick)}
+    told = link.acks.told[process].known if process in link.acks.told else {}
+    return {inc for inc, tick in link.acks.wanted.items() if not told.get(inc, EMPTY).covers(1, tick)}
 
 
 def can_wait(state: State, link: PeerState, changed: set[Incarnation]) -> bool:
@@ -61,6 +55,6 @@ def can_wait(state: State, link: PeerState, changed: set[Incarnation]) -> bool:
 
     It cannot if the leaf has other links, since it would relay what we seem to lack, or if R3 may depend on it.
     """
-    if not changed or len(link.links) > 1 or changed & unanswered(link, (state.name, state.session)):
+    if not changed or len(link.neighbours.links) > 1 or changed & unanswered(link, (state.name, state.session)):
         return False
-    return not any(name_of(inc) == link.name or durable_twin(inc) in link.marks for inc in changed)
+    return not any(name_of(inc) == link.name or durable_twin(inc) in link.progress.marks for inc in changed)

@@ -19,7 +19,7 @@ from .ticks import EMPTY, Incarnation, Ticks, durable_twin, name_of
 
 def is_news(link: PeerState, process: Process, held: Held, changed: set[Incarnation]) -> bool:
     """Return whether the peer needs a report on a process whose ticks of these incarnations have `changed`."""
-    told = link.told.get(process)
+    told = link.acks.told.get(process)
     if told is None or held.links != told.links or tuple(sorted(held.marks)) != told.marks:
         return True
     if held.partial:
@@ -31,12 +31,13 @@ def is_news(link: PeerState, process: Process, held: Held, changed: set[Incarnat
 
 def _concerns_leaf(link: PeerState, inc: Incarnation, told: Ticks) -> bool:
     """Return False if all that is new about an incarnation lies outside a partial replica's view."""
-    if inc in link.wanted or name_of(inc) == link.name or durable_twin(inc) in link.marks:
+    if inc in link.acks.wanted or name_of(inc) == link.name or durable_twin(inc) in link.progress.marks:
         return True
-    return link.estimate is None or not link.estimate[inc] <= told
+    return link.progress.estimate is None or not link.progress.estimate[inc] <= told
 
 
 def check_interval_ms(link: PeerState, limits: Limits) -> int:
     """Return the time until the trees are next compared. A new link, or one that differs, gets the usual interval."""
-    is_routine = link.checks >= limits.retell_checks and not (link.mismatches or link.differing)
+    comparison = link.comparison
+    is_routine = comparison.checks >= limits.retell_checks and not (comparison.mismatches or comparison.differing)
     return limits.metered_check_ms if link.metered and is_routine else limits.check_ms

@@ -53,10 +53,10 @@ class PartialReplica:
         held = state.tree.get(version.key)
         older = may_be_late(link, version, held, self._asked(link, version))
         newer = any(may_supersede(version, old) and not version.covers(old) for old in held)
-        if older and not link.partial and len(link.doubted) < state.limits.unsure:
+        if older and not link.partial and len(link.doubts.doubted) < state.limits.unsure:
             coverage.hit("partial-held-back")
-            link.doubted.add(version.dot)
-            link.has_now(version)
+            link.doubts.hold_back(version.dot)
+            link.progress.has_now(version)
         else:
             self._take(link, version, now)
         if older or newer:
@@ -68,7 +68,8 @@ class PartialReplica:
 
         A large version is sent ahead of the reply, and a peer never resends a version unless it was reported missing.
         """
-        return link.walk.named.get(version.key) if link.walk is not None and version.dot in link.doubted else None
+        walk = link.repair.walk
+        return walk.named.get(version.key) if walk is not None and version.dot in link.doubts.doubted else None
 
     def _ask(self, link: PeerState, key: bytes) -> None:
         """Query the sender or, failing that, a full replica."""

@@ -151,7 +151,7 @@ class Processes:
         if held.known.map:  # its machine may have been rolled back
             for earlier in self.of(link.name):
                 earlier.is_superseded = False
-        held.known, held.marks, held.partial = Known(), link.marks, link.partial
+        held.known, held.marks, held.partial = Known(), link.progress.marks, link.partial
         self.lives(link.name, held, now.mono, now)
         return held
 

@@ -259,7 +259,7 @@ class TurnLoop:
         if self._waiting.changes or self._turned is not None:
             return False
         for link in self.replica.links.values():
-            if link.hurry is not None:
+            if link.acks.hurry is not None:
                 return False
         return self._due <= self.turn_time.mono + self.replica.limits.ack_delay_ms
 

@@ -30,6 +30,7 @@ ACCESS = (
 DECIDING = (
     # The core and the store
     "kvnode/core/*.py",
+    "kvnode/core/peer/*.py",
     "kvnode/store/*.py",
     *ACCESS,
     "kvnode/security/statements.py",

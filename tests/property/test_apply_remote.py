@@ -57,11 +57,11 @@ def _outcome(net: Net) -> object:
     links = [
         (
             link.name,
-            link.estimate.map if link.estimate else None,
-            link.taint,
-            link.refused,
-            set(link.awaited),
-            set(link.dirty),
+            link.progress.estimate.map if link.progress.estimate else None,
+            link.inbound.taint,
+            link.inbound.refused,
+            set(link.deferred.awaited),
+            set(link.outbound.dirty),
         )
         for link in replica.links.values()
     ]

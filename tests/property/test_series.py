@@ -194,7 +194,7 @@ def _received(messages: list[tuple]) -> list[object]:
     listener = Stranger(net, "A", "L", session=3, links=(("S", 1),))
     for stranger in (*peers.values(), listener):
         stranger.send(Digest({}, 0))
-        node.links[stranger.link].end_got = True
+        node.links[stranger.link].inbound.complete()
     seen: list[object] = []
     for source, inc, *how in messages:
         series = _series(inc, *how)

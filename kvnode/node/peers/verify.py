@@ -24,7 +24,7 @@ from kvnode.core.compare import Narrowing
 from kvnode.core.effects import LinkId, Now
 from kvnode.core.messages import KeyRange, PeerMessage, PrintAsk, PrintTell
 from kvnode.core.path import Path, key_range_end
-from kvnode.core.peer_state import Pause
+from kvnode.core.peer.reply import Pause
 from kvnode.core.ticks import Known
 from kvnode.core.view import ViewFilter
 from kvnode.node.clients.validation import RequestError, lacking, obtainable

@@ -75,7 +75,7 @@ class _Node:
 
     def kept(self) -> Kept:
         state = self.replica.state
-        told = sum(len(t.known) for link in self.replica.links.values() for t in link.told.values())
+        told = sum(len(t.known) for link in self.replica.links.values() for t in link.acks.told.values())
         return Kept(
             len(self.disk.rows),
             sum(places.count for places in state.live.values()),

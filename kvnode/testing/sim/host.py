@@ -167,7 +167,8 @@ class Process:
     def snapshot(self) -> Snapshot:
         """Take a snapshot of the machine."""
         # Sessions and replies in progress hold generators, which cannot be copied. They end with their links anyway.
-        left_out = {id(work): None for link in self.replica.links.values() for work in (link.sending, link.reply)}
+        links = self.replica.links.values()
+        left_out = {id(work): None for link in links for work in (link.outbound.sending, link.reply.steps)}
         return Snapshot(deepcopy(self.replica, left_out), self.host.disk.copy(), self._mono_0, self._link_count)
 
     def now(self) -> Now:

@@ -555,10 +555,10 @@ def test_links_are_told_once_and_then_what_is_more() -> None:
     net.run(5_000)
     assert told_links(net, "D", "A") == [("more", ["B"])]
     link = net["A"].links[net.links_of("A", "D")[0]]
-    assert link.near == {"A", "B"}
+    assert link.neighbours.near == {"A", "B"}
     held = net["A"].acks.processes.current("D")
     assert held is not None
-    assert {name for name, _ in held.links} == link.near
+    assert {name for name, _ in held.links} == link.neighbours.near
 
 
 def test_after_a_loss_only_the_lost_link_is_reported() -> None:
@@ -569,7 +569,7 @@ def test_after_a_loss_only_the_lost_link_is_reported() -> None:
     net.run(5_000)
     assert told_links(net, "A", "B") == [("more", [])]
     assert net.sent(MoreLinks, "A", "B") == [MoreLinks((), lost=(("C", net["C"].session),))]
-    assert net["B"].links[net.links_of("B", "A")[0]].near == {"B"}
+    assert net["B"].links[net.links_of("B", "A")[0]].neighbours.near == {"B"}
 
 
 def test_a_peer_that_does_not_know_of_more_links_hears_all_of_them() -> None:
@@ -594,10 +594,10 @@ def test_links_of_a_greeting_count_until_an_acknowledgement_tells_them() -> None
     """As nodes of 0.1 send it."""
     net = Net("A")
     stranger = Stranger(net, "A", "Y", links=(("B", 5),))
-    assert net["A"].links[stranger.link].links == {("B", 5)}
+    assert net["A"].links[stranger.link].neighbours.links == {("B", 5)}
     stranger.introduce()
     stranger.send(Ack((AckState("Y", stranger.session, 1, {}, (), (("A", 1),)),)))
-    assert net["A"].links[stranger.link].links == {("A", 1)}
+    assert net["A"].links[stranger.link].neighbours.links == {("A", 1)}
 
 
 def test_more_links_than_there_can_be_end_the_link() -> None:

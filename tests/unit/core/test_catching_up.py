@@ -61,7 +61,7 @@ def copies(net: Net, *sources: str) -> Counter[Dot]:
 
 
 def settled(net: Net) -> bool:
-    return all(link.settled for link in net["D"].links.values())
+    return all(link.repair.settled for link in net["D"].links.values())
 
 
 def test_a_node_that_joins_gets_each_change_from_one_peer() -> None:

@@ -43,35 +43,38 @@ def peer() -> tuple[Net, Peer]:
 
 def test_when_the_trees_were_last_equal() -> None:
     net, z = peer()
-    assert z.seen.equal_at is None
-    assert z.seen.compared is None
+    assert z.seen.comparison.equal_at is None
+    assert z.seen.comparison.compared is None
     z.check()
-    assert (z.seen.equal_at, z.seen.compared) == (net.now.wall, (net.now.wall, "equal"))
+    assert (z.seen.comparison.equal_at, z.seen.comparison.compared) == (net.now.wall, (net.now.wall, "equal"))
     net.run(5_000)
     z.check(fingerprint=5)
-    assert (z.seen.equal_at, z.seen.compared) == (net.now.wall - 5_000, (net.now.wall, "different"))
+    assert (z.seen.comparison.equal_at, z.seen.comparison.compared) == (
+        net.now.wall - 5_000,
+        (net.now.wall, "different"),
+    )
     z.check(known=False, fingerprint=5)
-    assert z.seen.compared == (net.now.wall, "behind")
+    assert z.seen.comparison.compared == (net.now.wall, "behind")
     z.check()
-    assert (z.seen.equal_at, z.seen.compared) == (net.now.wall, (net.now.wall, "equal"))
+    assert (z.seen.comparison.equal_at, z.seen.comparison.compared) == (net.now.wall, (net.now.wall, "equal"))
 
 
 def test_a_difference_that_stays_is_reported_once_and_ends() -> None:
     net, z = peer()
     for _ in range(5):
         z.check(fingerprint=5)
-        assert ("diverged", "Z", False) not in told(net) or z.seen.differing >= 3
+        assert ("diverged", "Z", False) not in told(net) or z.seen.comparison.differing >= 3
     assert told(net) == [("diverged", "Z", False)]
     z.check()
     assert told(net) == [("diverged", "Z", False), ("diverged", "Z", True)]
-    assert z.seen.differing == 0
+    assert z.seen.comparison.differing == 0
 
 
 def test_a_difference_while_changes_are_on_their_way_is_none() -> None:
     net, z = peer()
     for _ in range(5):
         z.check(known=False, fingerprint=5)
-    assert z.seen.differing == 0
+    assert z.seen.comparison.differing == 0
     assert told(net) == []
 
 
@@ -93,5 +96,5 @@ def test_two_nodes_find_themselves_equal_in_time() -> None:
     net.run(3_000)
     for label in "AB":
         (link,) = net[label].links.values()
-        assert link.equal_at is not None
-        assert net.now.wall - link.equal_at <= 1_000
+        assert link.comparison.equal_at is not None
+        assert net.now.wall - link.comparison.equal_at <= 1_000

@@ -55,7 +55,7 @@ def test_what_comes_late_beside_what_may_have_superseded_it_is_not_shown() -> No
     net.run(100)
     assert shown(net) == []
     assert net.values("P", "p.x") == ["newest"]
-    assert [link.doubted for link in net["P"].links.values()] == [set(), set()]
+    assert [link.doubts.doubted for link in net["P"].links.values()] == [set(), set()]
 
 
 @pytest.mark.parametrize("size", [10, 100_000], ids=["small", "too large for the answer"])
@@ -137,7 +137,7 @@ def test_all_peers_say_in_the_end_what_was_emptied() -> None:
     net = between()
     net.delete("A", "p.x")
     net.run(60_000)
-    assert [link.unsure for link in net["P"].links.values()] == [{}, {}]
+    assert [link.doubts.unsure for link in net["P"].links.values()] == [{}, {}]
 
 
 def test_a_peer_that_has_yet_to_be_compared_with_is_asked_afterwards() -> None:
@@ -147,10 +147,10 @@ def test_a_peer_that_has_yet_to_be_compared_with_is_asked_afterwards() -> None:
     net.hold("C", "P")
     net.delete("A", "p.x")
     net.run(60_000)
-    assert any(link.unsure for link in net["P"].links.values())
+    assert any(link.doubts.unsure for link in net["P"].links.values())
     net.release("C", "P")
     net.run(10_000)
-    assert [link.unsure for link in net["P"].links.values()] == [{}, {}]
+    assert [link.doubts.unsure for link in net["P"].links.values()] == [{}, {}]
 
 
 def test_a_newer_version_that_does_not_name_what_stands_here_is_shown_at_once_and_asked_about() -> None:

@@ -271,9 +271,9 @@ def test_different_known_on_a_quiet_link_starts_a_session_anew() -> None:
     net = linked_pair()
     dot = net.write("A", "x", 1)
     for link in net["A"].links.values():
-        assert link.estimate is not None
-        link.estimate.add(*dot)  # as if it had been sent
-        link.outbox.clear()
+        assert link.progress.estimate is not None
+        link.progress.estimate.add(*dot)  # as if it had been sent
+        link.channel.outbox.clear()
     net.run(20_000)
     assert not net.has("B", dot)
     net.run(100_000)

@@ -71,9 +71,9 @@ def test_a_list_that_waits_for_the_digest_does_not_bring_a_lost_link_back() -> N
     peer = Stranger(net, "A", "Y")
     peer.send(Ack((AckState("Y", peer.session, 1, {}, (), (("B", 1), ("C", 1))),)))
     peer.send(MoreLinks((("D", 1),), lost=(("B", 1),)))
-    assert net["A"].links[peer.link].early_acks
+    assert net["A"].links[peer.link].exchange.early_acks
     peer.introduce()
-    assert net["A"].links[peer.link].near == {"C", "D"}
+    assert net["A"].links[peer.link].neighbours.near == {"C", "D"}
 
 
 def test_a_greeting_reaches_one_peer_and_is_not_relayed() -> None:

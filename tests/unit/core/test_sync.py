@@ -173,14 +173,14 @@ def test_answers_about_a_digest_that_was_replaced_are_ignored() -> None:
     empty, other = DigestBuckets((0,) * 64), DigestBuckets((1,) * 64)
     stranger.send(Digest({}, 5), Digest({}, 6))
     stranger.send(empty)
-    assert link.estimate is None
+    assert link.progress.estimate is None
     assert len(stranger.took(DigestAsk)) == 2
     stranger.send(other)
     (parts,) = [ask for ask in stranger.took(DigestAsk) if ask.buckets is not None]
     assert len(parts.buckets or ()) == 64
     stranger.send(DigestParts(parts.buckets or (), {Z: (1, 3)}))
-    assert link.estimate is not None
-    assert link.estimate[Z] == Ticks.upto(2)
+    assert link.progress.estimate is not None
+    assert link.progress.estimate[Z] == Ticks.upto(2)
 
 
 def test_what_was_acknowledged_before_a_digest_does_not_refer_to_it() -> None:

@@ -10,7 +10,9 @@ from kvnode.core.effects import Now, Persist
 from kvnode.core.entry import Run, Version
 from kvnode.core.messages import End
 from kvnode.core.path import Pattern
-from kvnode.core.peer_state import PeerState, Sending
+from kvnode.core.peer.outbound import Sending
+from kvnode.core.peer.progress import Progress
+from kvnode.core.peer_state import PeerState
 from kvnode.core.restore import Restorable
 from kvnode.core.state import State
 from kvnode.core.stored_state import StoredState
@@ -23,7 +25,7 @@ _add = State.add
 _doubt = restore.doubt
 _apply = Sync._apply
 _finish = Sync._finish
-_has_now = PeerState.has_now
+_has_now = Progress.has_now
 _hash = Known.hash
 _offer_to = Sync._offer_to
 _persist = State._persist
@@ -68,19 +70,19 @@ def doubt_nothing(state: Restorable, doubts: Iterable[str]) -> None:
 @bug("ranges-before-versions", Sync, "pump")
 def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
     """A session sends its ranges before the versions that superseded them."""
-    sending = link.sending
+    sending = link.outbound.sending
     if (
         sending is not None
-        and link.estimate is not None
+        and link.progress.estimate is not None
         and sending.keys
         and sending.backlog.ranges
         and not link.partial
     ):
         self._send(
-            link, End({inc: t.bounds for inc, t in sending.backlog.ranges.items()}, link.digests_in, settle=False)
+            link, End({inc: t.bounds for inc, t in sending.backlog.ranges.items()}, link.outbound.epoch, settle=False)
         )
         for inc, ticks in sending.backlog.ranges.items():
-            link.estimate.union(inc, ticks)
+            link.progress.estimate.union(inc, ticks)
         sending.backlog.ranges.clear()
     _pump(self, link, now)
 
@@ -88,7 +90,7 @@ def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
 @bug("ranges-from-a-moving-known", Sync, "_finish", trace("written-during-a-session.plan"))
 def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending, now: Now) -> None:
     """A session computes its ranges at the end instead of the start."""
-    known, live, estimate = self._state.known, self._state.live, link.estimate or Known()
+    known, live, estimate = self._state.known, self._state.live, link.progress.estimate or Known()
     for inc in sending.incs:
         sending.backlog.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
     _finish(self, link, sending, now)
@@ -105,7 +107,7 @@ def offer_behind_a_session(
     self: Sync, link: PeerState, estimate: Known, versions: Sequence[Version], run: Run | None, now: Now
 ) -> None:
     """Live changes wait until the running session ends."""
-    if link.sending is None:
+    if link.outbound.sending is None:
         _offer_to(self, link, estimate, versions, run, now)
     for version in versions:
         self.mark_dirty(link, version.inc, now, urgent=True)
@@ -132,8 +134,8 @@ def finish_as_if_full(self: Sync, link: PeerState, sending: Sending, now: Now) -
 def apply_whoever_says_it(self: Sync, link: PeerState, ranges: dict[Incarnation, Ticks], epoch: int, now: Now) -> None:
     """Ranges are accepted by partial replicas, and from them."""
     for inc, ticks in ranges.items():
-        if link.estimate is not None:
-            link.estimate.union(inc, ticks)
+        if link.progress.estimate is not None:
+            link.progress.estimate.union(inc, ticks)
     self.dirty_others([inc for inc, ticks in ranges.items() if self._state.learn(inc, ticks)], link, now)
 
 
@@ -141,7 +143,7 @@ def apply_whoever_says_it(self: Sync, link: PeerState, ranges: dict[Incarnation,
 def apply_before_comparing(self: Sync, link: PeerState, ranges: dict[Incarnation, Ticks], epoch: int, now: Now) -> None:
     """A partial replica closes its gaps at the end of a session, before the comparison."""
     _apply(self, link, ranges, epoch, now)
-    gaps.close(self._state, link, link.covered)
+    gaps.close(self._state, link, link.repair.covered)
 
 
 @bug("wider-view-keeps-known", restore, "may_be_wider", trace("wider-view.txt"))
@@ -159,9 +161,9 @@ def refuse_nothing(self: Sync, link: PeerState, inc: Incarnation) -> bool:
 @bug("closed-run-taken-on-a-volatile-word", Sync, "_guards", trace("believed-though-not-durable.txt"))
 def guard_by_the_digest(self: Sync, link: PeerState, inc: Incarnation) -> bool:
     """A peer with a complete closed incarnation is trusted even if it holds that only in memory."""
-    if not self._state.is_closed(inc) or durable_twin(inc) in link.marks:
+    if not self._state.is_closed(inc) or durable_twin(inc) in link.progress.marks:
         return False
-    said = link.base[inc]
+    said = link.progress.base[inc]
     return not said or not said.is_whole or not self._state.known[inc] <= said
 
 
@@ -184,8 +186,8 @@ def resolved_on_top(self: Sync, link: PeerState, estimate: Known, now: Now) -> N
     _resolved(self, link, estimate, now)
 
 
-@bug("estimate-without-holes", PeerState, "has_now", dense("backlog"))
-def has_all_up_to_now(self: PeerState, version: Version) -> None:
+@bug("estimate-without-holes", Progress, "has_now", dense("backlog"))
+def has_all_up_to_now(self: Progress, version: Version) -> None:
     """A peer that has a version is assumed to have all earlier ticks of its incarnation."""
     _has_now(self, version)
     if self.estimate is not None:

@@ -73,7 +73,7 @@ def receive_whatever_comes(self: Replica, link_id: LinkId, seq: int, message: Pe
     """Sequence numbers are ignored, so lost and duplicated messages go unnoticed."""
     link: PeerState | None = self.links.get(link_id)
     if link is not None:
-        link.seq_in = seq
+        link.channel.seq_in = seq
     _receive(self, link_id, seq, message, now)
 
 

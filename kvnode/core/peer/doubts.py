@@ -1,0 +1,52 @@
+"""A partial replica's doubts about versions that may be late (R8). ``partial_replica`` has the protocol."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from kvnode.core import coverage
+from kvnode.core.backlog import Backlog
+from kvnode.core.entry import Version
+from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
+from kvnode.core.offers import size_of_all
+from kvnode.core.series import Series
+from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
+
+
+
+@dataclass(slots=True)
+class Doubts:
+    """The versions and paths that only a reply on this link can clear."""
+
+    doubted: set[Dot] = field(default_factory=set)
+    """Versions from this peer that a partial replica holds back until a reply confirms them."""
+    unsure: dict[bytes, bool] = field(default_factory=dict)
+    """Keys at which another peer's verdict dropped a version from this partial replica.
+
+    An older version may still be in flight on this link. The value is true if this peer has been queried since.
+    """
+
+    def hold_back(self, dot: Dot) -> None:
+        """Note that a version was not applied."""
+        self.doubted.add(dot)
+
+    def end_walk(self) -> None:
+        """Forget the versions held back. Each has been queried, and has arrived by now if it is current."""
+        self.doubted.clear()
+
+    def dropped(self, key: bytes) -> None:
+        """Note that another peer's verdict has dropped a version at this key."""
+        self.unsure[key] = False
+
+    def queried(self, keys: Iterable[bytes]) -> None:
+        """Note that a query about these keys is being sent."""
+        for key in self.unsure.keys() & keys:
+            self.unsure[key] = True
+
+    def answered(self, key: bytes) -> None:
+        """Clear a key, unless the reply is to a query from before the drop."""
+        if self.unsure.get(key):
+            del self.unsure[key]

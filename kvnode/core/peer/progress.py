@@ -1,0 +1,69 @@
+"""The ticks that a peer has, by our estimate and by its own word (R9)."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from kvnode.core import coverage
+from kvnode.core.backlog import Backlog
+from kvnode.core.entry import Version
+from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
+from kvnode.core.offers import size_of_all
+from kvnode.core.series import Series
+from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
+
+
+
+@dataclass(slots=True)
+class Progress:
+    """Our knowledge of a peer's *known*. The estimate only grows, until a digest replaces it."""
+
+    estimate: Known | None = None
+    """The ticks that the peer has or is being sent. None while its digest is not resolved."""
+    base: Known = field(default_factory=Known)
+    """The peer's *known* as of its digest. Its first acknowledgements are relative to this."""
+    durable: Known = field(default_factory=Known)
+    """The ticks that the peer itself has reported as durable on this link."""
+    marks: frozenset[Incarnation] = frozenset()
+    """Its closing marks (R3)."""
+
+    def forget_estimate(self) -> None:
+        """Drop the estimate, until a new digest is resolved."""
+        self.estimate = None
+
+    def resolved(self, estimate: Known) -> None:
+        """Replace the estimate with the *known* of the peer's digest."""
+        self.estimate = estimate
+        self.base = estimate.copy()
+
+    def acknowledged(self, durable: Known, marks: frozenset[Incarnation]) -> None:
+        """Take the peer's own report of what it has on disk."""
+        self.durable = durable
+        self.marks = marks
+
+    def has_ranges_now(self, ranges: Mapping[Incarnation, Ticks]) -> None:
+        """Record that the peer has or is being sent these ticks."""
+        if self.estimate is not None:
+            for inc in ranges:
+                self.estimate.union(inc, ranges[inc])
+
+    def has_now(self, version: Version) -> None:
+        """Record that the peer has or is being sent this version, and therefore knows the dots in its vector."""
+        if self.estimate is not None:
+            self.estimate.add(version.inc, version.tick)
+            for inc, tick in version.extra.vector.items():
+                self.estimate.add(inc, tick)
+
+    def has_series_now(self, series: Series) -> None:
+        """Record the same for the versions of a series."""
+        if self.estimate is None:
+            return
+        run = series.run
+        # Extending the set copies all its holes, whereas single ticks are buffered.
+        is_cheaper_as_run = self.estimate.holes(series.inc) <= len(series.ticks)
+        if run is None or not is_cheaper_as_run or not self.estimate.extend(*run):
+            self.estimate.add_all(series.inc, series.ticks)
+

@@ -1,0 +1,135 @@
+"""Our queries about paths that differ from a peer's (R5). ``reconcile`` has the protocol."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from kvnode.core import coverage
+from kvnode.core.backlog import Backlog
+from kvnode.core.entry import Version
+from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
+from kvnode.core.offers import size_of_all
+from kvnode.core.series import Series
+from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
+from kvnode.core.tree import Tree
+
+
+@dataclass(frozen=True, slots=True)
+class Covered:
+    """Ticks that a partial replica may adopt after its next comparison, and the epoch of their session."""
+
+    ticks: dict[Incarnation, Ticks]
+    epoch: int
+
+@dataclass(slots=True)
+class Walk:
+    """A reconciliation in progress (R5): ranges to compare and paths to query, with one query in flight."""
+
+    ranges: list[KeyRange]
+    paths: list[bytes] = field(default_factory=list)
+    named: dict[bytes, tuple[Dot, ...]] = field(default_factory=dict)
+    """The paths of the query in flight, with the dots listed for each."""
+    awaiting: int = 0
+    """The number of queried paths not yet answered."""
+    again: bool = False
+    """True if another walk must follow, because ranges already compared may have changed."""
+    whole: bool = True
+    """True if the walk covers everything this node holds, so that finishing it completes the session."""
+    covered: Covered | None = None
+
+
+    def add_ranges(self, ranges: Iterable[KeyRange]) -> None:
+        """Compare these ranges too."""
+        self.ranges += ranges
+
+    def add_paths(self, keys: Iterable[bytes]) -> None:
+        """Query these paths too."""
+        self.paths += keys
+
+    def take_ranges(self, most: int) -> tuple[KeyRange, ...]:
+        """Remove and return the ranges for the next query."""
+        ranges = tuple(self.ranges[:most])
+        del self.ranges[:most]
+        return ranges
+
+    def take_paths(self, most: int, tree: Tree) -> tuple[tuple[bytes, tuple[Dot, ...]], ...]:
+        """Put the next paths in flight, and return them with the dots held there."""
+        asked = tuple((key, tuple(version.dot for version in tree.get(key))) for key in self.paths[:most])
+        del self.paths[:most]
+        self.awaiting = len(asked)
+        self.named = dict(asked)
+        return asked
+
+    def answered(self, paths: int) -> bool:
+        """Count the paths of a reply. Return True if they complete the query in flight."""
+        if self.awaiting <= 0:
+            return False
+        self.awaiting -= paths
+        return self.awaiting <= 0
+
+    def repeat(self) -> None:
+        """Have another walk follow this one."""
+        self.again = True
+
+
+@dataclass(slots=True)
+class Repair:
+    """The walks of a link, of which one runs at a time."""
+
+    walk: Walk | None = None
+    covered: Covered | None = None
+    """Ticks to adopt after the next full walk."""
+    postponed: set[bytes] = field(default_factory=set)
+    """Keys to ask about in the first walk. Fingerprints would not reveal a tombstone that was held back."""
+    asked: set[bytes] = field(default_factory=set)
+    """Keys whose tombstones were recently queried at this peer."""
+    has_ignored_verdict: bool = False
+    """True if a refusal (R3) has kept a verdict from being applied, and no walk has begun since."""
+    settled: bool = False
+    """True once a session has ended with the trees equal or repaired."""
+
+    def cover(self, covered: Covered) -> None:
+        """Keep ticks for the next full walk."""
+        self.covered = covered
+
+    def postpone(self, key: bytes) -> None:
+        """Keep a key for the next full walk."""
+        self.postponed.add(key)
+
+    def begin_walk(self, ranges: list[KeyRange], keys: Iterable[bytes]) -> Walk:
+        """Start a full walk, which takes over all that was kept for it."""
+        self.walk = Walk(ranges, sorted({*keys, *self.postponed}), covered=self.covered)
+        self.covered = None
+        self.postponed = set()
+        self.has_ignored_verdict = False
+        return self.walk
+
+    def begin_query(self, keys: list[bytes]) -> Walk:
+        """Start a walk over these paths only."""
+        self.walk = Walk([], keys, whole=False)
+        return self.walk
+
+    def end_walk(self) -> None:
+        """Note that the walk has nothing left to ask."""
+        self.walk = None
+
+    def note_asked(self, keys: Iterable[bytes]) -> None:
+        """Keep these tombstones from being queried again soon."""
+        self.asked.update(keys)
+
+    def forget_asked(self) -> None:
+        """Let all tombstones be queried again."""
+        self.asked.clear()
+
+    def ignore_verdict(self) -> None:
+        """Note that the walk repairs too little to complete the session."""
+        self.has_ignored_verdict = True
+
+    def settle(self, *, is_repaired: bool) -> None:
+        """End the session. Unless the tree `is_repaired`, an ignored verdict is still outstanding."""
+        self.settled = True
+        if is_repaired:
+            self.has_ignored_verdict = False

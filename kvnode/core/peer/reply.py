@@ -1,0 +1,49 @@
+"""A long reply to a peer's reconciliation query, which is sent in steps (R5)."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from kvnode.core import coverage
+from kvnode.core.backlog import Backlog
+from kvnode.core.entry import Version
+from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
+from kvnode.core.offers import size_of_all
+from kvnode.core.series import Series
+from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
+
+
+class Pause(Enum):
+    """The event for which a long reply waits before it goes on."""
+
+    NEXT_TURN = auto()
+    DRAINED = auto()
+
+
+@dataclass(slots=True)
+class Reply:
+    """The reply in progress. A peer has one query in flight at most."""
+
+    steps: Iterator[Pause] | None = None
+    """The rest of the reply."""
+    resume_at: int | None = None
+    """The time at which that goes on, or None if it waits for the link to drain."""
+
+    def begin(self, steps: Iterator[Pause], now_ms: int) -> None:
+        """Take the first step of a reply. Raises ValueError if the last one is unfinished."""
+        if self.steps is not None:
+            raise ValueError("a query before the last one was answered")
+        self.steps = steps
+        self.resume(now_ms)
+
+    def resume(self, now_ms: int) -> None:
+        """Take the next step, if there is one."""
+        if self.steps is None:
+            return
+        pause = next(self.steps, None)
+        self.resume_at = now_ms + 1 if pause is Pause.NEXT_TURN else None
+        if pause is None:
+            self.steps = None
