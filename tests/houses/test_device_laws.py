@@ -19,7 +19,7 @@ BUGS = {
         {f"{SENDER}._retry": lambda _: lambda self, *what: self.finish(*what)},
     ),
     "a lock is tried again after it has failed": Bug(
-        689, "failed_is_final", {f"{DRIVING}.delivery._fails_for_good": returns(False)}
+        689, "failed_is_final", {f"{DRIVING}.verdicts.fails_for_good": returns(False)}
     ),
     "a return is a wall switch": Bug(110, "causes_have_writes", {f"{MACHINE}.away": returns(None)}),
     "a lock gets no more time than a relay": Bug(

@@ -25,7 +25,7 @@ BUGS = {
     "a group has no members": Bug(68, "own_effects_end_no_hold", {f"{DEVICES}.relatives": returns(None)}),
     "a door is a blind": Bug(31, "stopped_doors_stay", {OPENS_A_WAY: returns(False)}),
     "a silent gate has lost its command": Bug(18, "writes_have_causes", {OPENS_A_WAY: returns(False)}),
-    "a tilt goes out at once": Bug(1, "tilts_wait", {f"{DRIVING}.delivery._travel_ends": returns(0.0)}),
+    "a tilt goes out at once": Bug(1, "tilts_wait", {f"{DRIVING}.slats._travel_ends": returns(0.0)}),
 }
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from kvhouse.testing import silence_laws
 from kvhouse.testing.search import breaches
-from tests.houses.test_planted_bugs import SENDER, Bug, plant, returns
+from tests.houses.test_planted_bugs import DRIVING, Bug, plant, returns
 
 STORY = """
 hosts attic
@@ -29,7 +29,9 @@ async def finds_nothing(client):
 
 
 BUGS = {
-    "a refused write opens no error": Bug(0, "wrong_is_reported", {f"{SENDER}._open": returns(None)}),
+    "a refused write opens no error": Bug(
+        0, "wrong_is_reported", {f"{DRIVING}.command_errors.CommandErrors._open": returns(None)}
+    ),
     "the doctor overlooks open errors": Bug(
         0, "wrong_is_reported", {"kvhouse.testing.observe.open_error_findings": lambda _: finds_nothing}
     ),

@@ -365,7 +365,7 @@ class Rig:
                     (command.dot == point.record.dot, last and last.dot == command.dot and last.result.outcome)
                 )
             request = point.part.slots.request
-            facts.append((request and (request.value, request.cause), point.part.lost_to is not None))
+            facts.append((request and (request.value, request.cause), point.part.losses.reason is not None))
         return repr(facts)
 
 

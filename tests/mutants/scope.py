@@ -47,6 +47,7 @@ DECIDING = (
     "kvnode/building/election/verdicts.py",
     # The output machine, and the rules' engine
     "agents/kvagents/framework/driving/*.py",
+    "agents/kvagents/framework/driving/part/*.py",
     "agents/kvagents/rules/engine/*.py",
     # The trial's guard. Its outputs are in `driving`.
     "agents/kvagents/framework/running/trial.py",

@@ -16,10 +16,11 @@ from dataclasses import replace
 from kvagents.framework.driving import fail_safe, manual, request_slot, wishes
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
-from kvagents.framework.driving.delivery import SENT
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Loss, PartState
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import PartState
 from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.driving.verdicts import SENT
 from kvagents.framework.planning.habits import STOP
 from kvnode.model.fencing import DEPOSED
 from kvnode.model.holds import ENDED, Intent, SafetyHold
@@ -29,8 +30,8 @@ from kvnode.model.trial import HELD_BACK
 
 def commanded(device: DeviceState, part: PartState, command: Command) -> None:
     """Take a write to the command path: a new one, one that was there at the start, or a lease that has ended."""
-    part.newest = command
-    part.has_command = True
+    part.received.note_write(command)
+    part.binding.note_command()
     intent = command.mark.intent
     if part.traits.turn is not None:
         part.overrule(command, f"the output obeys only a controller that answers the turns at {part.traits.turn}")
@@ -53,13 +54,14 @@ def commanded(device: DeviceState, part: PartState, command: Command) -> None:
         part.overrule(None if command.is_over else command, why)
     elif command.is_over:
         end_lease(device, part, command)
-    elif command != part.taken:  # a binding that restarts gets its command again
+    elif command != part.received.taken:  # a binding that restarts gets its command again
         _take_command(device, part, command)
 
 
 def _is_answered(part: PartState, command: Command) -> bool:
     """Return False for a lease that only shares the outcome of an earlier one by its holder."""
-    return command.lease_s is None or (part.record.last is not None and part.record.last.dot == command.dot)
+    last = part.ledger.record.last
+    return command.lease_s is None or (last is not None and last.dot == command.dot)
 
 
 def fenced(_: DeviceState, part: PartState, command: Command, why: str = DEPOSED.message) -> None:
@@ -67,7 +69,7 @@ def fenced(_: DeviceState, part: PartState, command: Command, why: str = DEPOSED
     if part.traits.rules.is_action and part.result(command) is not None:
         return  # the other side has carried it out
     result = Result(Outcome.OVERRULED, why)
-    part.record = replace(part.record, last=Last(command.dot, result))
+    part.ledger.note_result(Last(command.dot, result))
 
 
 def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
@@ -75,15 +77,13 @@ def turn(device: DeviceState, part: PartState, command: Command | None) -> None:
     if command is None:
         fail_safe.abandon(part)
     else:
-        part.newest = command
+        part.received.note_write(command)
         request_slot.fill(device, part, Target(command.value, Cause.COMMAND, command))
 
 
 def impose(device: DeviceState, part: PartState, hold: SafetyHold | None) -> None:
     """Set the safety hold on a part, or clear it. Commands arrive only after the first such event."""
-    part.knows_holds = True
-    if not part.traits.rules.is_action and hold != part.hold:
-        part.hold = hold
+    if part.received.take_hold(None if part.traits.rules.is_action else hold):
         device.safety.enforce()
         wishes.judge(device)
 
@@ -93,7 +93,7 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
 
     A lease under a safety hold is not refused but noted, so that its end still leads to the fail-safe value.
     """
-    is_known = command == part.taken or part.earlier.has_executed(command)
+    is_known = command == part.received.taken or part.ledger.earlier.has_executed(command)
     if part.traits.rules.is_action:
         if command.mark.intent is Intent.HOLD:
             return "an action cannot be held"
@@ -108,30 +108,28 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
 def _take_command(device: DeviceState, part: PartState, command: Command) -> None:
     """Put an ordinary command in the request slot, unless it is too old or was executed before."""
     rules = part.traits.rules
-    was_executed = part.earlier.has_executed(command)
+    was_executed = part.ledger.earlier.has_executed(command)
     age_s = (device.wall - command.written).total_seconds()
     if part.is_leased and command.lease_s is None:
-        part.is_abandoned = True
-    part.renew_by = part.renewal_due
-    part.unrenewed_by = part.renew_by
-    part.taken = command
+        part.backing.abandon()
+    part.backing.begin_renewal(part.renewal_due)
+    part.received.take(command)
     if not was_executed and age_s > rules.command_age_s and manual.is_waiting_hold(device, part, command, age_s):
         manual.hold_unreached(device, part, command, command.mark.hold_s - age_s)
         return
     if not was_executed and (_is_untimely(device, part, command, age_s) or _has_expired(part, command)):
         return
-    part.may_hold_lease = command.lease_s is not None
-    part.renew_by = request_slot.renewal_deadline(device, part)
+    part.backing.renew(request_slot.renewal_deadline(device, part), is_lease=command.lease_s is not None)
     target = Target(command.value, Cause.COMMAND, command, lease_ends=device.now + (command.lease_s or math.inf))
-    if command.dot == part.earlier.dot and part.result(command) is None:  # an earlier run did not see the answer
-        part.answer(command, SENT)
+    if command.dot == part.ledger.earlier.dot and part.result(command) is None:
+        part.answer(command, SENT)  # an earlier run did not see the answer
     if was_executed and rules.restore and part.traits.is_restored:
         last_value = part.slots.last_value.value
         if last_value is not None and command.lease_s is None and rules.renew_within_s is None:
             target.value = last_value  # a person may have changed it since
         target.is_due = False
-        part.slots.request = target
-        part.lost_to = Loss.RESTART
+        part.slots.admit(target)
+        part.losses.lose_value(Loss.RESTART)
     elif was_executed and part.slots.last_value.value == rules.fail_safe:  # as a stop of the agent leaves it
         fail_safe.note_lost_command(device, part)
     elif not was_executed and contest(part, command, device.sender):
@@ -142,7 +140,7 @@ def _take_command(device: DeviceState, part: PartState, command: Command) -> Non
 
 def _has_expired(part: PartState, command: Command) -> bool:
     """Return True if an earlier run has reported a command as expired. That stands, whatever this host's clock says."""
-    last = part.earlier.last
+    last = part.ledger.earlier.last
     return last is not None and last.dot == command.dot and last.result.outcome is Outcome.EXPIRED
 
 
@@ -152,9 +150,9 @@ def _is_untimely(device: DeviceState, part: PartState, command: Command, age_s: 
     if age_s > rules.command_age_s and not part.traits.is_ageless(command.value):
         why = f"a command {age_s:.0f} s old is not carried out, {rules.command_age_s:g} s is the limit"
         device.sender.expire(part, command, f"{why}: send it again")
-        part.renew_by = min(part.renew_by, request_slot.renewal_deadline(device, part))
+        part.backing.refuse_renewal(request_slot.renewal_deadline(device, part))
         if not part.slots.has_standing_request:
-            part.slots.request = None  # it may have meant to undo the command before
+            part.slots.withdraw()  # it may have meant to undo the command before
         return True
     if rules.is_action and -age_s > rules.command_age_s:
         device.sender.expire(
@@ -166,18 +164,20 @@ def _is_untimely(device: DeviceState, part: PartState, command: Command, age_s: 
 
 def end_lease(device: DeviceState, part: PartState, command: Command) -> None:
     """Drop the request of a lease that has ended, which leads to the fail-safe value."""
-    if command == part.taken:
+    if command == part.received.taken:
         return
-    was_executed = part.earlier.has_executed(command)
-    was_taken = was_executed or command.dot == part.record.dot or replace(command, is_over=False) == part.taken
-    part.taken = command
-    part.slots.request = None
-    part.renew_by = math.inf
+    was_executed = part.ledger.earlier.has_executed(command)
+    ends_last_command = replace(command, is_over=False) == part.received.taken
+    was_taken = was_executed or command.dot == part.ledger.record.dot or ends_last_command
+    part.received.take(command)
+    part.slots.withdraw()
+    part.backing.stop_timer()
     if part.slots.fail_safe is None:
-        part.is_abandoned |= part.may_hold_lease or was_executed
-        part.repeat_at = math.inf  # so that the device's own time-out can strike
+        if part.backing.may_hold_lease or was_executed:
+            part.backing.abandon()
+        part.repeat.cancel()  # so that the device's own time-out can strike
     if not was_taken:
         device.sender.expire(part, command, "a command whose lease has ended is not carried out")
     device.sender.give_up(part)
     if (result := part.result(command)) is not None:  # it must not stand for its holder's next lease
-        part.record = replace(part.record, last=Last(command.dot, result))
+        part.ledger.note_result(Last(command.dot, result))

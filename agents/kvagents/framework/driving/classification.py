@@ -13,7 +13,8 @@ import math
 from enum import Enum, auto
 from typing import Any, Final
 
-from kvagents.framework.driving.parts import SETTLE_S, ExpectedChange, PartState, SharedWrite, Travel
+from kvagents.framework.driving.part.reports import ExpectedChange, Travel
+from kvagents.framework.driving.parts import SETTLE_S, PartState, SharedWrite
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import PATIENCE_S, TRAVEL_S, USUAL_TRAVEL_S
 
@@ -131,13 +132,12 @@ def expect(part: PartState, value: Any, now: float) -> None:
     reports = part.reports
     habits = part.traits.habits
     if habits.has_motor or habits.kind == "move":
-        reports.travel = _travel_to(part, value, now)
-    reports.expected = value
-    reports.expected_since = now
+        reports.begin_travel(_travel_to(part, value, now))
+    reports.expect(value, now)
     for other in part.others:
         implied = habits.power(value) if other is part.main else None
-        other.reports.part_effect = ExpectedChange(now + habits.duration_s(value) + SETTLE_S, implied)
-        other.reports.travel = None  # a motor does one thing at a time
+        other.reports.expect_from_part(ExpectedChange(now + habits.duration_s(value) + SETTLE_S, implied))
+        other.reports.end_travel()  # a motor does one thing at a time
 
 
 def _travel_to(part: PartState, value: Any, now: float) -> Travel | None:
@@ -173,12 +173,11 @@ def note_arrival(part: PartState, now: float) -> None:
     """Note that a part reports the value that it was given. Zigbee2MQTT does so before a motor has even started."""
     reports = part.reports
     travel = part.reports.travel
-    reports.sent = reports.expected
-    reports.expected_since = -math.inf
+    reports.note_arrival()
     if travel is None:
         return
     if travel.has_moved or now >= travel.begun + SETTLE_S:
-        reports.travel = None
+        reports.end_travel()
     else:
         travel.is_announced = True
         travel.until = travel.begun + min(_usual_s(travel.start, travel.end), part.traits.habits.patience_s or math.inf)
@@ -203,7 +202,7 @@ def note_position(part: PartState) -> None:
     for other in part.others:
         travel = other.reports.travel
         if travel is not None and other.traits.habits.kind == "move" and part.has(travel.end):
-            other.reports.travel = None
+            other.reports.end_travel()
 
 
 def note_group_effect(part: PartState) -> None:
@@ -211,7 +210,7 @@ def note_group_effect(part: PartState) -> None:
     reports = part.reports
     habits = part.traits.habits
     if not habits.has_motor and habits.is_close(reports.group_effect.value, reports.value):
-        reports.group_effect = ExpectedChange()
+        reports.end_group_effect()
 
 
 def implied_by(write: SharedWrite, part: PartState) -> Any:

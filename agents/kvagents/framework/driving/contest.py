@@ -12,32 +12,36 @@ from kvnode.model.outcomes import unmarked
 def contest(part: PartState, command: Command, sender: Sender) -> bool:
     """Let the newer of two commands for different parts win if they contradict. Returns False if this one loses."""
     for other in part.others:
-        if other.newest is not None and _loses(part, command, other, other.newest):
+        if other.received.newest is not None and _loses(part, command, other, other.received.newest):
             sender.give_up(part)
-            part.overrule(command, _displaced_by(other.newest))
-            if part.is_abandoned:
-                part.slots.request = None
+            part.overrule(command, _displaced_by(other.received.newest))
+            if part.backing.is_abandoned:
+                part.slots.withdraw()
             return False
     for other in part.others:
-        if other.traits.habits.name == TILT and other.newest and other.newest.is_in_step_with(command):
+        if (
+            other.traits.habits.name == TILT
+            and other.received.newest
+            and other.received.newest.is_in_step_with(command)
+        ):
             continue  # it waits for the travel
         if command.is_automatic:  # a wish that a person displaces returns after a release
             _outdate(other, part, command)
         pursued = other.delivery or other.slots.request
         if pursued is not None and part.contradicts(command.value, other, pursued.value):
             sender.give_up(other, _displaced_by(command))
-            other.slots.request = None
+            other.slots.withdraw()
     return True
 
 
 def _loses(part: PartState, command: Command, other: PartState, rival: Command) -> bool:
     """Return True if a command loses against the one at another part. Within one step, off wins."""
-    if rival.dot == other.outdated or not part.contradicts(command.value, other, rival.value):
+    if rival.dot == other.received.outdated or not part.contradicts(command.value, other, rival.value):
         return False
     if command.is_in_step_with(rival):
         return bool(part.traits.habits.power(command.value))
-    is_catching_up = not (part.is_caught_up and other.is_caught_up)
-    is_decided_by_time = rival.is_automatic or not part.wish  # between a wish and a person, the choice decides
+    is_catching_up = not (part.binding.is_caught_up and other.binding.is_caught_up)
+    is_decided_by_time = rival.is_automatic or not part.received.wish  # between a wish and a person, the choice decides
     return is_catching_up and is_decided_by_time and command.written < rival.written
 
 
@@ -46,14 +50,14 @@ def _outdate(other: PartState, part: PartState, command: Command) -> None:
 
     After a restart, the wish that a person's command has replaced is unknown, so it may be any.
     """
-    if other.wish is not None and part.contradicts(command.value, other, other.wish.value):
-        other.outdated = other.wish.dot
-        if other.result(other.wish) is None:
-            other.overrule(other.wish, _displaced_by(command))
-    elif other.wish is None and other.newest is not None and not other.newest.is_automatic:
+    if other.received.wish is not None and part.contradicts(command.value, other, other.received.wish.value):
+        other.received.outdate(other.received.wish)
+        if other.result(other.received.wish) is None:
+            other.overrule(other.received.wish, _displaced_by(command))
+    elif other.received.wish is None and other.received.newest is not None and not other.received.newest.is_automatic:
         power = part.traits.habits.power(command.value)
         if power is False or (power and other is other.main):
-            other.outdated = other.newest.dot
+            other.received.outdate(other.received.newest)
 
 
 def _displaced_by(command: Command) -> str:

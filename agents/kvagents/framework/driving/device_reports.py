@@ -17,6 +17,7 @@ from kvagents.framework.driving import (
     classification,
     group_events,
     manual,
+    motors,
     other_hosts,
     reconcile,
     request_slot,
@@ -24,12 +25,15 @@ from kvagents.framework.driving import (
     write_results,
 )
 from kvagents.framework.driving.classification import Origin
-from kvagents.framework.driving.delivery import DONE, STOPPED
+from kvagents.framework.driving.command_errors import STOPPED
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import SETTLE_S, ExpectedChange, Loss, PartState, Phase
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import SETTLE_S, PartState, Phase
 from kvagents.framework.driving.target import Cause
+from kvagents.framework.driving.verdicts import DONE, UNANSWERED
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import TILT
+from kvnode.model.outcomes import ON_ITS_WAY, Outcome
 
 
 def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, is_cached: bool = False) -> None:
@@ -42,13 +46,11 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
         return
     before = reports.value
     is_first = reports.is_unread
-    reports.is_unread = False
     is_same = value == before
     if not is_same and is_number(value) and is_number(before):
         is_same = abs(value - before) <= delta
     is_expected = habits.is_close(reports.expected, value)
-    if is_expected or not is_same:
-        reports.value = value
+    reports.note_reading(value, is_noise=is_same and not is_expected)
     for written in device.parts.values():
         is_its_effect = not is_same and (is_expected or written is not part)
         if written.writing is not None and is_its_effect:
@@ -61,14 +63,14 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
         origin = classification.classify(part, before, device.now, is_first=is_first, is_held=device.choices.is_held)
         _react(device, part, origin)
     if not is_cached:
-        reports.blackout_until = -math.inf
+        reports.end_blackout()
     if habits.kind == "cover":
         classification.note_position(part)
     if reports.reads_until < math.inf:
         reconcile.end_first_reading(device, part)
     for affected in device.parts.values():
         if affected is part or (part is part.main and affected.traits.habits.surely_switches):
-            affected.reports.is_silent = False
+            affected.reports.end_silence()
             _confirm(device, affected)
     if device.safety.ruling is not None and (is_first or not is_same):
         device.safety.correct(part, before)
@@ -76,8 +78,7 @@ def reported(device: DeviceState, part: PartState, value: Any, delta: float, *, 
 
 def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> bool:
     """Handle a first reading that the record of another instance explains. Returns False for any other."""
-    other = part.reports.elsewhere
-    part.reports.elsewhere = None
+    other = part.reports.take_elsewhere()
     if other is None or value == part.reports.value or not part.traits.habits.is_close(other.found, value):
         return False
     reported_elsewhere(device, part, value)
@@ -89,7 +90,7 @@ def _was_read_elsewhere(device: DeviceState, part: PartState, value: Any) -> boo
 def reported_elsewhere(device: DeviceState, part: PartState, value: Any) -> None:
     """Take the reading of another instance. Its record has any choice, so the device counts as having been away."""
     if value != part.reports.value and not part.traits.rules.is_action:
-        part.reports.returns_until = device.now + SETTLE_S
+        part.reports.begin_return(device.now + SETTLE_S)
         reported(device, part, value, 0.0)
 
 
@@ -99,31 +100,29 @@ def _react(device: DeviceState, part: PartState, origin: Origin) -> None:
     reports = part.reports
     if origin is Origin.PROGRESS:
         classification.note_progress(part, device.now)
-        device.sender.progressed(part)
+        motors.progressed(device, part)
     elif origin is Origin.REVERSAL:
-        device.sender.reversed(part)
+        motors.turned_back(device, part)
     if origin in (Origin.ANSWER, Origin.PROGRESS, Origin.REVERSAL):
         return
     if origin is Origin.GROUP:
         classification.note_group_effect(part)
     if origin is Origin.GROUP and part.delivery is not None and part.delivery.attempts:
         return  # it is being put back, or has been given a newer value
-    reports.sent = reports.value
-    reports.expected = reports.value
-    reports.travel = None
-    is_free = device.safety.ruling is None and part.lost_to is None
+    reports.accept_change()
+    is_free = device.safety.ruling is None and part.losses.reason is None
     if origin is Origin.GROUP:
         group_events.follow_group(device, part)
     elif origin is Origin.OTHER_PART:
         if is_free and not part.slots.has_standing_request:
-            part.slots.last_value.value = reports.value
+            part.slots.remember(reports.value)
     elif origin is Origin.LOST_HOST:
-        part.slots.last_value.value = reports.value
+        part.slots.remember(reports.value)
         manual.end_choice(device, device.choices.current.since)
         reconcile.restore(device, was_away=False)
     elif origin is Origin.RETURN:
         _react_to_return(device, part, is_free=is_free)
-    elif is_free and (traits.rules.repeat_s is None or part.is_repeat_paused):
+    elif is_free and (traits.rules.repeat_s is None or part.repeat.is_paused):
         _react_to_person(device, part)
 
 
@@ -136,12 +135,12 @@ def _react_to_return(device: DeviceState, part: PartState, *, is_free: bool) -> 
         request_slot.drop(part)
     is_restoring = reconcile.restore(device, was_away=True) or is_owed
     if part.is_left_on:
-        part.slots.last_value.value = False
-        part.lost_to = Loss.OUTAGE
+        part.slots.remember(False)
+        part.losses.lose_value(Loss.OUTAGE)
     elif is_free and not is_restoring and not part.traits.is_restored:
-        if part.newest is None or part.newest.value == part.slots.last_value.value:
+        if part.received.newest is None or part.received.newest.value == part.slots.last_value.value:
             has_lost_power = device.now < part.reports.blackout_until or part.traits.forgets
-            part.note_loss(part.record.dot or None, is_explained=has_lost_power)
+            part.losses.lose_command(part.ledger.record.dot or None, is_explained=has_lost_power)
         request_slot.leave_at(part, part.reports.value)
 
 
@@ -155,37 +154,44 @@ def _confirm(device: DeviceState, part: PartState) -> None:
     """End the delivery that the device has fulfilled, however late."""
     delivery = part.writing or part.delivery
     if delivery is None:
-        device.sender.confirm_late(part)
+        _confirm_late(device, part)
         return
-    delivery.has_reported = True
+    delivery.note_report()
     if delivery.attempts and delivery.phase is not Phase.WRITING and part.has(delivery.value):
         write_results.take_effect(device, part, delivery)
         device.sender.finish(part, delivery, DONE)
 
 
+def _confirm_late(device: DeviceState, part: PartState) -> None:
+    """Correct the outcome of a command that the device has fulfilled after its delivery had ended."""
+    device.errors.close(part, only="no_answer")
+    command = part.received.newest
+    known = part.result(command)
+    is_unfulfilled = known is not None and (known.outcome is Outcome.FAILED or known in (UNANSWERED, ON_ITS_WAY))
+    if not is_unfulfilled or command is None:
+        return
+    if part.has(command.value) and not part.is_door_sent_away_from(command.value, device.now):
+        part.answer(command, DONE)
+        device.errors.close(part)
+
+
 def operated(device: DeviceState, part: PartState) -> None:
     """Note that a person has operated the device, whether or not it reports a change."""
     reports = part.reports
-    reports.sent = reports.value
-    reports.expected = reports.value
-    reports.expected_since = -math.inf
-    reports.blackout_until = -math.inf
+    reports.accept_change()
+    reports.stop_expecting()
+    reports.end_blackout()
     for sibling in device.parts.values():
-        sibling.reports.travel = None
-        sibling.reports.group_effect = ExpectedChange()
+        sibling.reports.end_travel()
+        sibling.reports.end_group_effect()
     if device.safety.ruling is not None:
         device.safety.correct(part, reports.value)
         device.safety.turn_back()
         return
     _end_retries(device)
-    device.sender.close_error(part, only=STOPPED)
+    device.errors.close(part, only=STOPPED)
     if part.traits.turn is None and not part.is_leased and not part.traits.rules.is_action:
         manual.choose_at_device(device, part)
-
-
-def overdue(device: DeviceState, part: PartState) -> None:
-    """Note that the time in which a door should have arrived is up."""
-    device.sender.overdue(part)
 
 
 def _end_retries(device: DeviceState) -> None:
@@ -202,14 +208,13 @@ def away(device: DeviceState, part: PartState, reason: str | None) -> None:
     """Note why the device is known to be out of reach; or, with None, that it is not."""
     reports = part.reports
     was_away = part.reports.away is not None
-    reports.away = reason
+    reports.note_absence(reason)
     if reason is not None:
-        reports.returns_until = math.inf
-        reports.is_unread = True
-        device.sender.close_error(part, only="no_answer")
+        reports.await_return()
+        device.errors.close(part, only="no_answer")
     elif was_away:
-        part.note_return(device.now)
-        reports.returns_until = device.now + SETTLE_S
+        part.outages.note_return(device.now)
+        reports.begin_return(device.now + SETTLE_S)
         if (delivery := part.delivery) is not None and delivery.phase is Phase.DUE:
             must_read = delivery.cause is Cause.COMMAND and part.traits.is_read and reports.is_unread
-            delivery.due = device.now + (1.0 if must_read else 0.0)  # a report may show that a person was there
+            delivery.make_due(device.now + (1.0 if must_read else 0.0))  # a report may show that a person was there

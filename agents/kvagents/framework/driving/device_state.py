@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Final
 
 from kvagents.framework.driving.choices import Choices
+from kvagents.framework.driving.command_errors import CommandErrors
 from kvagents.framework.driving.delivery import Sender
 from kvagents.framework.driving.parts import PartState, Rollback
 from kvagents.framework.driving.safety import Safety
@@ -20,9 +21,10 @@ class DeviceState:
 
     def __init__(self, random: Callable[[], float], policy: RetryPolicy = DEFAULT_POLICY) -> None:
         self.parts: Final[dict[Path, PartState]] = {}
-        self.sender: Final = Sender(random, policy)
+        self.errors: Final = CommandErrors()
+        self.sender: Final = Sender(random, policy, self.errors)
         self.choices: Final = Choices()
-        self.safety: Final = Safety(self.parts, self.sender)
+        self.safety: Final = Safety(self.parts, self.sender, self.errors)
         self.rollback: Rollback | None = None
         """The state to go back to if the last command or wish fails without any effect."""
         self.operated_part: PartState | None = None

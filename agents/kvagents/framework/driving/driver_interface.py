@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, Self, TypeVar
 
 from kvagents.framework.driving.machine import DeviceMachine
-from kvagents.framework.driving.parts import Loss as Loss
+from kvagents.framework.driving.part.losses import Loss as Loss
 from kvagents.framework.driving.parts import PartState as PartState
 from kvagents.framework.planning.attributes import Output
 from kvnode.core.path import Path

@@ -12,54 +12,50 @@ import math
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import PartState
 from kvagents.framework.driving.safety import restore_after_hold
-from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.output_rules import NOTHING
 
 
 def connect(device: DeviceState, part: PartState, is_up: bool) -> None:
     """Note that a node is reachable, or that none is."""
-    if is_up:
-        part.disconnected_since = None
-    elif part.disconnected_since is None:
-        part.disconnected_since = device.now
+    part.binding.note_connection(is_up, device.now)
 
 
 def lag(_: DeviceState, part: PartState, lags: bool) -> None:
     """Note that commands which were missed during an outage may still arrive, or that all have."""
-    part.lags = lags
+    part.binding.note_lag(lags)
 
 
 def disconnect_deadline(part: PartState) -> float:
     """Return the time at which the lack of a node leads to the fail-safe value."""
-    if part.disconnected_since is None or part.slots.fail_safe is not None or part.traits.rules.fail_safe is NOTHING:
+    since = part.binding.disconnected_since
+    if since is None or part.slots.fail_safe is not None or part.traits.rules.fail_safe is NOTHING:
         return math.inf
-    return part.disconnected_since + part.traits.rules.fail_safe_after_s
+    return since + part.traits.rules.fail_safe_after_s
 
 
 def is_outage_over(device: DeviceState, part: PartState) -> bool:
     """Return True if a request may replace the fail-safe value. A node reports the end of a lease with a lag."""
     request = part.slots.request
     has_request = request is not None and device.now < request.lease_ends
-    is_up_to_date = part.is_caught_up and part.disconnected_since is None and not part.lags
-    return has_request and is_up_to_date
+    return has_request and part.binding.is_up_to_date
 
 
 def abandon(part: PartState) -> None:
     """Drop the request, because its writer is gone."""
-    part.slots.request = None
-    part.lost_command = None
+    part.slots.withdraw()
+    part.losses.forget_command()
     fall_back(part)
 
 
 def note_lost_command(device: DeviceState, part: PartState) -> None:
     """Record that an outage has cost the last command its effect, so that its rule can send it again."""
-    command = part.taken
+    command = part.received.taken
     rules = part.traits.rules
     if command is None or command.value == rules.fail_safe:
         return
     returns_anyway = command.lease_s is not None or rules.restore
     if not returns_anyway and not part.traits.has_run_out(command.written, device.wall):
-        part.note_loss(command.dot, is_explained=True)
+        part.losses.lose_command(command.dot, is_explained=True)
 
 
 def fall_back(part: PartState) -> None:
@@ -69,8 +65,8 @@ def fall_back(part: PartState) -> None:
     if rules.fail_safe is NOTHING:
         return
     if not (slots.has_standing_request or rules.restore):
-        slots.request = None
-    slots.fail_safe = Target(rules.fail_safe, Cause.FAIL_SAFE)
-    part.is_abandoned = True
+        slots.withdraw()
+    slots.fall_back(rules.fail_safe)
+    part.backing.abandon()
     if slots.is_locked:
         restore_after_hold(part)

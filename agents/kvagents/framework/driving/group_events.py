@@ -13,8 +13,9 @@ from typing import Any
 
 from kvagents.framework.driving import classification, groups, request_slot, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Delivery, Loss, PartState, SharedWrite
-from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import Delivery, PartState, SharedWrite
+from kvagents.framework.driving.target import Cause
 from kvnode.model.outcomes import Result, unmarked
 
 
@@ -43,11 +44,12 @@ def sent_for_group(device: DeviceState, part: PartState, value: Any) -> None:
     if is_single or is_busy or not will_answer or part.has(value):
         return
     if part.slots.request is None:
-        part.slots.request = Target(value, Cause.RESTORE, is_due=False)
-    if part.slots.desired() is not part.slots.request or not habits.is_close(value, part.slots.request.value):
+        part.slots.keep(value)
+    request = part.slots.request
+    if request is None or part.slots.desired() is not request or not habits.is_close(value, request.value):
         return
     expires = device.now + part.traits.rules.command_age_s
-    delivery = Delivery(part.slots.request, value, Cause.RESTORE, expires=expires)
+    delivery = Delivery(request, value, Cause.RESTORE, expires=expires)
     device.sender.begin(part, delivery)
     device.sender.write(part, delivery)
     write_results.accepted(device, part, None)
@@ -60,10 +62,10 @@ def group_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:
             part.note_last_value()
         effect = classification.effect_of(write, classification.implied_by(write, part), device.now)
         if groups.overrides_holds(write):
-            part.reports.part_effect = effect
+            part.reports.expect_from_part(effect)
         else:
-            part.reports.group_effect = effect
-        part.reports.travel = None
+            part.reports.expect_from_group(effect)
+        part.reports.end_travel()
 
 
 def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) -> None:
@@ -88,7 +90,7 @@ def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None
     """Expect a write to a member to change the state of this group, and do not try to undo that."""
     power = write.traits.habits.power(write.delivery.value)
     for part in device.parts.values():
-        part.reports.part_effect = classification.effect_of(write, power if part is part.main else None, device.now)
+        part.reports.expect_from_part(classification.effect_of(write, power if part is part.main else None, device.now))
         if groups.is_against(write, part):
             groups.give_way(part, device.sender)
 
@@ -97,7 +99,7 @@ def follow_group(device: DeviceState, part: PartState) -> None:
     """Accept the value that a group has given to a member, or undo it during a hand hold."""
     if device.choices.is_held:
         if not part.has(part.slots.own_value):
-            part.lost_to = Loss.GROUP
+            part.losses.lose_value(Loss.GROUP)
     elif device.safety.ruling is None and not part.slots.has_standing_request and not part.is_leased:
         request_slot.keep_reported_value(part)
-        part.is_repeat_paused = True
+        part.repeat.pause()

@@ -6,9 +6,11 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from kvagents.framework.driving import classification
-from kvagents.framework.driving.delivery import UNANSWERED, Sender
-from kvagents.framework.driving.parts import Loss, PartState, SharedWrite
+from kvagents.framework.driving.delivery import Sender
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import PartState, SharedWrite
 from kvagents.framework.driving.target import PROTECTIVE, Cause
+from kvagents.framework.driving.verdicts import UNANSWERED
 from kvagents.framework.planning.habits import MAIN, STOP
 
 
@@ -74,9 +76,9 @@ def give_way(part: PartState, sender: Sender, *, is_choice: bool = False) -> Non
     if request is None:
         return
     if request.cause is Cause.WISH and request.command is not None and not is_choice:
-        part.outdated = request.command.dot
+        part.received.outdate(request.command)
     if request.cause is not Cause.HAND_HOLD and not part.is_leased:
-        part.slots.request = None
+        part.slots.withdraw()
 
 
 def put_back(part: PartState) -> None:
@@ -84,4 +86,4 @@ def put_back(part: PartState) -> None:
     if part.slots.safety is not None:
         part.slots.safety.is_due = True
     elif not part.slots.is_locked:
-        part.lost_to = Loss.GROUP
+        part.losses.lose_value(Loss.GROUP)

@@ -17,7 +17,8 @@ from typing import Final
 from kvagents.framework.driving import admission, fail_safe, manual, reconcile, request_slot
 from kvagents.framework.driving.commands import Record
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import SETTLE_S, Loss, PartState, Traits, Write
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import SETTLE_S, PartState, Traits, Write
 from kvagents.framework.driving.records import recalled_part
 from kvagents.framework.driving.repetition import resume_repeat
 from kvagents.framework.driving.target import Cause
@@ -53,18 +54,15 @@ def start(
         part = recalled_part(key, traits, record)
         device.parts[key] = part
     part.traits = traits
-    part.started_at = device.now
-    part.note_return(device.now)
-    part.has_command = False
-    part.is_caught_up = False
+    part.binding.start(device.now)
+    part.outages.note_return(device.now)
     reports = part.reports
-    reports.is_unread = True
+    reports.restart(may_be_outdated=may_be_outdated)
     if was_down:
-        part.was_down = True
-        reports.blackout_until = math.inf if traits.tells_absence else device.now + BOOT_S
-    reports.may_be_outdated = may_be_outdated
-    must_read = traits.is_read and reports.value is not None and not traits.is_set_at_start
-    reports.reads_until = device.now + SETTLE_S if must_read else math.inf
+        part.outages.note_power_cut()
+        reports.suspect_blackout(math.inf if traits.tells_absence else device.now + BOOT_S)
+    if traits.is_read and reports.value is not None and not traits.is_set_at_start:
+        reports.await_reading(device.now + SETTLE_S)
     _link_parts(device)
     return part
 
@@ -108,14 +106,13 @@ def describe(_: DeviceState, part: PartState, *, opens_a_way: bool) -> None:
 def caught_up(device: DeviceState, part: PartState) -> None:
     """Make up for the time without a binding, now that the command that the tree had at the start has arrived."""
     traits = part.traits
-    was_caught_up = part.is_caught_up
-    is_first_start = not part.was_ever_caught_up
-    part.is_caught_up = True
-    part.was_ever_caught_up = True
+    was_caught_up = part.binding.is_caught_up
+    is_first_start = not part.binding.was_ever_caught_up
+    part.binding.catch_up()
     if was_caught_up or traits.turn is not None:
         return
     _restore_choice(device, part)
-    if not part.has_command:
+    if not part.binding.has_command:
         _end_missing_lease(device, part, is_first_start=is_first_start)
     if is_first_start:
         _recall_stopped_door(device, part)
@@ -125,7 +122,7 @@ def caught_up(device: DeviceState, part: PartState) -> None:
     may_have_lost_value = traits.resumes or (traits.is_restored and not traits.is_read)
     has_target = part.slots.fail_safe is not None or part.slots.request is not None
     if may_have_lost_value and has_target and part.delivery is None:
-        part.lost_to = Loss.RESTART
+        part.losses.lose_value(Loss.RESTART)
 
 
 def _restore_choice(device: DeviceState, part: PartState) -> None:
@@ -137,36 +134,35 @@ def _restore_choice(device: DeviceState, part: PartState) -> None:
     is_restored = traits.rules.restore and traits.is_restored
     if device.choices.is_held and choice.via == traits.src:
         if traits.is_set_at_start:
-            part.lost_to = Loss.RESTART
-    elif is_restored and part.taken is None and choice.since:
+            part.losses.lose_value(Loss.RESTART)
+    elif is_restored and part.received.taken is None and choice.since:
         request_slot.keep_for_restore(part)
-        part.lost_to = Loss.RESTART
+        part.losses.lose_value(Loss.RESTART)
 
 
 def _end_missing_lease(device: DeviceState, part: PartState, *, is_first_start: bool) -> None:
     """Treat a command that has vanished while the binding was stopped as a lease that has ended."""
-    if is_first_start and part.earlier.time is not None:
+    if is_first_start and part.ledger.earlier.time is not None:
         fail_safe.abandon(part)
-    elif part.is_leased and part.taken is not None:
-        admission.end_lease(device, part, replace(part.taken, is_over=True))
+    elif part.is_leased and part.received.taken is not None:
+        admission.end_lease(device, part, replace(part.received.taken, is_over=True))
 
 
 def _recall_stopped_door(device: DeviceState, part: PartState) -> None:
     """Open the error of a door again, unless someone has moved it since it failed."""
-    last = part.record.last
+    last = part.ledger.record.last
     choice = device.choices.current
     if last is None or not part.traits.habits.is_door:
         return
     is_stopped = last.result.outcome is Outcome.FAILED and last.result.took is not None
     if is_stopped and choice.by != DEVICE:
-        device.sender.report_stopped_door(part, last.result)
+        device.errors.report_stopped_door(part, last.result)
 
 
 def stop(device: DeviceState, part: PartState) -> None:
     """Note that the binding stops."""
-    part.started_at = None
-    part.is_caught_up = False
-    part.reports.reads_until = math.inf
+    part.binding.stop()
+    part.reports.stop_reading()
     device.sender.interrupt(part)
 
 
@@ -183,6 +179,4 @@ def leave(device: DeviceState, part: PartState) -> Write | None:
 
 def await_hosts(device: DeviceState, part: PartState, awaits: bool) -> None:
     """Note that another host has yet to return from a power cut, or that it has."""
-    if part.awaits_hosts and not awaits:
-        part.note_return(device.now)
-    part.awaits_hosts = awaits
+    part.outages.await_hosts(awaits, device.now)

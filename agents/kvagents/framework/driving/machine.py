@@ -25,6 +25,7 @@ from kvagents.framework.driving import (
     fail_safe,
     group_events,
     lifecycle,
+    motors,
     other_hosts,
     reconcile,
     timers,
@@ -66,7 +67,7 @@ class DeviceMachine(DeviceState):
     reported = device_reports.reported
     reported_elsewhere = device_reports.reported_elsewhere
     operated = device_reports.operated
-    overdue = device_reports.overdue
+    overdue = motors.overdue
     away = device_reports.away
 
     # A group or a member is written to
@@ -87,12 +88,12 @@ class DeviceMachine(DeviceState):
     def effects(self) -> list[Save | ErrorUpdate]:
         """Finish an event, and return what has to be recorded. The deadlines may have changed."""
         reconcile.pursue_targets(self)
-        effects: list[Save | ErrorUpdate] = [*self.sender.error_updates]
-        self.sender.error_updates = []
+        effects: list[Save | ErrorUpdate] = []
+        if self.errors.updates:
+            effects += self.errors.take_updates()
         for part in self.parts.values():
-            if part.knows_holds:  # until then, the record must go on naming the hold that was in force
+            if part.received.knows_holds:  # until then, the record must go on naming the hold that was in force
                 note_decision(part, self.choices.current, self.safety.ruling)
-            if part.record is not part.saved and part.record != part.saved:
-                part.saved = part.record
-                effects.append(Save(part.traits.src, part.record))
+            if part.ledger.record is not part.ledger.saved and part.ledger.record != part.ledger.saved:
+                effects.append(Save(part.traits.src, part.ledger.save()))
         return effects

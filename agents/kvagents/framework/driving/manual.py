@@ -15,10 +15,10 @@ from datetime import datetime
 
 from kvagents.framework.driving import fail_safe, request_slot, wishes
 from kvagents.framework.driving.commands import Command
-from kvagents.framework.driving.delivery import DONE
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import SETTLE_S, Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.driving.verdicts import DONE
 from kvnode.model.holds import DEVICE, MAX_HOLD_S
 from kvnode.model.outcomes import Outcome, Result, unmarked
 
@@ -58,7 +58,7 @@ def choose_at_device(device: DeviceState, part: PartState) -> None:
         device.choices.make(DEVICE, unique, part.traits.src, 0, device.now, device.wall)
     for sibling in device.parts.values():
         request_slot.end_standing(device, sibling)
-        sibling.is_repeat_paused = True
+        sibling.repeat.pause()
     request_slot.keep_reported_value(part)
     wishes.judge(device)
 
@@ -88,7 +88,8 @@ def count_hold(device: DeviceState) -> None:
     if device.choices.count_hold(device.now, device.wall):
         end_choice(device, device.choices.current.since)
         for part in device.parts.values():
-            if part.newest is not None and part.newest.is_over:  # its controller has died in the meantime
+            newest = part.received.newest
+            if newest is not None and newest.is_over:  # its controller has died in the meantime
                 fail_safe.abandon(part)
 
 
@@ -100,7 +101,7 @@ def reinstate_hold(device: DeviceState, part: PartState) -> None:
     has_the_hold = device.choices.current.via == part.traits.src
     if not has_the_hold or value is None:
         return
-    if is_commanded or not part.is_caught_up:
+    if is_commanded or not part.binding.is_caught_up:
         return
     is_lost = part.reports.value is not None and not part.has(value)
     request_slot.fill_standing(
@@ -136,10 +137,9 @@ def hold_unreached(device: DeviceState, part: PartState, command: Command, hold_
 
 def _make_hold(part: PartState, delivery: Delivery) -> None:
     """Turn the delivery of a person's command into that of a hand hold, which has no age unless it moves a door."""
-    delivery.cause = Cause.HAND_HOLD
-    delivery.target.cause = Cause.HAND_HOLD
-    part.renew_by = math.inf
+    delivery.become_hand_hold()
+    part.backing.stop_timer()
     if not part.traits.habits.needs_cause(delivery.value):
-        delivery.expires = math.inf
+        delivery.extend(math.inf)
     if part.delivery is None:
-        part.slots.request = delivery.target
+        part.slots.admit(delivery.target)

@@ -9,31 +9,31 @@ choice is later. docs/internals/election.md has the other cases.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from kvagents.framework.driving import request_slot, wishes
 from kvagents.framework.driving.commands import Record
-from kvagents.framework.driving.delivery import predates_power_cut
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Loss, PartState
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import PartState
+from kvagents.framework.driving.power_cuts import predates_power_cut
 from kvnode.model.holds import Decision
 from kvnode.model.outcomes import Outcome
 
 
 def merge(device: DeviceState, part: PartState, record: Record) -> None:
     """Take the record of another instance. What it has executed is not repeated, and a newer choice counts."""
-    has_repeated_old_wish = part.was_down and part.applied is not None and predates_power_cut(part, part.applied)
-    has_executed_later = part.record.time is not None and (record.time is None or part.record.time > record.time)
-    is_newer = record.time is not None and record.time != part.record.time and not has_executed_later
+    applied = part.applied
+    own_time = part.ledger.record.time
+    has_repeated_old_wish = part.outages.was_down and applied is not None and predates_power_cut(part, applied)
+    has_executed_later = own_time is not None and (record.time is None or own_time > record.time)
+    is_newer = record.time is not None and record.time != own_time and not has_executed_later
     if is_newer and _may_have_been_received(part, record):
-        part.earlier = replace(record, decision=part.record.decision)
-        part.record = part.earlier
+        part.ledger.adopt(record)
     other = record.decision
     if other is None or (other.via is not None and other.safety is None):
         return
     is_moved_by_safety = other.safety is not None and not part.has(other.found)
     if (part.reports.is_unread or is_moved_by_safety) and not has_executed_later:
-        part.reports.elsewhere = other
+        part.reports.keep_elsewhere(other)
     gives_way = device.choices.gives_way(other, part, device.wall)
     if gives_way:
         _adopt_choice(device, part, other)
@@ -45,14 +45,14 @@ def merge(device: DeviceState, part: PartState, record: Record) -> None:
 
 def _take_back_wish(device: DeviceState, part: PartState, other: Decision) -> None:
     """Undo a wish that was put back after a power cut, although the other host had replaced it."""
-    if part.wish is None or other.goal is None:
+    if part.received.wish is None or other.goal is None:
         return
     if part.has(other.goal) or device.choices.is_held:
         return
-    part.outdated = part.wish.dot
+    part.received.outdate(part.received.wish)
     request_slot.end_standing(device, part)
     request_slot.leave_at(part, other.goal)
-    part.lost_to = Loss.OLD_WISH
+    part.losses.lose_value(Loss.OLD_WISH)
 
 
 def _adopt_choice(device: DeviceState, part: PartState, other: Decision) -> None:

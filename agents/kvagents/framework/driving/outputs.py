@@ -371,7 +371,7 @@ class Outputs:
         elif reason is not None and entry in self._driven:  # the device may be back before the binding has started
             _, _, machine = self._driven[entry]
             if entry in machine.parts:
-                machine.parts[entry].reports.away = reason
+                machine.parts[entry].reports.note_absence(reason)
 
 
 def _record(value: dict[str, Any]) -> Record:

@@ -12,12 +12,20 @@ from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
 from kvagents.framework.driving.commands import Command, Record
+from kvagents.framework.driving.part.backing import Backing
+from kvagents.framework.driving.part.binding import Binding
+from kvagents.framework.driving.part.ledger import Ledger
+from kvagents.framework.driving.part.losses import Loss, Losses
+from kvagents.framework.driving.part.outages import Outages
+from kvagents.framework.driving.part.received import Received
+from kvagents.framework.driving.part.repeat_timer import RepeatTimer
+from kvagents.framework.driving.part.reports import Reports
 from kvagents.framework.driving.target import Cause, Slots, Target
 from kvagents.framework.planning.habits import Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
 from kvnode.core.path import Path
 from kvnode.data.errors import Severity
-from kvnode.model.holds import MID_RUN, Decision, SafetyHold
+from kvnode.model.holds import MID_RUN, Decision
 from kvnode.model.outcomes import Last, Outcome, Result
 
 SETTLE_S: Final = 5.0
@@ -49,6 +57,10 @@ class Traits:
         within_s = self.rules.renew_within_s
         return within_s is not None and (written is None or (wall - written).total_seconds() >= within_s)
 
+    def must_not_repeat(self, value: Any) -> bool:
+        """Return True if a second write of this value could do harm: it is an action, or moves a door."""
+        return self.rules.is_action or self.habits.moves_once(value)
+
     def is_ageless(self, value: Any) -> bool:
         """Return True if a command with this value is carried out however old it is."""
         rules = self.rules
@@ -64,19 +76,6 @@ class Traits:
     def is_set_at_start(self) -> bool:
         """True if the value found at the start says nothing about what people want."""
         return self.forgets or self.is_restored or self.rules.repeat_s is not None
-
-
-class Loss(Enum):
-    """The reason why a device no longer has the value that it should have."""
-
-    SAFETY_HOLD = auto()
-    FAIL_SAFE = auto()
-    OUTAGE = auto()
-    RESTART = auto()
-    """Its agent or its binding has restarted."""
-    GROUP = auto()
-    OLD_WISH = auto()
-    """A host that started alone has repeated a wish which another host had replaced."""
 
 
 class Phase(Enum):
@@ -113,143 +112,105 @@ class Delivery:
     keeps_on: bool = False
     """True for a controller's lease on a switch that is on. After an outage, the controller sees the reading first."""
 
+    def begin_attempt(self, now: float, reported: Any) -> None:
+        """Enter the phase WRITING."""
+        if self.begun == math.inf:
+            self.begun = now
+            self.before = reported
+        self.phase = Phase.WRITING
+        self.attempts += 1
+        self.has_reported = False
 
-@dataclass(eq=False, slots=True)
-class Travel:
-    """A motor's way from `start` to `end`, which is expected to be over by `until`."""
+    def await_report(self, until: float) -> None:
+        """Enter the phase AWAITED, or stay in it for longer."""
+        self.phase = Phase.AWAITED
+        self.due = until
 
-    start: Any
-    end: Any
-    begun: float
-    until: float
-    nearest: Any
-    """The position nearest to the end that the motor has reported on its way."""
-    has_moved: bool = False
-    is_announced: bool = False
-    """True if a gateway has reported the end before the motor could be there."""
+    def make_due(self, due: float) -> None:
+        """Enter the phase DUE, or move the next attempt."""
+        self.phase = Phase.DUE
+        self.due = due
 
+    def miss(self, retry_at: float, *, must_ask: bool) -> None:
+        """Go back to DUE after an attempt that has failed."""
+        self.make_due(retry_at)
+        self.has_missed = True
+        self.must_ask = must_ask
 
-class ExpectedChange(NamedTuple):
-    """A write elsewhere is expected to change a part until a certain time: to `value`, if that is known."""
+    def hasten(self, due: float) -> None:
+        """End the present pause or wait by this time."""
+        self.due = min(self.due, due)
 
-    until: float = -math.inf
-    value: Any = None
+    def extend(self, expires: float) -> None:
+        """Stay valid at least until this time."""
+        self.expires = max(self.expires, expires)
 
+    def note_report(self) -> None:
+        """Note that the device has reported something."""
+        self.has_reported = True
 
-@dataclass(eq=False, slots=True)
-class Reports:
-    """The reported and the expected value of a part."""
+    def serve(self, target: Target) -> None:
+        """Go on for a new target that has the same value."""
+        self.target = target
 
-    value: Any = None
-    sent: Any = None
-    """The value that it was last given, by the agent or by someone else."""
-    expected: Any = None
-    expected_since: float = -math.inf
-    """The time of the write that it has yet to answer."""
-    travel: Travel | None = None
-    part_effect: ExpectedChange = field(default_factory=ExpectedChange)
-    """The effect of a write to another part, or to a member of this group."""
-    group_effect: ExpectedChange = field(default_factory=ExpectedChange)
-    is_unread: bool = True
-    """True if it has not reported since the binding started, or since it went away."""
-    is_silent: bool = False
-    """True if it has left a write unanswered since its last report, which may therefore be out of date."""
-    blackout_until: float = -math.inf
-    """The house may have lost its power. Until then, or until the device has spoken, a difference is due to that."""
-    may_be_outdated: bool = False
-    """True if another host may have driven the device since its record, and then lost its store."""
-    elsewhere: Decision | None = None
-    """Another instance's record, if it may explain the next reading: the first one, or that of a safety hold."""
-    reads_until: float = math.inf
-    """If finite, wishes and retries wait until then for the first reading, because it may reveal a choice."""
-    away: str | None = None
-    returns_until: float = math.inf
-    """If finite, the device has just returned, and a difference until then means that it has lost its value."""
+    def become_hand_hold(self) -> None:
+        """Go on for the hand hold that its command has asked for."""
+        self.cause = Cause.HAND_HOLD
+        self.target.cause = Cause.HAND_HOLD
+
+    def end_with_attempt(self, notice: Command, now: float) -> None:
+        """Make the present attempt at a wish the last one. The `notice` of its end gets the outcome."""
+        self.cause = Cause.COMMAND
+        self.command = notice
+        self.expires = now
 
 
-@dataclass(eq=False, slots=True)
+@dataclass(eq=False, slots=True, kw_only=True)
 class PartState:
     """The state of the output configured at `key`. It outlives a restart of its binding."""
 
     key: Path
     traits: Traits
-    earlier: Record
-    """The record with which this state began."""
-    record: Record
-    saved: Record
-    noted: tuple[Any, ...] = ()
-    """The facts from which the record's decision was last built."""
-    slots: Slots = field(default_factory=Slots)
-    reports: Reports = field(default_factory=Reports)
     main: PartState | None = field(default=None, repr=False)
     others: list[PartState] = field(default_factory=list, repr=False)
     """The device's other parts. Outputs that listen to the same command path are twins, not parts."""
 
-    # The binding, and its node
-    started_at: float | None = None
-    was_down: bool = False
-    """True if the house may have lost its power since the `earlier` record."""
-    awaits_hosts: bool = False
-    """True if a host that is still off since that cut may have a newer record. Any write ends that."""
-    was_ever_caught_up: bool = False
-    """True if any binding has caught up since this state began."""
-    knows_holds: bool = False
-    has_command: bool = False
-    """True if the present binding has received a command."""
-    is_caught_up: bool = False
-    """True once the command that the tree had at the start has arrived, if there is one."""
-    disconnected_since: float | None = None
-    lags: bool = False
-    """True after a reconnect, while commands that were missed may still arrive."""
-    returned_at: float = -math.inf
-    returns: int = 0
-    """The number of outages that have ended under the newest wish."""
+    # Each of these changes only through its own methods
+    ledger: Ledger
+    received: Received
+    backing: Backing
+    reports: Reports
+    losses: Losses
+    slots: Slots = field(default_factory=Slots)
+    binding: Binding = field(default_factory=Binding)
+    outages: Outages = field(default_factory=Outages)
+    repeat: RepeatTimer = field(default_factory=RepeatTimer)
 
-    # The tree: the newest write, the newest one that counted as a command, and the newest wish
-    newest: Command | None = None
-    taken: Command | None = None
-    wish: Command | None = None
-    outdated: str | None = None
-    """The ID of a wish that must not be carried out any more."""
-    hold: SafetyHold | None = None
-    may_hold_lease: bool = False
-    is_abandoned: bool = False
-    """True if the device may have a value that no writer backs. Without a request, it gets the fail-safe value."""
-    renew_by: float = math.inf
-    unrenewed_by: float = math.inf
-    """The deadline from before the last command, which applies if that fails."""
-
-    # The delivery that is pursued, the one that is being written, and the last one that went out
+    # Only ``Sender`` changes these: the delivery that is pursued, the one being written, and the last one that went out
     delivery: Delivery | None = None
     writing: Delivery | None = None
     applied: Delivery | None = None
     tried_at: float = -math.inf
-    repeat_at: float = math.inf
-    is_repeat_paused: bool = False
-    """True from a change by a wall switch or a group until the next delivery, since a repetition would undo it."""
-    lost_to: Loss | None = None
-    """Why the device has lost its value. It stays set until the value is sent again."""
+
     error: str | None = None
-    lost_command: str | None = None
-    """The ID of a command or a step whose value the device has lost. Only its writer knows if it is still wanted."""
-    is_loss_unexplained: bool = False
-    """True if that may be a person's doing as well as a loss of power."""
+    """The code of the error that ``CommandErrors`` has open."""
     origins: list[Any] | None = None
     """The binding's notes on how to undo the last commands. The machine only keeps them in the record."""
 
     @property
     def is_leased(self) -> bool:
         """True if the last command is a lease that has not ended."""
-        return self.taken is not None and self.taken.lease_s is not None and not self.taken.is_over
+        taken = self.received.taken
+        return taken is not None and taken.lease_s is not None and not taken.is_over
 
     @property
     def renewal_due(self) -> float:
         """The time at which ``renew_within`` strikes. A command that has not reached the device renews nothing."""
-        if self.renew_by == math.inf or self.delivery is not None:
-            return self.renew_by
-        result = self.result(self.taken)
+        if self.backing.renew_by == math.inf or self.delivery is not None:
+            return self.backing.renew_by
+        result = self.result(self.received.taken)
         has_failed = result is not None and result.outcome in (Outcome.FAILED, Outcome.EXPIRED)
-        return min(self.renew_by, self.unrenewed_by) if has_failed else self.renew_by
+        return min(self.backing.renew_by, self.backing.unrenewed_by) if has_failed else self.backing.renew_by
 
     @property
     def is_left_on(self) -> bool:
@@ -261,7 +222,7 @@ class PartState:
         """True if a safety hold has ended, and the part has yet to be sent the value that it returns to."""
         delivery = self.delivery
         if delivery is None:
-            return self.lost_to is Loss.SAFETY_HOLD and not self.slots.is_locked
+            return self.losses.reason is Loss.SAFETY_HOLD and not self.slots.is_locked
         return delivery.loss is Loss.SAFETY_HOLD and delivery is not self.applied
 
     @property
@@ -270,12 +231,12 @@ class PartState:
         request = self.slots.request
         if request is None or request.command is None or self.traits.is_restored:
             return False
-        is_delivered = self.delivery is None and self.record.dot == request.command.dot
+        is_delivered = self.delivery is None and self.ledger.record.dot == request.command.dot
         return is_delivered and MID_RUN in request.command.mark.after
 
     def result(self, command: Command | None) -> Result | None:
         """Return the recorded result of a command."""
-        last = self.record.last
+        last = self.ledger.record.last
         if last is None or command is None:
             return None
         is_its = last.dot == command.dot or (last.holder is not None and last.holder == command.holder)
@@ -285,50 +246,39 @@ class PartState:
         """Record a result, unless a newer command has one. That would be pending for ever without it."""
         if command is None:
             return
-        record = self.record
         holder = command.holder
         if holder is not None and (known := self.result(command)) is not None and known.outcome is result.outcome:
             return
-        last = record.last
-        is_newest_answered = last is not None and self.newest is not None and last.dot == self.newest.dot
+        last = self.ledger.record.last
+        newest = self.received.newest
+        is_newest_answered = last is not None and newest is not None and last.dot == newest.dot
         is_update = last is not None and last.dot == command.dot
         if is_update or not is_newest_answered:
-            self.record = Record(record.time, record.dot, Last(command.dot, result, holder), record.decision)
+            self.ledger.note_result(Last(command.dot, result, holder))
 
     def overrule(self, command: Command | None, why: str) -> None:
         """Record that the device obeys another command."""
         self.answer(command, Result(Outcome.OVERRULED, why))
 
-    def note_return(self, now: float) -> None:
-        """Note the end of an outage of the device, of its binding, or of the link to the rules."""
-        self.returned_at = now
-        self.returns += 1
-
-    def note_loss(self, command: str | None, *, is_explained: bool) -> None:
-        """Note the ID of a command whose value the device has lost. The first loss of it counts."""
-        if command != self.lost_command:
-            self.lost_command = command
-            self.is_loss_unexplained = not is_explained
-
     def note_executed(self, command: Command | None) -> None:
         """Keep a restart from executing a command again. Where that does no harm, renewals spare the disk."""
         rules = self.traits.rules
-        last = self.record.last
+        last = self.ledger.record.last
         if command is None or self.traits.turn is not None:
             return
         is_harmless = rules.restore or rules.repeat_s is not None
         is_renewal = last is not None and last.holder is not None and last.holder == command.holder
         if not (is_harmless and is_renewal):
-            self.record = Record(command.written, command.dot, last, self.record.decision)
+            self.ledger.note_executed(command)
 
     def note_last_value(self) -> None:
         """Take the reported value as the one to go back to, if the part has never been given any."""
         if self.slots.last_value.value is None:
-            self.slots.last_value.value = self.reports.value
+            self.slots.remember(self.reports.value)
 
     def forget_unsent_value(self) -> None:
         """Go back to the last value that the part really had."""
-        self.slots.last_value.value = self.reports.value if self.reports.sent is None else self.reports.sent
+        self.slots.remember(self.reports.value if self.reports.sent is None else self.reports.sent)
 
     def has(self, value: Any) -> bool:
         """Return True if the device reports this value. A lamp that is off has no brightness."""

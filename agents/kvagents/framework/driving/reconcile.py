@@ -1,22 +1,21 @@
 """Starts and ends deliveries so that each part gets its desired value. Pure.
 
-Events do not send anything themselves. They change a part's slots, or set ``lost_to`` if the slots are right
+Events do not send anything themselves. They change a part's slots, or note a loss if the slots are right
 and the device is wrong. :func:`pursue_targets` runs after each event and draws the consequences.
 
-For example, a rule wishes a valve open, and a leak puts a safety hold on it. The hold fills the safety slot and sets
-``lost_to``. The new target is due, so "closed" is delivered. When the hold ends, the wish is the target again.
-It is not due, because it has been delivered before, but ``lost_to`` has it delivered once more.
+For example, a rule wishes a valve open, and a leak puts a safety hold on it. The hold fills the safety slot and notes
+a loss. The new target is due, so "closed" is delivered. When the hold ends, the wish is the target again.
+It is not due, because it has been delivered before, but the loss has it delivered once more.
 
-``target`` defines the slots, and ``parts`` has ``lost_to``. docs/internals/outputs.md has the terms.
+``target`` defines the slots, and ``part.losses`` the losses. docs/internals/outputs.md has the terms.
 """
 
 from __future__ import annotations
 
-import math
-
-from kvagents.framework.driving import fail_safe, manual, wishes, write_results
+from kvagents.framework.driving import fail_safe, manual, power_cuts, slats, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Delivery, Loss, PartState
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.habits import TILT
 
@@ -29,30 +28,31 @@ def pursue_targets(device: DeviceState) -> None:
         slots = part.slots
         if slots.request is None and device.choices.current.hold is not None:
             manual.reinstate_hold(device, part)
-        if part.is_abandoned and slots.request is None and slots.fail_safe is None:
+        if part.backing.is_abandoned and slots.request is None and slots.fail_safe is None:
             fail_safe.fall_back(part)
         target = slots.desired()
         if target is not None and target.is_due:
             target.is_due = False
-            device.sender.begin(part, Delivery(target, target.value, target.cause, target.command, target.expires))
+            keeps_on = power_cuts.keeps_on(part, target)
+            delivery = Delivery(target, target.value, target.cause, target.command, target.expires, keeps_on=keeps_on)
+            device.sender.begin(part, delivery)
         elif part.delivery is not None and part.delivery.target is not target:
             device.sender.give_up(part)
-            part.delivery = None
-        may_restore = part.is_caught_up and device.safety.ruling is None
-        if part.lost_to is not None and may_restore and target is not None:
+            device.sender.cancel(part)
+        needs_restoring = part.losses.reason is not None and device.safety.ruling is None
+        if needs_restoring and part.binding.is_caught_up and target is not None:
             _deliver_again(device, part, target)
         if part.delivery is not None and part.traits.habits.name == TILT:
-            device.sender.postpone_tilt(part, part.delivery)
+            slats.postpone_tilt(part, part.delivery, device.now)
 
 
 def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None:
     """Give a part the value that it has lost. A device that is to be off gets nothing that switches it on."""
-    loss = part.lost_to
-    part.lost_to = None
+    loss = part.losses.take_reason()
     if part.delivery is not None or part.traits.rules.is_action:
         return
     if target.cause is Cause.FAIL_SAFE:
-        part.is_abandoned = True
+        part.backing.abandon()
         device.sender.begin(part, Delivery(target, target.value, Cause.FAIL_SAFE))
         return
     if target.value is None or part.traits.habits.needs_cause(target.value):
@@ -61,13 +61,13 @@ def _deliver_again(device: DeviceState, part: PartState, target: Target) -> None
     would_switch_on = main is not None and part.contradicts(target.value, main, main.slots.own_value)
     if would_switch_on:
         return
-    wish = target.command if target.cause is Cause.WISH and target.command is part.wish else None
+    wish = target.command if target.cause is Cause.WISH and target.command is part.received.wish else None
     device.sender.begin(part, Delivery(target, target.value, Cause.RESTORE, wish, loss=loss))
 
 
 def end_first_reading(device: DeviceState, part: PartState) -> None:
     """Stop waiting for the first reading, and start on the wishes that have waited."""
-    part.reports.reads_until = math.inf
+    part.reports.stop_reading()
     wishes.judge(device)
     pursue_targets(device)
 
@@ -90,6 +90,6 @@ def restore(device: DeviceState, *, was_away: bool) -> bool:
         restores_command = was_away and traits.is_restored and slots.request is not None
         if device.choices.is_held or slots.has_standing_request or restores_command:
             is_restoring = True
-            if part.is_caught_up or not traits.resumes:  # otherwise, a newer command may yet object
-                part.lost_to = Loss.OUTAGE
+            if part.binding.is_caught_up or not traits.resumes:  # otherwise, a newer command may yet object
+                part.losses.lose_value(Loss.OUTAGE)
     return is_restoring

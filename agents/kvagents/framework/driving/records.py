@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from kvagents.framework.driving.commands import Record
-from kvagents.framework.driving.parts import Loss, PartState, Phase, Traits
+from kvagents.framework.driving.part.backing import Backing
+from kvagents.framework.driving.part.ledger import Ledger
+from kvagents.framework.driving.part.losses import Loss, Losses
+from kvagents.framework.driving.part.received import Received
+from kvagents.framework.driving.part.reports import Reports
+from kvagents.framework.driving.parts import PartState, Phase, Traits
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
 from kvnode.model.holds import Decision, SafetyHold
@@ -13,19 +16,20 @@ from kvnode.model.holds import Decision, SafetyHold
 
 def recalled_part(key: Path, traits: Traits, record: Record) -> PartState:
     """Return a part in the state that its record describes."""
-    part = PartState(key, traits, earlier=record, record=record, saved=record)
     saved = record.decision or Decision()
-    part.slots.last_value.value = saved.goal
-    part.reports.sent = saved.sent
-    part.reports.expected = saved.sent
-    part.reports.value = saved.found
-    part.outdated = saved.outdated
-    part.lost_command = saved.lost
-    part.is_loss_unexplained = saved.unexplained
-    part.origins = saved.origins
+    part = PartState(
+        key=key,
+        traits=traits,
+        ledger=Ledger(earlier=record, record=record, saved=record),
+        received=Received(outdated=saved.outdated),
+        backing=Backing(may_hold_lease=record.time is not None),
+        reports=Reports(value=saved.found, sent=saved.sent, expected=saved.sent),
+        losses=Losses(command=saved.lost, is_unexplained=saved.unexplained),
+        origins=saved.origins,
+    )
+    part.slots.remember(saved.goal)
     if saved.safety is not None or saved.safety_due:
-        part.lost_to = Loss.SAFETY_HOLD
-    part.may_hold_lease = record.time is not None
+        part.losses.lose_value(Loss.SAFETY_HOLD)
     return part
 
 
@@ -34,8 +38,8 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
     traits = part.traits
     delivery = part.delivery
     if traits.rules.is_action:
-        if part.record.decision is not None:
-            part.record = replace(part.record, decision=None)
+        if part.ledger.record.decision is not None:
+            part.ledger.note_decision(None)
         return
     safety = ruling if part.slots.safety is None else part.slots.safety.hold
     is_busy = delivery is not None and delivery.command is not None and delivery.has_missed
@@ -47,13 +51,13 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         last_value = None  # a control loop must not wear out the disk
         sent = None
         reported = None
-    elif delivery is not None and delivery.phase is Phase.AWAITED and part.saved.decision is not None:
-        reported = part.saved.decision.found  # nor must a moving blind
-    lost = part.lost_command if part.lost_command == part.record.dot else None
-    facts = choice, safety, is_safety_due, is_busy, part.outdated, last_value, sent, reported, lost, part.origins
-    if facts == part.noted:
+    elif delivery is not None and delivery.phase is Phase.AWAITED and part.ledger.saved.decision is not None:
+        reported = part.ledger.saved.decision.found  # nor must a moving blind
+    lost = part.losses.command if part.losses.command == part.ledger.record.dot else None
+    outdated = part.received.outdated
+    facts = choice, safety, is_safety_due, is_busy, outdated, last_value, sent, reported, lost, part.origins
+    if facts == part.ledger.noted:
         return
-    part.noted = facts
     via = choice.via if safety is None else safety.src
     decision = Decision(
         choice.choice,
@@ -66,16 +70,16 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         sent=sent,
         found=reported,
         via=None if via == traits.src else via,
-        outdated=part.outdated,
+        outdated=outdated,
         busy=is_busy,
         fail_safe=traits.rules.fail_safe is not NOTHING and traits.takes_wishes,
         command_age=min(traits.rules.command_age_s, DEFAULT_COMMAND_AGE_S) if traits.takes_wishes else None,
         safety_due=is_safety_due,
         lost=lost,
-        unexplained=lost is not None and part.is_loss_unexplained,
+        unexplained=lost is not None and part.losses.is_unexplained,
         origins=part.origins,
     )
-    part.record = Record(part.record.time, part.record.dot, part.record.last, decision)
+    part.ledger.note_decision(decision, facts)
 
 
 def _waits_to_move_door(part: PartState) -> bool:

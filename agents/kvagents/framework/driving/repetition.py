@@ -1,4 +1,4 @@
-"""Resumes the repetition of an output's value after a restart of its agent. Pure.
+"""Repeats an output's value at intervals, and resumes that after a restart of its agent. Pure.
 
 Wishes and hand holds are set again anyway. An ordinary command is carried out only once, so without this a device that
 needs its value at intervals would fall back to its default.
@@ -6,11 +6,33 @@ needs its value at intervals would fall back to its default.
 
 from __future__ import annotations
 
+import math
+
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Loss, PartState
-from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import Delivery, PartState
+from kvagents.framework.driving.target import PROTECTIVE, Cause, Target
 from kvnode.model.holds import DEVICE
 from kvnode.model.outcomes import Outcome
+
+
+def repeat(device: DeviceState, part: PartState) -> None:
+    """Write the last value again, for a device that needs that at intervals."""
+    last = part.applied
+    target = part.slots.desired()
+    part.repeat.cancel()
+    if last is None or target is None:
+        return
+    if part.repeat.is_paused and not part.slots.is_locked:
+        if part.slots.has_standing_request and part.delivery is None:
+            device.sender.begin(part, Delivery(target, target.value, Cause.RESTORE))
+        else:
+            part.repeat.schedule(device.now + (part.traits.rules.repeat_s or math.inf))
+    elif part.delivery is last:
+        last.make_due(device.now)
+    elif part.delivery is None and (last.cause is Cause.SAFETY) == part.slots.is_locked:
+        cause = last.cause if last.cause in PROTECTIVE else Cause.RESTORE
+        device.sender.resume(part, Delivery(target, last.value, cause))
 
 
 def resume_repeat(device: DeviceState, part: PartState) -> None:
@@ -20,18 +42,18 @@ def resume_repeat(device: DeviceState, part: PartState) -> None:
     if rules.repeat_s is None or rules.renew_within_s is not None or part.traits.habits.opens_a_way:
         return
     if slots.safety is not None and part.delivery is None:
-        device.sender.correct(part, slots.safety)
+        device.safety.insist(part, slots.safety)
     is_decided = slots.request is not None or slots.fail_safe is not None or device.choices.is_held
     if not is_decided and (target := _earlier_target(device, part)) is not None:
-        slots.request = target
-        part.lost_to = Loss.RESTART
+        slots.admit(target)
+        part.losses.lose_value(Loss.RESTART)
 
 
 def _earlier_target(device: DeviceState, part: PartState) -> Target | None:
     """Return what the output had last. A command does not return after the fail-safe value, or after its lease."""
-    command = part.newest
-    decision = part.earlier.decision
-    if command is None or command.is_over or part.earlier.time is None:
+    command = part.received.newest
+    decision = part.ledger.earlier.decision
+    if command is None or command.is_over or part.ledger.earlier.time is None:
         return None
     choice = device.choices.current
     if choice.by == DEVICE and choice.since is not None and choice.since > command.written:

@@ -11,15 +11,15 @@ from typing import Any
 
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import PartState
-from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.driving.target import Target
 
 
 def fill(device: DeviceState, part: PartState, target: Target) -> None:
     """Fill the slot for requests. One that is due ends the fail-safe value, but waits for a safety hold."""
-    part.slots.request = target
+    part.slots.admit(target)
     if not target.is_due:
         return
-    part.slots.fail_safe = None
+    part.slots.end_fail_safe()
     if part.slots.is_locked:
         target.is_due = False
         device.safety.defer(part, target.command)
@@ -28,14 +28,13 @@ def fill(device: DeviceState, part: PartState, target: Target) -> None:
 def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
     """Put a wish or a hand hold in force. It is also due if the device was given another value last."""
     if part.is_leased:
-        part.is_abandoned = True
-        part.taken = None
-    part.may_hold_lease = False
-    part.renew_by = math.inf
+        part.backing.abandon()
+        part.received.forget_lease()
+    part.backing.begin_standing()
     if not part.traits.habits.needs_cause(target.value):
         target.is_due |= part.delivery is not None or part.reports.sent != target.value
     elif not target.is_due and part.delivery is not None and part.delivery.value == target.value:
-        part.delivery.target = target  # the door is on its way there
+        part.delivery.serve(target)  # the door is on its way there
     fill(device, part, target)
 
 
@@ -45,9 +44,8 @@ def end_standing(device: DeviceState, part: PartState) -> None:
         if part.delivery is not None and part.delivery is not part.applied and not part.slots.is_locked:
             for sibling in device.parts.values():  # it never got the value
                 sibling.forget_unsent_value()
-        part.slots.request = None
-        part.renew_by = renewal_deadline(device, part)
-        part.unrenewed_by = math.inf
+        part.slots.withdraw()
+        part.backing.end_standing(renewal_deadline(device, part))
         device.sender.give_up(part)
 
 
@@ -56,7 +54,7 @@ def drop(part: PartState) -> None:
     request = part.slots.request
     is_being_delivered = part.delivery is not None and part.delivery.target is request
     if request is not None and not request.is_due and not is_being_delivered:
-        part.slots.request = None
+        part.slots.withdraw()
 
 
 def renewal_deadline(device: DeviceState, part: PartState) -> float:
@@ -69,29 +67,29 @@ def keep_for_restore(part: PartState) -> None:
     """Let an output with ``restore`` keep the value that a hold or a wish has left."""
     slots = part.slots
     if part.traits.rules.restore and slots.request is None and slots.last_value.value is not None:
-        slots.request = Target(slots.last_value.value, Cause.RESTORE, is_due=False)
+        slots.keep(slots.last_value.value)
 
 
 def keep_reported_value(part: PartState) -> None:
     """Accept the value that a person or a group has given to a part, as one that ``restore`` brings back."""
     slots = part.slots
     value = part.reports.value
-    slots.last_value.value = value
+    slots.remember(value)
     if part.traits.resumes:
         return
     drop(part)
     if slots.request is None and value is not None:
-        slots.request = Target(value, Cause.RESTORE, is_due=False)
+        slots.keep(value)
 
 
 def set_last_value(part: PartState, value: Any) -> None:
     """Set the value to go back to. A brightness also sets that of the lamp's switch."""
-    part.slots.last_value.value = value
+    part.slots.remember(value)
     if part.main is not None and part.traits.habits.surely_switches:
-        part.main.slots.last_value.value = part.traits.habits.power(value)
+        part.main.slots.remember(part.traits.habits.power(value))
 
 
 def leave_at(part: PartState, value: Any) -> None:
     """Accept a value that no writer backs."""
-    part.slots.last_value.value = value
+    part.slots.remember(value)
     drop(part)

@@ -2,44 +2,52 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any, Final
 
+from kvagents.framework.driving.command_errors import CommandErrors
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
 from kvagents.framework.driving.door_state import CLOSED
-from kvagents.framework.driving.parts import Delivery, Loss, PartState
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
 from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import STOP
 from kvnode.core.path import Path
+from kvnode.data.system.backoff import backoff_s
 from kvnode.model.holds import SafetyHold
+
+LONGEST_REACTION_S: Final = 30.0
+"""The longest wait before a change against a safety hold is corrected, however often that has happened."""
 
 
 class Safety:
     """The safety holds on the `parts` of one device."""
 
-    def __init__(self, parts: dict[Path, PartState], sender: Sender) -> None:
+    def __init__(self, parts: dict[Path, PartState], sender: Sender, errors: CommandErrors) -> None:
         self._parts: Final = parts
         self._sender: Final = sender
+        self._errors: Final = errors
         self.ruling: SafetyHold | None = None
         """The hold that prevails at the device."""
 
     def enforce(self) -> None:
         """Fill the safety slots. The hold of the highest rank rules, and those that contradict it wait."""
         ruler = _ruling_part(self._parts)
-        ruling = None if ruler is None else ruler.hold
+        ruling = None if ruler is None else ruler.received.hold
         self.ruling = ruling
         for part in self._parts.values():
             slots = part.slots
-            hold = part.hold
+            hold = part.received.hold
             if ruler is not None and _must_wait(part, ruler):
                 hold = None
             slots.is_locked = ruling is not None and part.traits.habits.name != STOP
             if slots.is_locked and part.delivery is not None and part.delivery.cause is not Cause.SAFETY:
                 self._set_aside(part, part.delivery)
             if hold != (slots.safety and slots.safety.hold):
-                self._sender.close_error(part, only="safety")
-                part.delivery = None
+                self._errors.close(part, only="safety")
+                self._sender.cancel(part)
                 slots.safety = None
                 if hold is not None:
                     _fill_safety_slot(part, hold)
@@ -51,10 +59,10 @@ class Safety:
             part.overrule(delivery.command, self.ruling.refusal)
             self._sender.give_up(part)
         else:
-            part.delivery = None
+            self._sender.cancel(part)
             self.defer(part, delivery.command)
             if delivery.cause is Cause.WISH and delivery is not part.applied:
-                part.slots.request = None  # it is granted afterwards, like one that arrives during the hold
+                part.slots.withdraw()  # it is granted afterwards, like one that arrives during the hold
 
     def defer(self, part: PartState, command: Command | None) -> None:
         """Refuse a command for now. Its value applies when the hold has ended."""
@@ -62,12 +70,23 @@ class Safety:
         part.overrule(command, self.ruling.refusal)
         restore_after_hold(part)
 
+    def insist(self, part: PartState, target: Target) -> None:
+        """Undo a change against a safety hold, more slowly if it keeps coming."""
+        now = self._sender.now
+        delivery = part.delivery
+        if delivery is None:
+            is_recent = now < part.tried_at + 2 * LONGEST_REACTION_S
+            attempts = part.applied.attempts if part.applied is not None and is_recent else 0
+            delivery = Delivery(target, target.value, Cause.SAFETY, due=math.inf, begun=now, attempts=attempts)
+            self._sender.resume(part, delivery)
+        delivery.hasten(part.tried_at + backoff_s(delivery.attempts, 0.5, LONGEST_REACTION_S))
+
     def turn_back(self) -> None:
         """Send a held blind its position again after a key has set it off. It may not report until it has stopped."""
         for part in self._parts.values():
             habits = part.traits.habits
             if part.slots.safety is not None and habits.kind == "cover" and not habits.opens_a_way:
-                self._sender.correct(part, part.slots.safety)
+                self.insist(part, part.slots.safety)
 
     def correct(self, moved: PartState, before: Any) -> None:
         """Undo changes against a safety hold. A door is brought back only if it had arrived, and its relay never."""
@@ -78,16 +97,16 @@ class Safety:
                 continue
             if part.has(target.value):
                 if habits.opens_a_way:
-                    self._sender.close_error(part)
-            elif part.awaits_hosts and habits.needs_cause(target.value):  # the other host may have seen the hold end
-                self._sender.report_defiance(part, target.value)
+                    self._errors.close(part)
+            elif part.outages.awaits_hosts and habits.needs_cause(target.value):
+                self._errors.report_defiance(part, target.value)  # the other host may have seen the hold end
             elif not habits.moves_once(target.value):
-                self._sender.correct(part, target)
+                self.insist(part, target)
             elif part is moved and part.delivery is None and habits.is_close(target.value, before):
                 if habits.is_door:
                     target.is_due = True
                 else:
-                    self._sender.report_defiance(part, target.value)
+                    self._errors.report_defiance(part, target.value)
             else:
                 self.report_unmoved_door(part)
 
@@ -101,26 +120,26 @@ class Safety:
         is_pursued = target.is_due or part.delivery is not None or part.applied is not None
         is_near = is_number(position) and is_number(target.value) and habits.is_near(target.value, position)
         if is_near or part.has(target.value):
-            self._sender.close_error(part, only="safety")
+            self._errors.close(part, only="safety")
         elif not is_pursued and part.error is None:
-            self._sender.report_defiance(part, target.value)
+            self._errors.report_defiance(part, target.value)
 
 
 def _ruling_part(parts: dict[Path, PartState]) -> PartState | None:
     """Return the part whose safety hold has the highest rank. Within one rule, off wins."""
     ranks = {
-        part: (-part.hold.rank, part.hold.holder, bool(part.traits.habits.power(part.hold.value)))
+        part: (-hold.rank, hold.holder, bool(part.traits.habits.power(hold.value)))
         for part in parts.values()
-        if part.hold is not None
+        if (hold := part.received.hold) is not None
     }
     return min(ranks, key=ranks.__getitem__, default=None)
 
 
 def _must_wait(part: PartState, ruler: PartState) -> bool:
     """Return True if the safety hold of a part contradicts the one that rules."""
-    if part.hold is None or ruler.hold is None:
+    if part.received.hold is None or ruler.received.hold is None:
         return False
-    return ruler.contradicts(ruler.hold.value, part, part.hold.value)
+    return ruler.contradicts(ruler.received.hold.value, part, part.received.hold.value)
 
 
 def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
@@ -128,20 +147,20 @@ def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
     part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=_is_due(part, hold), hold=hold)
     switch = part.main if part.traits.habits.power(hold.value) is not None else None
     for changed in (part, switch):
-        if changed is not None and changed.lost_to is None:
+        if changed is not None and changed.losses.reason is None:
             restore_after_hold(changed)
 
 
 def _is_due(part: PartState, hold: SafetyHold) -> bool:
     """Return False if an earlier run has moved a door for this hold, or if its cause may be too old to move one."""
-    earlier = part.record.decision
+    earlier = part.ledger.record.decision
     habits = part.traits.habits
-    if earlier is None or earlier.safety != hold.holder or part.was_ever_caught_up:
+    if earlier is None or earlier.safety != hold.holder or part.binding.was_ever_caught_up:
         return True
-    if part.awaits_hosts and habits.needs_cause(hold.value):
+    if part.outages.awaits_hosts and habits.needs_cause(hold.value):
         return False
     if habits.is_door:
-        would_open_after_blackout = part.was_down and hold.value != CLOSED
+        would_open_after_blackout = part.outages.was_down and hold.value != CLOSED
         return earlier.safety_due and not would_open_after_blackout
     return True
 
@@ -149,4 +168,4 @@ def _is_due(part: PartState, hold: SafetyHold) -> bool:
 def restore_after_hold(part: PartState) -> None:
     """Give a part its own value back when the safety hold has ended."""
     part.note_last_value()
-    part.lost_to = Loss.SAFETY_HOLD
+    part.losses.lose_value(Loss.SAFETY_HOLD)

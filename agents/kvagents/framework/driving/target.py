@@ -75,3 +75,27 @@ class Slots:
     def own_value(self) -> Any:
         """The value that applies when neither a safety hold nor the fail-safe value does."""
         return (self.request or self.last_value).value
+
+    def admit(self, request: Target) -> None:
+        """Replace the request."""
+        self.request = request
+
+    def keep(self, value: Any) -> None:
+        """Request a value that the device has already, so that it is sent only if the device loses it."""
+        self.request = Target(value, Cause.RESTORE, is_due=False)
+
+    def withdraw(self) -> None:
+        """Clear the request."""
+        self.request = None
+
+    def remember(self, value: Any) -> None:
+        """Set the value to go back to."""
+        self.last_value.value = value
+
+    def fall_back(self, value: Any) -> None:
+        """Put the fail-safe value in force."""
+        self.fail_safe = Target(value, Cause.FAIL_SAFE)
+
+    def end_fail_safe(self) -> None:
+        """Let the request apply again."""
+        self.fail_safe = None

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import math
 
-from kvagents.framework.driving import fail_safe, manual, reconcile
+from kvagents.framework.driving import fail_safe, manual, reconcile, repetition
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Ask, Loss, PartState, Write
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import Ask, PartState, Write
 
 
 def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
@@ -26,29 +27,28 @@ def next_task(device: DeviceState, part: PartState) -> Write | Ask | None:
         _end_return(device, part)
     if part.delivery is not None:
         device.sender.check_timers(part)
-    if part.disconnected_since is not None and now >= fail_safe.disconnect_deadline(part):
-        if part.taken is not None and part.taken.value == part.slots.last_value.value:
+    if part.binding.disconnected_since is not None and now >= fail_safe.disconnect_deadline(part):
+        if part.received.taken is not None and part.received.taken.value == part.slots.last_value.value:
             fail_safe.note_lost_command(device, part)
         fail_safe.fall_back(part)
     elif part.slots.fail_safe is not None and fail_safe.is_outage_over(device, part):
-        part.slots.fail_safe = None
-        part.lost_to = Loss.FAIL_SAFE
+        part.slots.end_fail_safe()
+        part.losses.lose_value(Loss.FAIL_SAFE)
     if now >= part.renewal_due and not device.choices.is_held:
-        part.renew_by = math.inf
+        part.backing.stop_timer()
         fail_safe.abandon(part)
     reconcile.pursue_targets(device)
-    if now >= part.repeat_at:
-        device.sender.repeat(part)
+    if now >= part.repeat.due:
+        repetition.repeat(device, part)
     return device.sender.next(part)
 
 
 def _end_return(device: DeviceState, part: PartState) -> None:
     """Stop waiting for the report of a device that has returned. If it is silent, assume that it lost its value."""
     reports = part.reports
-    reports.returns_until = math.inf
     if reports.is_unread or device.now < reports.blackout_until:
         reconcile.restore(device, was_away=True)
-    reports.blackout_until = -math.inf
+    reports.end_return()
 
 
 def deadline(device: DeviceState, part: PartState) -> float:
@@ -57,10 +57,10 @@ def deadline(device: DeviceState, part: PartState) -> float:
         return -math.inf
     return min(
         device.choices.hold_due,
-        part.repeat_at,
+        part.repeat.due,
         part.reports.reads_until,
         part.reports.returns_until,
         part.renewal_due if device.choices.current.hold is None else math.inf,
-        math.inf if part.disconnected_since is None else fail_safe.disconnect_deadline(part),
+        math.inf if part.binding.disconnected_since is None else fail_safe.disconnect_deadline(part),
         math.inf if part.delivery is None else device.sender.deadline(part, part.delivery),
     )

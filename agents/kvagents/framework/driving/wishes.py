@@ -18,10 +18,11 @@ from typing import Final
 from kvagents.framework.driving import request_slot
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.contest import contest
-from kvagents.framework.driving.delivery import SENT
 from kvagents.framework.driving.device_state import DeviceState
-from kvagents.framework.driving.parts import Loss, PartState, Phase
+from kvagents.framework.driving.part.losses import Loss
+from kvagents.framework.driving.parts import PartState, Phase
 from kvagents.framework.driving.target import Cause, Target
+from kvagents.framework.driving.verdicts import SENT
 from kvnode.model.holds import DEVICE, MID_RUN
 from kvnode.model.outcomes import Outcome, Result
 
@@ -36,13 +37,16 @@ AT_THE_DEVICE: Final = "it was changed at the device"
 
 def take(device: DeviceState, part: PartState, wish: Command) -> None:
     """Note a wish, and grant it unless it is overruled."""
-    if part.wish is None or part.wish.dot != wish.dot:
-        part.returns = 0
+    if part.received.wish is None or part.received.wish.dot != wish.dot:
+        part.outages.note_new_wish()
         if device.wall - wish.written > LATE:
-            part.note_return(device.now)
-    part.wish = wish
-    if part.outdated != wish.dot:
-        part.outdated = None if contest(part, wish, device.sender) else wish.dot
+            part.outages.note_return(device.now)
+    part.received.take_wish(wish)
+    if part.received.outdated != wish.dot:
+        if contest(part, wish, device.sender):
+            part.received.forget_outdated()
+        else:
+            part.received.outdate(wish)
     judge(device)
 
 
@@ -50,35 +54,33 @@ def end(device: DeviceState, part: PartState, notice: Command) -> None:
     """Stop pursuing a wish that no rule backs any more. The `notice` takes over its outcome."""
     slots = part.slots
     delivery = part.delivery
-    last = part.record.last
+    last = part.ledger.record.last
     was_sent = part.reports.sent == notice.value
-    part.wish = None
+    part.received.end_wish()
     part.note_executed(notice)
     if part.result(notice) is None:
         part.answer(notice, last.result if last and was_sent else Result(Outcome.EXPIRED, "its rule has ended"))
     if slots.request is not None and slots.request.cause is Cause.WISH:
         slots.request.cause = Cause.RESTORE
         if delivery is not None and delivery.target is slots.request and delivery.phase is not Phase.DUE:
-            delivery.cause = Cause.COMMAND
-            delivery.command = notice
-            delivery.expires = device.now
-        elif delivery is not None or slots.fail_safe is not None or part.lost_to is not None:
+            delivery.end_with_attempt(notice, device.now)
+        elif delivery is not None or slots.fail_safe is not None or part.losses.reason is not None:
             device.sender.give_up(part)
-            slots.request = None
+            slots.withdraw()
     if part.traits.rules.restore and not device.choices.is_held:
         request_slot.keep_for_restore(part)
-        if not part.is_caught_up:
-            part.lost_to = Loss.RESTART
+        if not part.binding.is_caught_up:
+            part.losses.lose_value(Loss.RESTART)
 
 
 def judge(device: DeviceState) -> None:
     """Give the slot to each wish that nobody has overruled."""
     is_reading = any(part.reports.reads_until < math.inf for part in device.parts.values())
     for part in device.parts.values():
-        wish = part.wish
+        wish = part.received.wish
         request = part.slots.request
         choice = device.choices.current
-        if wish is None or wish is not part.newest or wish.dot == part.outdated:
+        if wish is None or wish is not part.received.newest or wish.dot == part.received.outdated:
             continue
         has_the_slot = request is not None and request.command is wish
         if not choice.admits(wish.mark.after):
@@ -97,7 +99,7 @@ def judge(device: DeviceState) -> None:
 
 
 def _is_lost_step(part: PartState, wish: Command) -> bool:
-    return wish.dot == part.lost_command and MID_RUN in wish.mark.after
+    return wish.dot == part.losses.command and MID_RUN in wish.mark.after
 
 
 def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
@@ -110,15 +112,15 @@ def _is_urgent(device: DeviceState, part: PartState, wish: Command) -> bool:
 
 def _shorten_reading(device: DeviceState) -> None:
     for part in device.parts.values():
-        if part.reports.reads_until < math.inf and part.started_at is not None:
-            part.reports.reads_until = part.started_at + BRIEF_READ_S
+        if part.reports.reads_until < math.inf and part.binding.is_running:
+            part.reports.await_reading(part.binding.started_at + BRIEF_READ_S)
 
 
 def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
     """Put a wish in the request slot. That ends the choice, and requests of other parts that contradict it."""
     target = Target(wish.value, Cause.WISH, wish, is_due=not _was_delivered(part, wish))
     if not part.traits.habits.needs_cause(wish.value):
-        target.is_due |= part.traits.is_set_at_start and not part.is_caught_up
+        target.is_due |= part.traits.is_set_at_start and not part.binding.is_caught_up
     elif target.is_due:
         age_s = abs((device.wall - wish.written).total_seconds())
         target.expires = device.now + part.traits.rules.command_age_s - age_s
@@ -129,12 +131,12 @@ def _grant(device: DeviceState, part: PartState, wish: Command) -> None:
     if choice:
         device.choices.end(device.choices.current.since)
     for other in part.others:
-        if choice and other.wish is not None and choice not in other.wish.mark.after:
-            other.outdated = other.wish.dot  # or a wish that the person had overruled would come back
+        if choice and other.received.wish is not None and choice not in other.received.wish.mark.after:
+            other.received.outdate(other.received.wish)  # or a wish that the person had overruled would come back
         if other.slots.request is not None and part.contradicts(wish.value, other, other.slots.request.value):
             request_slot.drop(other)
         if part.contradicts(wish.value, other, other.slots.own_value):
-            other.lost_to = None
+            other.losses.take_reason()
             if other.delivery is not None and other.delivery.cause is Cause.RESTORE:
                 device.sender.give_up(other)
     request_slot.fill_standing(device, part, target)
@@ -146,7 +148,7 @@ def _was_delivered(part: PartState, wish: Command) -> bool:
     habits = part.traits.habits
     is_single = habits.sends_once or habits.needs_cause(wish.value)
     was_overruled = known is not None and known.outcome is Outcome.OVERRULED
-    if is_single and part.record.dot == wish.dot and not was_overruled:
+    if is_single and part.ledger.record.dot == wish.dot and not was_overruled:
         if known is None:
             part.answer(wish, SENT)
         return True

@@ -13,26 +13,21 @@ from typing import Any
 
 from kvagents.framework.driving import manual, request_slot, wishes
 from kvagents.framework.driving.commands import Command
-from kvagents.framework.driving.delivery import BAD_VALUES
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.parts import Delivery, PartState, Rollback
 from kvagents.framework.driving.target import Cause
+from kvagents.framework.driving.verdicts import BAD_VALUES
 from kvagents.framework.errors import Failed
 from kvnode.model.outcomes import Outcome, Result
 
 
 def accepted(device: DeviceState, part: PartState, answer: Any) -> None:
     """Note that the write has gone out. `answer` is the read-back, or None."""
-    delivery = part.writing
-    part.writing = None
+    delivery = device.sender.end_write(part)
     if delivery is None:
         return
     is_first_success = part.applied is not delivery
-    part.applied = delivery
-    part.tried_at = device.now
-    part.reports.sent = delivery.value
-    if answer is not None or not part.traits.is_read:
-        part.reports.value = answer
+    device.sender.note_sent(part, delivery, answer)
     if delivery is part.delivery and delivery.cause in (Cause.COMMAND, Cause.WISH) and is_first_success:
         _take_effect_provisionally(device, part, delivery)
     else:
@@ -42,8 +37,7 @@ def accepted(device: DeviceState, part: PartState, answer: Any) -> None:
 
 def refused(device: DeviceState, part: PartState, error: Failed, is_explained: bool) -> None:
     """Note that the write has failed. If that `is_explained`, another error names the cause already."""
-    delivery = part.writing
-    part.writing = None
+    delivery = device.sender.end_write(part)
     if delivery is None:
         return
     command = delivery.command
@@ -66,7 +60,7 @@ def take_effect(device: DeviceState, part: PartState, delivery: Delivery) -> Non
     if delivery.cause is Cause.SAFETY or was_overtaken:
         return
     if delivery is part.delivery:
-        part.is_abandoned = False
+        part.backing.settle()
     is_temporary = delivery.cause is Cause.FAIL_SAFE and (device.choices.is_held or part.traits.rules.restore)
     if not is_temporary:
         request_slot.set_last_value(part, delivery.value)
@@ -88,8 +82,8 @@ def roll_back_if_failed(device: DeviceState, rollback: Rollback) -> None:
     if not rollback.has_failed:
         return
     for part, value in rollback.last_values.items():
-        part.slots.last_value.value = value
-    rollback.part.reports.sent = rollback.part.reports.value
+        part.slots.remember(value)
+    rollback.part.reports.note_ignored()
     if device.choices.current.choice == rollback.choice:
         device.choices.reinstate(rollback.decision, rollback.counted_at)
     wishes.judge(device)

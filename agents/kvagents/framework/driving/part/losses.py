@@ -1,0 +1,51 @@
+"""The values that a device has lost: one that the agent gives back, and one that only its writer can. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+
+class Loss(Enum):
+    """The reason why a device no longer has the value that it should have."""
+
+    SAFETY_HOLD = auto()
+    FAIL_SAFE = auto()
+    OUTAGE = auto()
+    RESTART = auto()
+    """Its agent or its binding has restarted."""
+    GROUP = auto()
+    OLD_WISH = auto()
+    """A host that started alone has repeated a wish which another host had replaced."""
+
+
+@dataclass(eq=False, slots=True)
+class Losses:
+    """The losses of a part that are not made good yet."""
+
+    reason: Loss | None = None
+    """Why the device has lost its value. It stays set until the value is sent again."""
+    command: str | None = None
+    """The ID of a command or a step whose value the device has lost. Only its writer knows if it is still wanted."""
+    is_unexplained: bool = False
+    """True if that may be a person's doing as well as a loss of power."""
+
+    def lose_value(self, reason: Loss) -> None:
+        """Have the desired value delivered again."""
+        self.reason = reason
+
+    def take_reason(self) -> Loss | None:
+        """Return why the value was lost, and count that loss as handled."""
+        reason = self.reason
+        self.reason = None
+        return reason
+
+    def lose_command(self, command: str | None, *, is_explained: bool) -> None:
+        """Note the ID of a command whose value the device has lost. The first loss of it counts."""
+        if command != self.command:
+            self.command = command
+            self.is_unexplained = not is_explained
+
+    def forget_command(self) -> None:
+        """Forget the lost command, because its writer is gone."""
+        self.command = None

@@ -1,0 +1,42 @@
+"""The outages after which a wish may be outdated. ``power_cuts`` draws the consequences. Pure."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+
+
+@dataclass(eq=False, slots=True)
+class Outages:
+    """The outages that a part has been through."""
+
+    was_down: bool = False
+    """True if the house may have lost its power since the record with which this state began."""
+    awaits_hosts: bool = False
+    """True if a host that is still off since that cut may have a newer record."""
+    returned_at: float = -math.inf
+    returns: int = 0
+    """The number of outages that have ended under the newest wish."""
+
+    def note_power_cut(self) -> None:
+        """Note that the house may have lost its power."""
+        self.was_down = True
+
+    def note_return(self, now: float) -> None:
+        """Note the end of an outage of the device, of its binding, or of the link to the rules."""
+        self.returned_at = now
+        self.returns += 1
+
+    def await_hosts(self, awaits: bool, now: float) -> None:
+        """Note that another host has yet to return from the power cut, or that it has."""
+        if self.awaits_hosts and not awaits:
+            self.note_return(now)
+        self.awaits_hosts = awaits
+
+    def note_write(self) -> None:
+        """Stop waiting for other hosts, whose records are now older than ours."""
+        self.awaits_hosts = False
+
+    def note_new_wish(self) -> None:
+        """Count the returns afresh."""
+        self.returns = 0
