@@ -2,19 +2,11 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from enum import Enum, auto
 
-from kvnode.core import coverage
-from kvnode.core.backlog import Backlog
-from kvnode.core.entry import Version
-from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
-from kvnode.core.offers import size_of_all
-from kvnode.core.series import Series
-from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
-from kvnode.core.ticks import EMPTY, unequal
+from kvnode.core.messages import Process
+from kvnode.core.ticks import EMPTY, Incarnation, Known, Ticks, unequal
 
 
 @dataclass(slots=True)
@@ -23,6 +15,7 @@ class Telling:
 
     changed: set[Incarnation] | None
     due: int
+
 
 @dataclass(slots=True)
 class ReportedState:
@@ -61,7 +54,6 @@ class ReportedState:
             if more:
                 ranges[inc] = more.bounds
         return ranges, False
-
 
     def take_marks(self, marks: tuple[Incarnation, ...], now_ms: int) -> tuple[Incarnation, ...] | None:
         """Note a report with these closing marks. Return them, or None if they are unchanged."""
@@ -168,4 +160,3 @@ def remember(ticks: dict[Incarnation, int], inc: Incarnation, tick: int, most: i
     ticks[inc] = max(ticks.pop(inc, 0), tick)
     if len(ticks) > most:
         del ticks[next(iter(ticks))]
-

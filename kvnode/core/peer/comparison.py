@@ -2,19 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from enum import Enum, auto
-
-from kvnode.core import coverage
-from kvnode.core.backlog import Backlog
-from kvnode.core.entry import Version
-from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
-from kvnode.core.offers import size_of_all
-from kvnode.core.series import Series
-from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
-
+from dataclasses import dataclass
 
 
 @dataclass(slots=True)
@@ -35,7 +23,6 @@ class Comparison:
     """The wall-clock time of the last comparison that found the trees equal."""
     differing: int = 0
     """The number of consecutive comparisons with the result ``different``."""
-
 
     def count_check(self) -> None:
         """Note that the timer has run out."""

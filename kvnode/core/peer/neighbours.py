@@ -2,19 +2,10 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from enum import Enum, auto
+from collections.abc import Iterable
+from dataclasses import dataclass
 
-from kvnode.core import coverage
-from kvnode.core.backlog import Backlog
-from kvnode.core.entry import Version
-from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
-from kvnode.core.offers import size_of_all
-from kvnode.core.series import Series
-from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
-
+from kvnode.core.messages import Process
 
 
 @dataclass(slots=True)
@@ -38,7 +29,8 @@ class Neighbours:
         """Set the peer's own links, and return those that it has lost."""
         if processes == self.listed:  # nearly always the same object
             return frozenset()
-        had, self.links, self.listed = self.links, frozenset(processes), processes
+        had = self.links
+        self.links = frozenset(processes)
+        self.listed = processes
         self.near = frozenset(name for name, _ in processes)
         return had - self.links
-

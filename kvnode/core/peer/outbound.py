@@ -12,18 +12,12 @@ Each resolved digest of the peer starts over, in any phase::
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from kvnode.core import coverage
 from kvnode.core.backlog import Backlog
-from kvnode.core.entry import Version
-from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
-from kvnode.core.offers import size_of_all
-from kvnode.core.series import Series
-from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
-
+from kvnode.core.ticks import Incarnation, Known, Ticks
 
 
 class OutboundPhase(Enum):

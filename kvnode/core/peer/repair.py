@@ -2,18 +2,11 @@
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from enum import Enum, auto
 
-from kvnode.core import coverage
-from kvnode.core.backlog import Backlog
-from kvnode.core.entry import Version
-from kvnode.core.messages import AckState, Digest, KeyRange, Process, Versions
-from kvnode.core.offers import size_of_all
-from kvnode.core.series import Series
-from kvnode.core.ticks import Dot, Incarnation, Known, Ticks
+from kvnode.core.messages import KeyRange
+from kvnode.core.ticks import Dot, Incarnation, Ticks
 from kvnode.core.tree import Tree
 
 
@@ -23,6 +16,7 @@ class Covered:
 
     ticks: dict[Incarnation, Ticks]
     epoch: int
+
 
 @dataclass(slots=True)
 class Walk:
@@ -39,7 +33,6 @@ class Walk:
     whole: bool = True
     """True if the walk covers everything this node holds, so that finishing it completes the session."""
     covered: Covered | None = None
-
 
     def add_ranges(self, ranges: Iterable[KeyRange]) -> None:
         """Compare these ranges too."""

@@ -175,7 +175,7 @@ class PartState:
     others: list[PartState] = field(default_factory=list, repr=False)
     """The device's other parts. Outputs that listen to the same command path are twins, not parts."""
 
-    # Each of these changes only through its own methods
+    # Each of these changes only through its own methods, except that ``safety`` fills its slot itself
     ledger: Ledger
     received: Received
     backing: Backing

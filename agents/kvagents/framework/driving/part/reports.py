@@ -115,10 +115,10 @@ class Reports:
 
     # -- writes ----------------------------------------------------------------------------------------------------
 
-    def expect(self, value: Any, now: float) -> None:
+    def expect(self, value: Any, since: float) -> None:
         """Expect the device to report this value."""
         self.expected = value
-        self.expected_since = now
+        self.expected_since = since
 
     def stop_expecting(self) -> None:
         """Note that no further report answers the last write."""
