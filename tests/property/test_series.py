@@ -200,7 +200,7 @@ def _received(messages: list[tuple]) -> list[object]:
         series = _series(inc, *how)
         node.state.rejoining = "rejoining" in how
         if "listener has the first" in how:
-            node.links[listener.link].has_now(series.versions[0])
+            node.links[listener.link].progress.has_now(series.versions[0])
         peers[source].send(series)
         seen += [_outcome(net, "A"), list(node.state.deferred), bool(node.state.history.keeps), len(listener.got)]
     newcomer = Stranger(net, "A", "N", session=4)
