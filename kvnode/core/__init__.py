@@ -88,7 +88,7 @@ storage            ``stored_state`` (transactions); ``restore`` at a start
 batches            ``series``, ``local_series``
 paths              ``path``, ``pattern_index``; ``system`` interprets the entries below ``@``
 input              ``validation`` and ``msgpack_depth`` for writes; ``handshake``, ``dispatch`` and ``apply_remote``
-a link's state     ``peer_state`` (the handshake), and its parts in ``peer``
+a link's state     ``peer_state`` (the handshake), and its parts in :mod:`.peer`
 gossip             ``sync`` (push, relay), ``lazy_push``, ``receipts``; ``events``, which are not stored
 anti-entropy       ``digests``, ``sync`` (sessions), ``offers``, ``backlog``, ``reconcile``, ``quarantine``
 membership         ``identity`` (incarnations), ``processes`` (heartbeats, clones), ``lost_readings`` after a crash

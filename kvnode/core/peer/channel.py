@@ -14,7 +14,7 @@ class Channel:
 
     window_bytes: int
     chunk_bytes: int
-    """The limits on data in flight and on one message of a session; see :meth:`.limits.Limits.room`."""
+    """The limits on data in flight and on one message of a session; see ``Limits.room``."""
     window: int = 0
     """Bytes sent or queued since the link last drained."""
     seq_out: int = 0
