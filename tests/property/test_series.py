@@ -194,13 +194,13 @@ def _received(messages: list[tuple]) -> list[object]:
     listener = Stranger(net, "A", "L", session=3, links=(("S", 1),))
     for stranger in (*peers.values(), listener):
         stranger.send(Digest({}, 0))
-        node.links[stranger.link].end_got = True
+        node.links[stranger.link].inbound.complete()
     seen: list[object] = []
     for source, inc, *how in messages:
         series = _series(inc, *how)
         node.state.rejoining = "rejoining" in how
         if "listener has the first" in how:
-            node.links[listener.link].has_now(series.versions[0])
+            node.links[listener.link].progress.has_now(series.versions[0])
         peers[source].send(series)
         seen += [_outcome(net, "A"), list(node.state.deferred), bool(node.state.history.keeps), len(listener.got)]
     newcomer = Stranger(net, "A", "N", session=4)
