@@ -361,6 +361,7 @@ class Candidate:
             failing_programs=self._failing_programs,
             favour=self._favour(now),
             is_house=is_house_in(replica),
+            metered=self._metered,
         )
 
     def _favour(self, now: Now) -> Favour:

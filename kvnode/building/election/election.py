@@ -35,6 +35,8 @@ The rules, which the methods cite by number:
 9. A host whose own link is lossy, or that has just got its address back, expects silences. It waits
    :data:`UNCONFIRMED_S`.
 10. A host sends no heartbeats until it learns of its first standby. So a new rival gets time to answer.
+11. A metered host leads last, unless the owner favours it. Hosts that rank differently could all wait for each other,
+    so this changes only what a host reports of itself.
 
 Start reading at :meth:`Election.step`. docs/internals/election.md has more examples, and the limits.
 """
@@ -51,7 +53,7 @@ import msgspec
 
 from kvnode.model.hosts import SILENCE_S
 
-from .fitness import STORE, Favour, Fitness, Handicap, lost_devices
+from .fitness import STORE, Favour, Fitness, Handicap, as_last_resort, lost_devices
 from .heartbeat import HEARTBEAT_S, Heartbeat
 from .ranking import best_among, handicaps_of, lead_among, next_lead, precedence
 from .reachability import RETURN_S, Reachability
@@ -91,6 +93,8 @@ class Facts:
     favour: Favour = Favour.NONE
     is_house: bool = True
     """The roaming agents of a house run together."""
+    metered: frozenset[str] = frozenset()
+    """The hosts whose links are metered."""
 
 
 @dataclass(slots=True)
@@ -319,12 +323,34 @@ class Election:
     def _decide_offers(self, others: Mapping[str, Heartbeat], now: float) -> None:
         self._runnable = frozenset(agent for agent in self._facts.ready if self._can_run(agent, others, now))
         better_elsewhere = {agent for agent in self._facts.failing_programs if _has_healthy_instance(agent, others)}
+        fitness = self._fitness(others, now)
+        reach = self._lowest_reach(now)
+        if self._leads_last():
+            fitness = as_last_resort(fitness)
+            reach = 0
+        elif self._must_outbid(others):
+            fitness = msgspec.structs.replace(fitness, favour=Favour.CHOSEN)
         self.heartbeat = msgspec.structs.replace(
-            self.heartbeat,
-            offers=self._runnable - better_elsewhere,
-            fitness=self._fitness(others, now),
-            reach=self._lowest_reach(now),
+            self.heartbeat, offers=self._runnable - better_elsewhere, fitness=fitness, reach=reach
         )
+
+    def _leads_last(self) -> bool:
+        """Return True if this host is metered, and has a rival that is not (rule 11)."""
+        metered = self._facts.metered
+        return self._name in metered and self._facts.favour is Favour.NONE and not self._rivals <= metered
+
+    def _must_outbid(self, others: Mapping[str, Heartbeat]) -> bool:
+        """Return True if a metered host has the lead, or could get it, because its release (0.9) lacks rule 11."""
+        metered = self._facts.metered
+        if self._name in metered or self.heartbeat.leads:
+            return False
+        for host in metered.intersection(self._rivals, others):
+            fitness = others[host].fitness
+            if fitness is None or fitness.favour is not Favour.NONE:
+                continue
+            if fitness != as_last_resort(fitness) and lead_among(others) in ("", host):
+                return True
+        return False
 
     def _can_run(self, agent: str, others: Mapping[str, Heartbeat], now: float) -> bool:
         """Return True if this host may keep or start an agent (rules 2 and 5)."""

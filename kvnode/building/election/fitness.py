@@ -67,16 +67,21 @@ class Handicap(NamedTuple):
         return self._replace(is_not_preferred=other.is_not_preferred) == other
 
 
+def as_last_resort(fitness: Fitness) -> Fitness:
+    """Return the report of a host that is to lead last. It claims the gravest faults, which every release ranks."""
+    return msgspec.structs.replace(fitness, failing=fitness.failing | SERVERS | {STORE}, is_lossy=True)
+
+
 def lost_devices(reports: Iterable[Fitness]) -> frozenset[str]:
     """Return the devices that any host has lost."""
     return frozenset(device for report in reports for device in report.lost)
 
 
-def network_faults(own: Fitness, others: Iterable[Fitness]) -> list[str]:
+def network_faults(own: Fitness, others: Iterable[Fitness], *, is_lossy: bool) -> list[str]:
     """Describe what is wrong with a host's network, each as the rest of a sentence. Programs report themselves."""
     faults = []
     if only_here := sorted({device for other in others for device in own.lost & other.reached}):
         faults.append(f"does not reach {', '.join(only_here)}, although another host does")
-    if own.is_lossy:
+    if is_lossy:
         faults.append("loses many packets")
     return faults

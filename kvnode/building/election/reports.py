@@ -71,7 +71,8 @@ class HostReports:
     def report_bad_link(self, now: float) -> None:
         """Report lasting faults of this host's network."""
         own = self._election.heartbeat.fitness
-        faults = [] if own is None else network_faults(own, self._election.fitness_of_others(now))
+        others = self._election.fitness_of_others(now)
+        faults = [] if own is None else network_faults(own, others, is_lossy=self._election.reachability.is_lossy)
         self._bad_link_since = min(self._bad_link_since, now) if faults else math.inf
         if now < self._bad_link_since + SETTLED_S:
             self._driver.report(BAD_LINK, SUBJECT, "its network works again", resolved=True)

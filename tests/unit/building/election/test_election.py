@@ -42,6 +42,8 @@ class Hosts:
         self.lossy: set[str] = set()
         self.without_route: set[str] = set()
         self.old: set[str] = set()
+        self.metered: frozenset[str] = frozenset()
+        self.ignoring_meters: set[str] = set()
         self.ready = dict.fromkeys(names, AGENTS)
         self.needed_here: frozenset[str] = frozenset()
         self.up: dict[str, Election] = {}
@@ -91,6 +93,7 @@ class Hosts:
             name in self.failing,
             self.programs_failing.get(name, frozenset()),
             self.favours.get(name, Favour.NONE),
+            metered=frozenset() if name in self.ignoring_meters else self.metered,
         )
 
     def running(self) -> dict[str, frozenset[str]]:
@@ -419,6 +422,49 @@ def test_a_chosen_host_leads_before_a_preferred_one_unless_it_is_ill():
     hosts.failing.add("cellar")
     hosts.run(FAILING_S + 1)
     assert hosts.running() == {"attic": AGENTS}
+
+
+@pytest.mark.parametrize("older", [(), ("cabin",), ("attic",), ("attic", "cellar"), ("cabin", "attic")])
+def test_a_metered_host_gives_the_lead_back_once(older):
+    hosts = Hosts("cabin", "attic", "cellar")
+    hosts.metered = frozenset({"cabin"})
+    hosts.ignoring_meters.update(older)
+    hosts.run(SETTLED_S)
+    assert hosts.run(2 * PREFERRED_S) in ({"attic"}, {"cellar"})
+    del hosts.up["attic"], hosts.up["cellar"]
+    assert hosts.run(10) == {"cabin"}
+
+
+@pytest.mark.parametrize("older", [(), ("attic",)])
+def test_a_metered_lead_steps_down_when_its_line_is_back_even_for_an_ill_host(older):
+    hosts = Hosts("cabin", "attic")
+    hosts.metered = frozenset({"cabin"})
+    hosts.ignoring_meters.update(older)
+    hosts.are_linked = False
+    assert hosts.run(60) == {"cabin", "attic"}
+    hosts.lossy.add("attic")
+    hosts.failing.add("attic")
+    hosts.run(60)
+    hosts.are_linked = True
+    hosts.run(2)
+    assert hosts.run(60) == {"attic"}
+
+
+@pytest.mark.parametrize("favour", [Favour.PREFERRED, Favour.CHOSEN])
+def test_a_metered_host_leads_if_the_owner_says_so(favour):
+    hosts = Hosts("attic", "cabin")
+    hosts.metered = frozenset({"cabin"})
+    hosts.favours["cabin"] = favour
+    hosts.run(PREFERRED_S + 2)
+    assert hosts.run(60) == {"cabin"}
+
+
+def test_fitness_still_decides_if_all_hosts_are_metered():
+    hosts = Hosts("north", "south")
+    hosts.metered = frozenset(hosts.names)
+    hosts.failing.add("north")
+    hosts.run(SETTLED_S)
+    assert hosts.running() == {"south": AGENTS}
 
 
 def test_a_lead_does_not_resign_for_a_host_that_would_not_follow_it():
