@@ -186,7 +186,7 @@ class StateRules:
         if not state.active or rule.keeps_when_stale:
             return
         if state.lost is None:
-            state.lost = running.condition_changed_at(self._facts, now)
+            state.lost = running.inputs_lost_at(self._facts, now)
         ends_at = (state.waits or state.lost) + max(timedelta(seconds=rule.linger_s), UNKNOWN_FOR)
         given_up = self._given_up(rule)
         if now < ends_at:
