@@ -87,11 +87,26 @@ class Interface:
 
     async def other_owner(self) -> str | None:
         """Return the hardware address of another machine that answers for the address."""
+        owner = await self._probe(self._address)
+        return None if owner is None or await self._is_proxy_for_us(owner) else owner
+
+    async def _is_proxy_for_us(self, machine: str) -> bool:
+        """Return True if this host holds the address, and a machine answers for the host's own address as well."""
+        assigned = [assignment.address for assignment in netlink.assignments()]
+        if self._address not in assigned:
+            return False
+        routes = read_routes()
+        for address in assigned:
+            if address != self._address and interface_for(address, routes) == self._name:
+                return await self._probe(address) == machine
+        return False
+
+    async def _probe(self, address: IPv4Address) -> str | None:
         with arp_socket(self._name) as arp:
             for _ in range(PROBES):
-                arp_request(arp, _NOBODY, self._address)
+                arp_request(arp, _NOBODY, address)
                 await anyio.sleep(PROBE_S)
-                if owner := arp_sender(arp, self._address):
+                if owner := arp_sender(arp, address):
                     return owner
         return None
 

@@ -34,6 +34,8 @@ LIST_S: Final = 10.0
 """The standbys get the list of connections whenever it changes, and again at this interval."""
 PATIENCE_S: Final = 10.0
 """A failure is reported after this time. A former lead may answer for a few seconds."""
+RECHECK_S: Final = 10.0
+"""The interval at which the holder asks whether another machine has taken the address too."""
 _RECORD: Final = Path((ADDRESS,))
 _CONNECTIONS: Final = CLAIMS / (ADDRESS, "house", "connections")
 _NEEDS: Final = "this needs CAP_NET_ADMIN and CAP_NET_RAW, which sudo kv up --install provides"
@@ -53,10 +55,15 @@ async def _serve(address: IPv4Address, node: str) -> None:
             keeper = _Keeper(kv, membership, address, await first_node(kv))
             tasks.start_soon(membership.run)
             tasks.start_soon(keeper.hear_connections)
+            tasks.start_soon(keeper.detect_conflicts)
             await keeper.run()
     finally:
         if membership is not None:
             await say_goodbye(membership.leave, [node], NAME, None)
+
+
+def _taken_by(machine: str) -> str:
+    return f"the device {machine} answers for it; choose an address that DHCP does not hand out"
 
 
 class _Keeper:
@@ -72,6 +79,11 @@ class _Keeper:
         self._listed: list[Connection] = []
         self._listed_at = -math.inf
         self._has_held = False
+        self._held_on: Interface | None = None
+        self._intruder: str | None = None
+        """The machine that answers for the address while this host holds it."""
+        self._proxy: str | None = None
+        """The machine that has answered ARP for the last holder, and nothing else."""
         membership.on_change(self._changed.set)
 
     async def hear_connections(self) -> None:
@@ -89,6 +101,22 @@ class _Keeper:
             self._inherited = connections
             if self._membership.is_here:
                 self._changed.set()
+
+    async def detect_conflicts(self) -> None:
+        """Probe for the address while this host holds it, until cancelled. Giving it up would cut off all devices."""
+        previous = None
+        while True:
+            await anyio.sleep(until_next(RECHECK_S))
+            owner = None
+            if self._held_on is not None:
+                with suppress(OSError):
+                    owner = await self._held_on.other_owner()
+            if owner == previous:  # one answer may come from a former lead, and one may get lost
+                intruder = None if owner == self._proxy else owner
+                if intruder != self._intruder:
+                    self._intruder = intruder
+                    self._changed.set()  # announce the address, to win the devices back
+            previous = owner
 
     async def run(self) -> None:
         """Hold the address whenever this host is elected, until cancelled."""
@@ -110,7 +138,7 @@ class _Keeper:
             await self._changed.wait()
             self._worked_at = SYSTEM.steady()
         elif (owner := await self._other_owner(interface)) is not None:
-            await self._report(f"the device {owner} answers for it; choose an address that DHCP does not hand out")
+            await self._report(_taken_by(owner))
             await self._changed.wait(0 if SYSTEM.steady() < self._worked_at + PATIENCE_S else PATIENCE_S)
         else:
             may_expire = False
@@ -121,6 +149,8 @@ class _Keeper:
                 may_expire = NAME not in self._membership.standing.covered
                 raise
             finally:
+                self._held_on = None
+                self._intruder = None
                 if not may_expire:
                     with suppress(OSError):
                         interface.remove()
@@ -132,12 +162,14 @@ class _Keeper:
         owner = await interface.other_owner()
         was_ours = self._has_held or self._membership.taken_over is not None
         if owner is not None and was_ours and not await interface.is_served():
+            self._proxy = owner
             return None
         return owner
 
     async def _hold(self, interface: Interface) -> None:
         announcements = ANNOUNCEMENTS
         self._has_held = True
+        self._held_on = interface
         while self._membership.is_here and interface.is_current() and await self._node_answers():
             interface.renew()
             if announcements:
@@ -147,7 +179,7 @@ class _Keeper:
                 interface.tickle(self._inherited)
             if NAME in self._membership.standing.covered:
                 await self._share(interface.connections())
-            await self._report(None)
+            await self._report(None if self._intruder is None else _taken_by(self._intruder))
             self._changed.clear()
             await self._changed.wait(until_next(RENEW_S))
             if self._changed.is_set():

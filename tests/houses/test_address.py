@@ -111,3 +111,23 @@ def test_a_standby_that_could_not_take_the_address_says_so(monkeypatch: pytest.M
 
     monkeypatch.setattr(Interface, "remove", remove)
     run_house(story)
+
+
+@pytest.mark.slow
+def test_the_holder_reports_a_machine_that_takes_the_address_later(lan, monkeypatch: pytest.MonkeyPatch):
+    async def printer(_) -> str:
+        return "02:00:00:00:00:07"
+
+    async def story(house: House) -> None:
+        await build(house)
+        with monkeypatch.context() as patch:
+            patch.setattr(Interface, "other_owner", printer)
+            await anyio.sleep(35)
+        assert "02:00:00:00:00:07 answers" in (await look_at(house, "cellar")).errors["address.attic.address"]
+        assert house.network.holders("router") == ["attic"]
+        lan.announced.clear()
+        await anyio.sleep(25)
+        assert not (await look_at(house, "cellar")).errors
+        assert lan.announced.keys() == {"attic"}
+
+    run_house(story)
