@@ -17,11 +17,13 @@ from kvagents.framework.planning.use import Tie, Use
 from kvagents.framework.running.survey import Survey
 from kvagents.mqtt.adoption.gateways import HOME_ASSISTANT
 from kvhouse.host.inheritance import listeners_in
-from kvhouse.host.lineup import BROKER
+from kvhouse.host.lineup import ADDRESS, BROKER
 from kvhouse.runtime.launching import normalised
+from kvhouse.upkeep.removal import is_removed
 from kvnode.client import Client
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
+from kvnode.data.errors import ERRORS, ErrorRecord
 from kvnode.model.device_model import find_devices
 from kvnode.model.dialling import (
     CALLERS,
@@ -39,6 +41,7 @@ from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES, STATUS, Source, state_of
 
+ADDRESS_ERRORS: Final = ERRORS / (ADDRESS,)
 _RULES: Final = Path(("agent", "rules"))
 _SERVERS: Final = {"knx": "knxd", "onewire": "owserver"}
 
@@ -60,6 +63,10 @@ class Whereabouts(msgspec.Struct, frozen=True):
     """The programs of each host that lack a file."""
     agents: Mapping[Path, tuple[str, Collection[str]]] = {}
     """The host of each running agent, and the address that each of its devices has dialled."""
+    present: Collection[str] | None = None
+    """The hosts that are within reach now, or None if that is not known."""
+    without_address: Collection[str] = ()
+    """The hosts that report that they cannot hold the house's address."""
 
 
 async def read_whereabouts(client: Client) -> Whereabouts:
@@ -70,7 +77,12 @@ async def read_whereabouts(client: Client) -> Whereabouts:
     brokers = {str(root[2]): row.value for root, row in running.items() if root[1] == BROKER}
     callers = await values_below(client, CALLERS)
     reports = {path[-1]: HostHealth.from_value(value) for path, value in (await values_below(client, HEALTH)).items()}
+    errors = {
+        path: ErrorRecord.from_value(value) for path, value in (await values_below(client, ADDRESS_ERRORS)).items()
+    }
     return Whereabouts(
+        present=await _present_hosts(client),
+        without_address={str(path[len(ADDRESS_ERRORS)]) for path, error in errors.items() if error and error.is_open},
         clients=local_clients(row.value for root, row in statuses.items() if root[1] == BROKER),
         hosts=hosts_by_address(await values_below(client, NODES)),
         address=house_address(brokers.values()),
@@ -84,6 +96,18 @@ async def read_whereabouts(client: Client) -> Whereabouts:
             if root[1] != BROKER
         },
     )
+
+
+async def _present_hosts(client: Client) -> set[str] | None:
+    status = await client.status()
+    if "peers" not in status or status.get("view"):
+        return None
+    if await is_removed(client, client.node):
+        return set()
+    reachable = {peer["name"] for peer in status["peers"] if peer.get("reachable") or peer["state"] == "linked"}
+    partial = {str(child.path[-1]) for child in await client.children("@.partial")}  # only their hubs see them
+    unheard = {host for host, seen in status.get("hosts", {}).items() if seen["role"] == "unheard"}
+    return {client.node, *reachable, *partial} - unheard
 
 
 def find_gateways(

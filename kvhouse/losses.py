@@ -31,7 +31,7 @@ from kvhouse.host.inheritance import (
 )
 from kvhouse.host.lineup import BROKER
 from kvhouse.planning.tree import SETTINGS
-from kvnode.client import connect, parse_address
+from kvnode.client import Client, connect, parse_address
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted
@@ -44,7 +44,10 @@ _PAGE: Final = "the page in your browser"
 
 
 class Outlook:
-    """Answers for the house that is `found`, whose hosts are as in the `record` of an apply. Pure."""
+    """Answers for the house that is `found`, whose hosts are as in the `record` of an apply. Pure.
+
+    A host that is down, has been removed or has not joined yet takes nothing over.
+    """
 
     def __init__(self, found: Survey, record: Mapping[str, Any], known: Whereabouts) -> None:
         self._found: Final = found
@@ -67,17 +70,42 @@ class Outlook:
         """Describe the losses of all hosts, with their remedies."""
         for host in self._placement:
             lines = [f"{loss.sentence(host)}; {loss.remedy}" for loss in self.losses(host)]
+            if not self._is_present(host):
+                lines.insert(0, f"{host} is down or has not joined, so it takes nothing over")
             yield from lines or [f"without {host}, everything keeps running"]
+
+    def stranded_without(self, host: str) -> tuple[str, ...]:
+        """Name those that dial the house's address, if only this host can hold it."""
+        if host not in self._holders or not self._is_present(host) or self._next_holders(host):
+            return ()
+        wallboxes = sum(
+            counted_as(self._found, "", self._found.plans[root].points).devices
+            for root in self._known.agents
+            if self._is_dialled(root)
+        )
+        callers = self._known.callers.get(host, ())
+        return (_PAGE, *sorted({caller.name for caller in callers}), *self._named((), wallboxes))
+
+    def _is_present(self, host: str) -> bool:
+        return self._known.present is None or host in self._known.present
+
+    def _next_holders(self, host: str) -> list[str]:
+        """Return the other hosts that could take the house's address now."""
+        others = (other for other in self._holders if other != host and other not in self._known.without_address)
+        return list(filter(self._is_present, others))
 
     def _pinned(self, host: str) -> Iterator[Loss]:
         by_remedy: dict[str, list[str]] = {}
         for agent in self._placement.get(host, ()):
             root = root_of(agent)
             others = [other for other, agents in self._placement.items() if other != host and agent in agents]
-            if root not in self._found.plans or not all(self._lacks(other, agent) for other in others):
+            present = list(filter(self._is_present, others))
+            if root not in self._found.plans or not all(self._lacks(other, agent) for other in present):
                 continue
-            if others:
-                remedy = f"put its secrets into the house's secrets.yaml, and copy that to {others[0]}"
+            if present:
+                remedy = f"put its secrets into the house's secrets.yaml, and copy that to {present[0]}"
+            elif others:
+                remedy = f"start {' or '.join(others)}"
             elif needs_a_host(self._found, root):
                 remedy = "an agent for attached hardware or local programs cannot move to another host"
             else:
@@ -98,9 +126,13 @@ class Outlook:
 
     def _dialling(self, host: str) -> Loss:
         callers = self._known.callers.get(host, ())
-        if self._holders == [host]:
+        if host in self._holders and not self._next_holders(host):
+            others = " or ".join(other for other in self._holders if other != host)
+            how = f"get {others} working" if others else "let another host lead"
             return Loss(
-                (_PAGE, *self._named(callers)), Cause.DIALS, "let another host lead, so that the address can move"
+                (_PAGE, *self._named(callers)),
+                Cause.LAST_HOLDER if others else Cause.DIALS,
+                f"{how}, so that the address can move",
             )
         names = self._named((caller for caller in callers if caller.at != self._address), self._dialling_agents(host))
         if self._address:
@@ -130,7 +162,7 @@ class Outlook:
 
     def _unserved(self, host: str) -> Iterator[Loss]:
         """Yield the clients at the house's address that a successor of this host would not serve."""
-        others = [other for other in self._holders if other != host]
+        others = self._next_holders(host)
         successors = [other for other in others if not self._lacks(other, BROKER)] or others
         by_remedy: dict[str, list[Caller]] = {}
         for broker, callers in self._known.callers.items():
@@ -185,16 +217,21 @@ class Outlook:
         return (*sorted(names.values()), *([counted(devices, "device")] if devices else []))
 
 
-async def _of_host(socket: str, host: str) -> tuple[list[Gateway], list[Loss]]:
+async def read_outlook(client: Client) -> Outlook:
+    """Read the house as it was last applied, and as it runs now. Raises KvError."""
     entries: dict[Path, Any] = {}
-    async with connect(f"unix:{socket}") as client:
-        for top in SETTINGS:
-            entries |= await values_below(client, top)
-        applied = await visible(client, RECORD)
-        known = await read_whereabouts(client)
+    for top in SETTINGS:
+        entries |= await values_below(client, top)
+    applied = await visible(client, RECORD)
+    known = await read_whereabouts(client)
     record = {} if applied is None else applied.value
     roots = {root_of(agent) for agents in record.get("hosts", {}).values() for agent in agents}
-    outlook = Outlook(survey(entries, roots), record, known)
+    return Outlook(survey(entries, roots), record, known)
+
+
+async def _of_host(socket: str, host: str) -> tuple[list[Gateway], list[Loss]]:
+    async with connect(f"unix:{socket}") as client:
+        outlook = await read_outlook(client)
     return outlook.gateways.get(host, []), outlook.losses(host)
 
 

@@ -8,7 +8,7 @@ from pathlib import Path as FilePath
 
 import asyncclick as click
 
-from kvhouse.commands.shared import FOLDER, folder_argument
+from kvhouse.commands.shared import FOLDER, folder_argument, warn
 from kvnode.cli.command import AfterLoop, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
@@ -71,11 +71,14 @@ async def up(
     if install or stop or uninstall:
         refuse_in_sandbox()
     if stop or uninstall:
+        from kvhouse.address.last_holder import uninstall_warnings
         from kvhouse.runtime import units
 
         if install or simulate or dry_run or not start:
             raise usage("--stop and --uninstall cannot be combined with --install, --simulate, --no-start or --dry-run")
         no_effect("--host", "--invitation", "--compact", "--free-ports", when="with --stop or --uninstall")
+        if uninstall:
+            warn(await uninstall_warnings(Places.chosen(user)))
         return AfterLoop(partial(units.stop, Places.chosen(user), uninstall=uninstall))
     if simulate and (install or invitation):
         raise usage("--simulate cannot be combined with --install or --invitation")

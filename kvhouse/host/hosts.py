@@ -28,6 +28,7 @@ from kvnode.service.install import Places
 PORTS: Final = {"node": 27590, "broker": 1883, "web": 27580}
 SERVER_USERS: Final = {"broker": "house-broker", "web": "house-web", ADDRESS: "house-address"}
 LOOPBACK: Final = "127.0.0.1"
+FOR_OTHER_HOSTS: Final = f"[::]:{PORTS[NODE]}"
 MOUNTED: Final = FilePath("/run/kvnode-socket")
 """Where a system service sees the folder of its own socket."""
 SOCKET: Final = "node.sock"
@@ -155,6 +156,9 @@ class Settings(msgspec.Struct, frozen=True):
     """The options that its broker takes from other hosts, by its own files and by the last apply."""
     former_folder: str = ""
     """Another folder from which the host ran before, until the files in `folder` are found to be the applied ones."""
+    had_other_hosts: bool = False
+    """True if its node has listened for other hosts by default. It goes on doing so as the only host, because one that
+    was off when it left must be able to learn of that."""
 
     @classmethod
     def of(cls, house: House, host: Host, folder: FilePath) -> Settings:
@@ -187,6 +191,15 @@ class Settings(msgspec.Struct, frozen=True):
             applied_inherited=saved.applied_inherited,
         )
 
+    def still_listening(self, saved: Settings | None, host: Host) -> Settings:
+        """Return the settings with `had_other_hosts`, unless the files say where the node of this `host` listens."""
+        item = host.servers.get(NODE)
+        if saved is None or "listen" in normalised(item and item.value):
+            return self
+        was_listening = saved.is_one_of_several and saved.in_force().servers[NODE]["listen"] == FOR_OTHER_HOSTS
+        is_alone = self.inherited is None
+        return msgspec.structs.replace(self, had_other_hosts=is_alone and (saved.had_other_hosts or was_listening))
+
     @property
     def is_one_of_several(self) -> bool:
         """True if the house has other hosts."""
@@ -200,6 +213,9 @@ class Settings(msgspec.Struct, frozen=True):
     def in_force(self) -> Settings:
         """Return the settings with the applied and the inherited options."""
         settings = self._as_applied()
+        if self.had_other_hosts and settings.servers[NODE]["listen"] == f"{LOOPBACK}:{PORTS[NODE]}":
+            node = settings.servers[NODE] | {"listen": FOR_OTHER_HOSTS}
+            settings = msgspec.structs.replace(settings, servers=settings.servers | {NODE: node})
         return settings.with_broker(self.inheritance.added_to(settings.servers[BROKER]))
 
     def with_broker(self, options: Mapping[str, Any]) -> Settings:

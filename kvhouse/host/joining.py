@@ -15,10 +15,11 @@ from kvhouse.host.hosts import PORTS, Layout, Settings, local
 from kvhouse.host.lineup import NODE, Lineup, Request
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.data.system.private_files import make_private_folder, write_private
+from kvnode.node.upkeep.removed import INVITED_BY
 from kvnode.security.identity import KEY, enclosures_of
 from kvnode.service.installation import Installation, typed
 
-PEERS_FILE: Final = "invited-by"
+PEERS_FILE: Final = INVITED_BY
 LISTEN_S: Final = 7.0
 """Hosts that share agents with this one dial it at least once in this time."""
 DIAL_S: Final = 1.0

@@ -83,6 +83,8 @@ class Watched(msgspec.Struct, frozen=True):
     logins: list[LoginFile] = []
     missing: dict[str, list[str]] = {}
     """The files that each program has to do without."""
+    is_removed: bool = False
+    """True if the host has stood down, because it was removed from the cluster."""
 
 
 class Lineup(msgspec.Struct, frozen=True):

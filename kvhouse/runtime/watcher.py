@@ -19,8 +19,10 @@ from kvagents.framework.running.server import Launch
 from kvagents.framework.toolbox.adoption import is_by_its_agent
 from kvhouse.host.lineup import WATCHER, Watched
 from kvhouse.upkeep.health import LOOK_S, HealthReporter
+from kvhouse.upkeep.removal import removal_error
 from kvnode.client import Change, Client, Reading, Uptodate, connect
 from kvnode.core.path import Path
+from kvnode.data.errors import ErrorRecord
 from kvnode.model.about import ABOUT
 from kvnode.model.applied import RECORD
 
@@ -56,7 +58,18 @@ async def _serve(socket: str, seen: str, supervisor: int, watched: Watched) -> N
     async with connect(f"unix:{socket}", author="kv up", patient=True) as client, anyio.create_task_group() as tasks:
         tasks.start_soon(HealthReporter(client, socket, watched).run)
         tasks.start_soon(_wait_for_files, [file for files in watched.missing.values() for file in files], supervisor)
+        tasks.start_soon(_watch_removal, client, watched, supervisor)
         await _watch(client, seen, supervisor)
+
+
+async def _watch_removal(client: Client, watched: Watched, supervisor: int) -> None:
+    """Wake the supervisor when the host is removed from the cluster, or admitted again."""
+    async with client.follow([removal_error(watched.host)], events=False) as stream:
+        while True:
+            for change in (item for item in await stream.take() if isinstance(item, Change)):
+                record = ErrorRecord.from_value(change.value)
+                if (record is not None and record.is_open) != watched.is_removed:
+                    os.kill(supervisor, signal.SIGUSR1)
 
 
 async def _wait_for_files(missing: Collection[str], supervisor: int) -> None:

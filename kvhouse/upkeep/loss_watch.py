@@ -13,26 +13,32 @@ from typing import Final
 import anyio
 import msgspec
 
+from kvhouse.host.lineup import ADDRESS
 from kvnode.client import Change, Client
 from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
+from kvnode.data.errors import ERRORS
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.model.dialling import CALLERS, DIALLED, LOCAL_CLIENTS
 from kvnode.model.health import HEALTH, Gateway, HostHealth, Loss
+from kvnode.model.hosts import HOSTS
 from kvnode.model.login_policy import LOGIN_POLICIES
 from kvnode.model.sources import STATUS
 
 PAUSE_S: Final = 15.0
 """The least time between two counts. A gateway that is being adopted changes many entries."""
+HOSTS_PAUSE_S: Final = 3.0
+"""The same if a host has come or gone, which overturns the answer."""
 _FOLLOWED: Final = ("agent.#", f"{STATUS}.+.+", *(Pattern.below(top).text for top in (CALLERS, HEALTH, LOGIN_POLICIES)))
-_FIELDS: Final = (LOCAL_CLIENTS, DIALLED, "lacking", "listen", "tls_listen")
+_ADDRESS_ERRORS: Final = f"{ERRORS}.{ADDRESS}.#"
+_FIELDS: Final = (LOCAL_CLIENTS, DIALLED, "lacking", "listen", "tls_listen", "unheard", "covered")
 """Statuses and health reports change every minute, and only these fields of them matter."""
 
 log: Final = logging.getLogger("kvnode.house")
 
 
 class LossWatch:
-    """Follows the configuration, and the reports of who dials where."""
+    """Follows the configuration, the other hosts, and the reports of who dials where."""
 
     def __init__(self, client: Client, socket: str, host: str) -> None:
         self._client: Final = client
@@ -41,6 +47,7 @@ class LossWatch:
         self._has_counted = False
         self._changed: Final = Wakeup()
         self._changed.set()
+        self._hosts_changed: Final = Wakeup()
         self.gateways: tuple[Gateway, ...] = ()
         self.losses: tuple[Loss, ...] = ()
 
@@ -59,15 +66,17 @@ class LossWatch:
             while True:
                 await self._changed.wait()
                 self._changed.clear()
+                self._hosts_changed.clear()
                 await self._count()
-                await anyio.sleep(PAUSE_S)
+                await anyio.sleep(HOSTS_PAUSE_S)
+                await self._hosts_changed.wait(PAUSE_S - HOSTS_PAUSE_S)
 
     async def _follow(self) -> None:
         reports: dict[Path, list[object]] = {}
-        async with self._client.follow(_FOLLOWED) as stream:
+        async with self._client.follow([*_FOLLOWED, _ADDRESS_ERRORS, HOSTS / (self._host,)]) as stream:
             while True:
                 for change in (item for item in await stream.take() if isinstance(item, Change)):
-                    if change.path.is_below(STATUS) or change.path.is_below(HEALTH):
+                    if any(map(change.path.is_below, (STATUS, HEALTH, HOSTS))):
                         report = change.value if not change.deleted and isinstance(change.value, dict) else {}
                         fields = [report[key] for key in _FIELDS if report.get(key)]
                         if fields:
@@ -75,6 +84,8 @@ class LossWatch:
                         if reports.get(change.path, []) == fields:
                             continue
                         reports[change.path] = fields
+                    if change.path.is_below(HOSTS):
+                        self._hosts_changed.set()
                     self._changed.set()
 
     async def _count(self) -> None:

@@ -55,6 +55,7 @@ from kvnode.node.upkeep.history_sweep import keep_swept
 from kvnode.node.upkeep.leases import keep_leases
 from kvnode.node.upkeep.memory_watch import watch_memory
 from kvnode.node.upkeep.partitions import keep_partitions
+from kvnode.node.upkeep.removed import inviters_in, report_removal, without_former_inviters
 from kvnode.node.upkeep.retired import tell_when_retired
 from kvnode.node.upkeep.scrubber import Scrubber
 from kvnode.node.upkeep.upgrade import Upgrader, start_again
@@ -168,6 +169,9 @@ class Node:
         )
         self._surroundings: Final = surroundings or Lan(self.peers.link_ends)
         tell_when_retired(self.driver, join=self._local_host.set)
+        report_removal(self.driver, self.membership)
+        if inviters := inviters_in(config.data_dir):
+            self.driver.peer_rows = lambda: without_former_inviters(self.peers.rows(), inviters, replica)
 
     # -- running ---------------------------------------------------------------------------------------------
 

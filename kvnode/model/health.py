@@ -64,6 +64,7 @@ class Cause(StrEnum):
     RUNS_THERE = "runs_there"
     DIALS = "dials"
     UNSERVED = "unserved"
+    LAST_HOLDER = "last_holder"
 
 
 _BECAUSE: Final[dict[str, tuple[str, str]]] = {
@@ -71,6 +72,7 @@ _BECAUSE: Final[dict[str, tuple[str, str]]] = {
     Cause.RUNS_THERE: ("it runs there", "they run there"),
     Cause.DIALS: ("it connects to that host's own address", "they connect to that host's own address"),
     Cause.UNSERVED: ("the next broker would not admit it", "the next broker would not admit them"),
+    Cause.LAST_HOLDER: ("no other host can take the house's address", "no other host can take the house's address"),
 }
 
 

@@ -99,6 +99,11 @@ class Membership:
         return self.identity is not None
 
     @property
+    def is_removed(self) -> bool:
+        """True if the node has learned that an admin has removed it."""
+        return self.identity is not None and bool(self.identity.trust.removal(NODE, self._name))
+
+    @property
     def allows_plain(self) -> bool:
         """True if unencrypted network connections are allowed."""
         if self.identity is None:

@@ -129,6 +129,13 @@ def test_add_a_host(open_page: Callable[[str], Walk]) -> None:
     card.until("kv status", r"attic +standby[^$]*cellar +lead .* rules/house")
     cellar.type("kv cluster lead attic --for 2h")
     card.until("kv status", r"attic +lead .* rules/house")
+    cellar.run("sed -i /attic:/d house/house.yaml")
+    cellar.type("kv apply house", "--yes")
+    cellar.until("kv doctor || true", "attic is no longer in the house's file")
+    cellar.until("kv status", "cellar +lead .* rules/house")
+    cellar.type("kv cluster remove attic")
+    card.until("kv doctor || true", "attic was removed from the cluster")
+    assert "attic" not in cellar.run("kv errors")
 
 
 def test_back_up(open_page: Callable[[str], Walk]) -> None:

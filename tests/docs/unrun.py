@@ -31,6 +31,7 @@ UNRUN: Final = {
     "how-to/add-a-host": {
         "kv doctor": SERVICES,
         "kv up house --install --invitation cellar.invitation": SERVICES,
+        "kv up --uninstall": SERVICES,
     },
     "how-to/connect-an-esp32": {
         "pip install esptool": ESPTOOL,

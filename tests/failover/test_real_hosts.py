@@ -95,3 +95,26 @@ def test_what_is_said_to_stop_with_a_host_stops_and_all_else_goes_on(set_up: str
 @pytest.mark.timeout(900)
 def test_the_rehearsal_leaves_all_clients_online_and_nothing_to_resolve(capfd: pytest.CaptureFixture[str]) -> None:
     run_apart(capfd, "tests.failover.rehearsal")
+
+
+@pytest.mark.proof
+@pytest.mark.needs("unshare", "nsenter", "ip")
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("part", ["founder", "dead", "hasty"])
+def test_a_host_can_leave(part: str, capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.leaving", part)
+
+
+@pytest.mark.proof
+@pytest.mark.needs("unshare", "nsenter", "ip")
+@pytest.mark.timeout(1200)
+def test_a_planned_handover_changes_nothing(capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.handover", "planned")
+
+
+@pytest.mark.proof
+@pytest.mark.needs("unshare", "nsenter", "ip", "git:history")
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("older", ["none", "attic", "cabin"])
+def test_a_metered_host_leads_last(older: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    run_apart(capfd, "tests.failover.handover", "metered", older, str(unpacked_for_a_house("0.9.0", tmp_path)))

@@ -24,6 +24,7 @@ from kvnode.security.statements import LOGIN
 from kvnode.service import install
 from kvnode.testing.processes import NodeProcess, run_kv
 from tests.support.commands import kv_here
+from tests.support.nodes import ask, linked, wait_for
 
 __all__ = ["kv_here"]
 pytestmark = pytest.mark.integration
@@ -139,6 +140,47 @@ def test_an_installed_agent_has_a_key_and_only_its_own_rights(kv, attic, tmp_pat
     assert "removed the user onewire-house-attic" in said
     assert "secrets.yaml" in said
     assert "eva phone" not in said, "the hash of a token is of no use"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("removed", ["attic", "cellar"])
+def test_a_removed_node_learns_of_it_whichever_side_dials(kv, attic, tmp_path, removed):
+    kv("cluster invite cellar --file", tmp_path / "invitation")
+    kv("cluster lock")
+    cellar = NodeProcess("cellar", tmp_path, socket=tmp_path / "c.sock", peers=[attic.listen])
+    cellar.data.mkdir(mode=0o700)
+    shutil.move(tmp_path / "invitation", cellar.data)
+    gone, staying = (attic, cellar) if removed == "attic" else (cellar, attic)
+
+    def knows() -> bool:
+        return any(report["kind"] == "removed" for report in ask(gone, lambda client: client.status())["reports"])
+
+    with cellar:
+        wait_for(lambda: linked(attic) and linked(cellar), "the link")
+        kv("cluster remove", removed, "--node", staying.address)
+        wait_for(knows, "the news of the removal")
+        assert f"{removed} was removed from the cluster" in kv("doctor --node", gone.address, expect=1)
+        kv("cluster admit", removed, "--node", staying.address)
+        wait_for(lambda: linked(gone) and not knows(), "the readmission")
+
+
+@pytest.mark.slow
+def test_a_removed_node_cannot_make_the_others_stand_down(kv, attic, tmp_path, monkeypatch):
+    kv("cluster invite cellar --file", tmp_path / "invitation")
+    kv("cluster lock")
+    shutil.copytree(tmp_path / "xdg_config_home", tmp_path / "other-admin")
+    kv("cluster remove cellar")
+    attic.terminate()
+    cellar = NodeProcess("cellar", tmp_path, socket=tmp_path / "c.sock", peers=[attic.listen])
+    cellar.data.mkdir(mode=0o700)
+    shutil.move(tmp_path / "invitation", cellar.data)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "other-admin"))
+    with cellar:
+        kv("cluster remove attic --node", cellar.address)
+        attic.start()
+        wait_for(lambda: "has been removed" in str(ask(cellar, lambda client: client.status())["peers"]), "a call")
+        for node in (attic, cellar):
+            assert ask(node, lambda client: client.trust.get()).names("node") == [node.name]
 
 
 def test_users_with_a_key_on_a_host_are_removed_with_it(kv, attic, tmp_path):

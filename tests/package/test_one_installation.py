@@ -156,6 +156,7 @@ def add_a_host(walk: Walk) -> None:
     walk.carry("attic", "cellar", "house", "cellar.invitation")
     walk.follow("cellar", "sudo kv up .*")
     walk.check()
+    eventually(walk.shell, "attic", "! sudo kv doctor | grep 'without attic'")
     assert "without attic" not in walk.type("attic", "sudo kv doctor")
     rehearse(walk)
 

@@ -40,6 +40,7 @@ from kvnode.model.hosts import (
 )
 from kvnode.node.driver import Driver
 from kvnode.node.peers.manager import Peers
+from kvnode.node.upkeep.removed import REMOVED
 
 from .absences import Absences
 from .election import Election, Facts
@@ -311,7 +312,8 @@ class Candidate:
 
         down = sorted(host for host in self._others if self._election.silence_s(host, now_s) >= DOWN_S)
         on_fallback = self._agents_on_fallback(down)
-        self._reports.report_down(down, self._standing, self._others, on_fallback, now_s)
+        missed = [] if self._is_removed() else down
+        self._reports.report_down(missed, self._standing, self._others, on_fallback, now_s)
         self._reports.report_catching_up(self._standing.catching_up, now_s)
         self._reports.report_bad_link(now_s)
         self._note_absences(facts, down, on_fallback, now_s)
@@ -353,7 +355,7 @@ class Candidate:
         are_links_synced = all(link.end_got for link in replica.links.values() if link.name in agents)
         return Facts(
             agents=agents | {self._name: self._instances.agents()},
-            ready=self._instances.ready(),
+            ready=frozenset() if self._is_removed() else self._instances.ready(),
             is_caught_up=replica.is_current and are_links_synced,
             devices=self._devices,
             needed_here=self._instances.needed_controllers(self._standing.active),
@@ -363,6 +365,9 @@ class Candidate:
             is_house=is_house_in(replica),
             metered=self._metered,
         )
+
+    def _is_removed(self) -> bool:
+        return self._driver.reports.get(REMOVED, self._name) is not None
 
     def _favour(self, now: Now) -> Favour:
         if self._choice is not None and not self._driver.is_stale(self._choice, now.wall):

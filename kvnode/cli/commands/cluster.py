@@ -199,10 +199,13 @@ async def admit(console: Console, name: str, user: bool) -> None:
 async def remove(console: Console, name: str, stolen: bool) -> None:
     """Remove the host NAME from the cluster. Each node disconnects from it as soon as it learns of the removal.
 
-    The host keeps its copy of the data. It is also retired, as by kv node retire, and the users of the agents installed
-    on it are removed. --stolen lists the secrets that a thief may have learned from it, and how to replace them.
+    The host keeps its copy of the data, and stands down when it next reaches another host. It is also retired, as by
+    kv node retire, and its errors and the users of the agents installed on it are removed.
+
+    --stolen lists the secrets that a thief may have learned from it, and how to replace them.
     """
     from kvnode.cli.access import unaware_hosts
+    from kvnode.cli.removed_host import forget_host
     from kvnode.cli.stolen_host import exposed_secrets, passwords_in
     from kvnode.client import KvError
     from kvnode.security.statements import NODE, USER
@@ -227,12 +230,21 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
             unaware = await unaware_hosts(link.client, admin.trust)
         secrets = await exposed_secrets(link.client, admin.trust, name) if stolen else []
         logins = list(map(" ".join, passwords_in(admin.trust))) if stolen else []
+        try:
+            with link.limit():
+                await forget_host(link.client, name)
+        except (KvError, CliError) as error:
+            complain(f"{name} was removed, but some of its reports remain ({error}); see kv errors")
+        admins = [str(value.get("label")) for key, value in admin.trust.admins().items() if key != admin.id]
     result: dict[str, Any] = {"removed": name, "renew": logins, "not_linked": unaware}
     if stolen:
         result["secrets"] = [secret._asdict() for secret in secrets]
     console.output().one(result, lambda: f"{name} was removed from the cluster")
     for other in unaware:
         complain(f"{other} is not linked to this node, and accepts {name} until the removal reaches it")
+    for label in admins:
+        if label.endswith(f"@{name}") and not stolen:
+            complain(f"the admin key on {name} is still valid; revoke it with kv cluster admin remove {label}")
     for secret in secrets:
         complain(f"to renew: {secret.what}; {secret.remedy}")
     if suspects := [user for user in elsewhere if stolen or user.endswith(f"-{name}")]:

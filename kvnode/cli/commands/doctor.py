@@ -129,7 +129,8 @@ async def _ask(console: Console, config: NodeConfig | None, house: FilePath | No
             if address.startswith("unix:"):
                 more += _older_than_this_command(await client.status())
             acknowledged = await acknowledged_messages(client)
-            findings = [*answer["findings"], *more]
+            removal = [finding for finding in answer["findings"] if finding["area"] == "removed"]
+            findings = removal or [*answer["findings"], *more]  # all else follows from a removal
             for finding in findings:
                 if finding["what"] in acknowledged:
                     finding["severity"] = "info"

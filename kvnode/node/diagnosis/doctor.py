@@ -81,6 +81,8 @@ class Doctor:
         found += findings.of_versions(status["software"], _versions(status))
         found += self._health.findings(status)
         found += findings.of_deletes(deletes, status["tombstones"])
+        if not self._allows_plain():
+            found = [findings.for_secured_cluster(finding) for finding in found]
         cleaner = cleaner_of(self._config)
         answer: dict[str, Any] = {"findings": cleaner.data([asdict(finding) for finding in found])}
         if bundle:

@@ -6,8 +6,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final, Literal, NamedTuple
 
 from kvnode.core.handshake import ITSELF
@@ -65,6 +65,7 @@ SLOW_SYNC_MS: Final = 500.0
 LAG_WARNING: Final = 1_000
 """The number of changes that a linked peer may lag by without a warning."""
 
+_RETIRE: Final = "if it is gone for good: kv node retire"
 _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "duplicate_session": (
         "duplicates",
@@ -99,6 +100,11 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
         "warning",
         "keep fewer versions with the rules below @.history, or raise limits.max_history_bytes",
     ),
+    "removed": (
+        "removed",
+        "error",
+        "uninstall it, with kv up --uninstall or kv node uninstall; or run kv cluster admit on another host",
+    ),
     "retired": ("links", "warning", "nothing to do if it was meant to rejoin; otherwise follow the message"),
     "incarnation_closed": ("duplicates", "warning", "nothing to do, unless it happens again: then look for a clone"),
 }
@@ -131,7 +137,7 @@ def of_status(status: Mapping[str, Any]) -> Iterator[Finding]:
         yield _of_readers_ahead(ahead["streams"], ahead["awaited"])
     if refusal := status.get("memory_full"):
         yield Finding("error", "memory", refusal, "delete values, or raise limits.max_memory_bytes")
-    yield from of_peers(status["peers"])
+    yield from of_peers(status["peers"], status.get("members"))
     if status.get("view"):
         yield from _of_view(status)
     if count := status["conflicts"]:
@@ -158,7 +164,7 @@ def _of_view(status: Mapping[str, Any]) -> Iterator[Finding]:
         yield Finding("warning", "links", what, "add a --peer that has no view")
 
 
-def of_peers(peers: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
+def of_peers(peers: Sequence[Mapping[str, Any]], members: Container[str] | None = None) -> Iterator[Finding]:
     """Yield findings for links that are down and peers that lag.
 
     A node may be listed among its own peers, so that all nodes can be configured with the same list.
@@ -172,7 +178,7 @@ def of_peers(peers: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
             yield Finding("warning", "lag", what, f"kv status --node {address} shows whether its store works")
         elif row["state"] not in ("linked", "elsewhere") and name not in told and ITSELF not in error:
             told |= {name} - {""}
-            finding = _no_link(row, error)
+            finding = _no_link(row, error, is_member=members is None or name in members)
             is_as_built = has_only_lines and row.get("reachable") and "network is unreachable" in error
             if finding is not None and not is_as_built:
                 yield finding
@@ -182,7 +188,7 @@ def of_peers(peers: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
         yield Finding("info", "links", what, "nothing to do; a direct link would need an open or forwarded port")
 
 
-def _no_link(row: Mapping[str, Any], error: str) -> Finding | None:
+def _no_link(row: Mapping[str, Any], error: str, *, is_member: bool) -> Finding | None:
     """Return the finding for an unlinked peer, if any."""
     name, address, lag = row["name"], row["address"], row["lag"]
     who = f"{name} ({address})" if name and address else name or address
@@ -200,9 +206,16 @@ def _no_link(row: Mapping[str, Any], error: str) -> Finding | None:
     behind = f"; it lacks {counted(lag, 'change')}" if lag else ""
     if row.get("nat") and not answers:
         way = "check that it is running and online; it is behind NAT, so it may have to dial first"
-    if name and not answers:
-        way += f"; if it is gone for good: kv node retire {name}"
+    if name and is_member and not answers:
+        way += f"; {_RETIRE} {name}"
+    elif address and not answers:
+        way += f"; if it is gone for good, delete {address} from this node's peers"
     return Finding("warning", "links", f"no link to {who}{why}{behind}", way)
+
+
+def for_secured_cluster(finding: Finding) -> Finding:
+    """Advise removing a host that is gone. If it were only retired, its key would stay valid."""
+    return replace(finding, way_out=finding.way_out.replace(_RETIRE, "if it is gone for good: kv cluster remove"))
 
 
 def _link_advice(error: str) -> tuple[str, bool]:
@@ -282,9 +295,7 @@ def of_deletes(reasons: Counter[str], tombstones: int) -> Iterator[Finding]:
     """
     for name, count in sorted(reasons.items()):
         what = f"{count} of {tombstones} deletes are remembered until {name} confirms them"
-        yield Finding(
-            "warning", "deletes", what, f"bring {name} back, or, if it is gone for good: kv node retire {name}"
-        )
+        yield Finding("warning", "deletes", what, f"bring {name} back, or, {_RETIRE} {name}")
 
 
 def of_listening(address: str, *, loopback: bool, insecure: bool, reachable: str | None) -> Iterator[Finding]:

@@ -25,6 +25,7 @@ from kvnode.node.errors import NodeError, Stopping
 
 from .clock_watch import CLOCK
 from .memory_watch import LOW_MEMORY
+from .removed import REMOVED
 
 STORE_FAILED: Final = "store_failed"
 STORE_HANGS: Final = "store_hangs"
@@ -35,6 +36,7 @@ SHOWN: Final[Mapping[str, Severity]] = {
     STORE_DOUBT: Severity.WARNING,
     CLOCK: Severity.WARNING,
     LOW_MEMORY: Severity.WARNING,
+    REMOVED: Severity.ERROR,
 }
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0

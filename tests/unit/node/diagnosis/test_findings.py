@@ -189,3 +189,8 @@ def test_a_host_without_a_witness_is_named() -> None:
     roles = {"attic": ("lead", ["192.0.2.1"]), "cellar": ("standby", []), "shed": ("pinned", [])}
     hosts = {name: {"role": role, "witnesses": witnesses} for name, (role, witnesses) in roles.items()}
     assert only(of_witnesses(status(hosts=hosts))).what.startswith("cellar has no witness")
+
+
+def test_a_peer_that_is_retired_already_is_to_be_deleted_from_the_peers():
+    found = only(findings.of_peers([PEER | {"state": "waiting"}], members=["a"]))
+    assert found.way_out.endswith("if it is gone for good, delete h:1 from this node's peers")
