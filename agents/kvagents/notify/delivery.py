@@ -13,6 +13,7 @@ from kvagents.notify import ntfy, services
 from kvagents.notify.config import Mail, Ntfy, PushService, Target, Webhook
 from kvagents.notify.mail import send_mail
 from kvagents.notify.message import Notification, Rejected
+from kvagents.notify.receipts import check_webhook
 from kvnode.data.text.times import rfc3339
 
 CONNECT_S: Final = 10.0
@@ -66,7 +67,7 @@ async def deliver(target: Target, message: Notification, machine: Machine, http:
         elif isinstance(target, Ntfy):
             await ntfy.publish(target, message, http)
         else:
-            await http.request("POST", target.url, json=_body(target, message))
+            check_webhook(await http.request("POST", target.url, json=_body(target, message)))
     except HttpError as error:
         if error.reply is not None and error.reply.status in _BAD_MESSAGE:
             raise Rejected(error.code, error.message) from None

@@ -21,6 +21,7 @@ from kvagents.framework.toolbox.http_client import HttpClient, Origin
 from kvagents.notify.config import Ntfy
 from kvagents.notify.message import Notification
 from kvagents.notify.phone_address import server_for_phones
+from kvagents.notify.receipts import check_receipt
 
 log: Final = logging.getLogger(__name__)
 
@@ -45,7 +46,7 @@ async def publish(target: Ntfy, message: Notification, http: HttpClient) -> None
             for button in message.buttons
         ]
         params["actions"] = json.dumps(actions).replace("{secret:", "\\u007bsecret:")
-    await http.request("POST", target.url, params=params, content=message.text)
+    check_receipt("ntfy", await http.request("POST", target.url, params=params, content=message.text))
 
 
 def _without_placeholders(text: str) -> str:

@@ -9,6 +9,7 @@ from kvagents.framework import Failed
 from kvagents.framework.toolbox.http_client import MAX_RETRY_AFTER_S, HttpClient, HttpError, Origin
 from kvagents.notify.config import PUSHOVER_BYTES, PushService
 from kvagents.notify.message import Notification, Paused
+from kvagents.notify.receipts import check_receipt
 from kvagents.notify.telegram import chat_of
 
 PUSHOVER_PAUSE_S: Final = 5.0
@@ -34,12 +35,12 @@ async def send(service: PushService, message: Notification, http: HttpClient) ->
         if service.name == "telegram":
             url = f"{service.url}/bot{{secret:token}}/sendMessage"
             reply = await http.request("POST", url, json=_telegram(service, message))
-            sent = _MESSAGE_ID.search(reply.body) if message.buttons else None
-            return None if sent is None else int(sent[1])
-        if service.name == "pushover":
-            await http.request("POST", f"{service.url}/1/messages.json", json=_pushover(service, message, token))
+        elif service.name == "pushover":
+            url = f"{service.url}/1/messages.json"
+            reply = await http.request("POST", url, json=_pushover(service, message, token))
         else:
-            await http.request("POST", f"{service.url}/message", headers={"x-gotify-key": token}, json=_gotify(message))
+            url = f"{service.url}/message"
+            reply = await http.request("POST", url, headers={"x-gotify-key": token}, json=_gotify(message))
     except HttpError as error:
         status, body = (error.reply.status, error.reply.body) if error.reply else (0, b"")
         if _WRONG_SETUP.search(body):  # the message is fine, so it waits
@@ -50,7 +51,9 @@ async def send(service: PushService, message: Notification, http: HttpClient) ->
             pause_s = SETUP_PAUSE_S if 400 < status < 500 else PUSHOVER_PAUSE_S
             raise Paused(error.code, error.message, pause_s) from None
         raise
-    return None
+    check_receipt(service.name, reply)
+    sent = _MESSAGE_ID.search(reply.body) if message.buttons else None
+    return None if sent is None else int(sent[1])
 
 
 def _telegram(service: PushService, message: Notification) -> dict[str, Any]:

@@ -199,7 +199,8 @@ async def test_a_mail_that_was_given_up_does_not_leave_when_the_cable_is_back(
 
 def test_presets_send_the_types_that_their_services_document(tmp_path: FilePath):
     message, key = Notification(T0, "ü" * 1500, "<b>", "urgent"), "u" * 30
-    with LocalServer(lambda _: Response()) as server:
+    receipts = iter([{"ok": True, "result": {"message_id": 1}}, {"status": 1, "request": "r"}, {"id": 1}])
+    with LocalServer(lambda _: Response(next(receipts))) as server:
         for entry in ({"telegram": "-100"}, {"pushover": key}, {"gotify": f"{server.url}/push/"}):
             send(entry | {"server": server.url}, server.host, tmp_path, message, token="12:ab")
     emergency = {"priority": 2, "retry": 60, "expire": 3600}
@@ -217,6 +218,7 @@ def test_presets_send_the_types_that_their_services_document(tmp_path: FilePath)
         ({"telegram": 5}, 429, b'{"ok":false,"parameters":{"retry_after":35}}', 35),
         ({"telegram": 5}, 400, b'{"ok":false,"description":"Bad Request: chat not found"}', 300),
         ({"pushover": "u" * 30}, 400, b'{"user":"invalid","status":0}', 300),
+        ({"pushover": "u" * 30}, 200, b'{"info":"no active devices to send to","status":1}', 300),
         ({"pushover": "u" * 30}, 403, b"", 300),
         ({"pushover": "u" * 30}, 429, b'{"status":0}', 300),
         ({"pushover": "u" * 30}, 500, b"", 5),
@@ -230,6 +232,26 @@ def test_a_message_waits_as_long_as_the_service_asks(
     assert caught.value.pause_s == pause_s
 
 
+@pytest.mark.parametrize(
+    ("method", "answer"),
+    [
+        ("ntfy", b"<html>Please log in</html>"),
+        ("gotify", b""),
+        ("telegram", {"ok": False}),
+        ("pushover", {"status": 0}),
+        ("webhook", {"ok": False, "error": "channel_not_found"}),
+    ],
+)
+def test_status_200_alone_does_not_count_as_sent(tmp_path: FilePath, method: str, answer: Any):
+    receivers = {"telegram": 5, "pushover": "u" * 30}
+    with LocalServer(lambda _: Response(answer)) as server:
+        entry = {method: receivers.get(method, f"{server.url}/house"), "server": server.url}
+        with pytest.raises(Failed) as caught:
+            send(entry, server.host, tmp_path, token="12:ab")
+    assert caught.value.code == "undelivered"
+    assert not isinstance(caught.value, Rejected)
+
+
 def test_a_webhook_gets_json(tmp_path: FilePath):
     with LocalServer(lambda _: Response(status=204)) as server:
         send({"webhook": server.url}, server.host, tmp_path)
@@ -241,7 +263,7 @@ def test_a_webhook_gets_json(tmp_path: FilePath):
 
 
 def test_secrets_are_filled_into_the_topic_but_not_into_a_title(tmp_path: FilePath):
-    with LocalServer(lambda _: Response()) as server:
+    with LocalServer(lambda _: Response({"id": "a1", "event": "message"})) as server:
         message = Notification(T0, "text", "{secret:token}")
         send({"ntfy": server.url + "/{secret:topic}"}, server.host, tmp_path, message, topic="t", token="tk_1")
     (request,) = server.requests
@@ -285,7 +307,7 @@ def test_buttons_post_to_where_phones_reach_a_local_ntfy(tmp_path: FilePath, mon
     monkeypatch.setattr(phone_address, "SOCKET_TABLES", [tmp_path / "tcp"])
     monkeypatch.setattr(phone_address, "lan_address", lambda: "192.0.2.5")
     question = Notification(T0, "Close it?", buttons=(ShownButton("Yes", "token"),))
-    with LocalServer(lambda _: Response()) as server:
+    with LocalServer(lambda _: Response({"id": "a1", "event": "message"})) as server:
         (tmp_path / "tcp").write_text(
             f"sl local remote st\n0: {listens_at}:{server.server_port:04X} 00000000:0000 0A\n"
         )

@@ -16,7 +16,10 @@ __all__ = ["secured"]
 @pytest.mark.integration
 def test_the_bell_rings_the_phone_and_opens_the_door(secured: SecuredHouse):
     kv = secured.kv
-    with LocalServer(lambda _: Response()) as phone, LocalServer(lambda _: Response()) as other:
+    with (
+        LocalServer(lambda _: Response({"id": "a1", "event": "message"})) as phone,
+        LocalServer(lambda _: Response({"id": "a1", "event": "message"})) as other,
+    ):
         for path, value in {
             "agent.notify.house.phone": {"ntfy": f"{phone.url}/house"},
             "agent.notify.house.other": {"webhook": other.url},

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.anyio, pytest.mark.integration, pytest.mark.parametriz
 
 
 async def test_events_during_a_restart_arrive_once_and_those_before_the_channel_never(tmp_path: FilePath):
-    with LocalServer(lambda _: Response()) as phone:
+    with LocalServer(lambda _: Response({"id": "a1", "event": "message"})) as phone:
         machine = Machine(tmp_path, options={"allow": parse_allowed(phone.host)})
         async with served() as (dial, kv):
 
