@@ -71,6 +71,7 @@ from kvnode.transport.tasks import background_tasks, first_in
 from .application import Building
 from .election.candidate import Candidate
 from .election.witnesses import Lan, Surroundings
+from .message_keeper import MessageKeeper
 
 STOP_TIMEOUT_S: Final = 5.0
 """The time limit for a graceful shutdown. A commit in progress is always allowed to finish."""
@@ -166,6 +167,7 @@ class Node:
         self._clock_watch: Final = ClockWatch(
             self.driver, node_clock.steps, was_waiting=self._troubles.is_open(CLOCK), machine=clock
         )
+        self._messages: Final = MessageKeeper(self.driver, clock)
         self._surroundings: Final = surroundings or Lan(self.peers.link_ends)
         tell_when_retired(self.driver, join=self._local_host.set)
 
@@ -192,6 +194,7 @@ class Node:
                 tasks.start_soon(candidate.run)
             tasks.start_soon(fold_counters, self.driver)
             tasks.start_soon(self._remind)
+            tasks.start_soon(self._messages.run)
             if restart is not None:
                 tasks.start_soon(Upgrader(self.driver, restart, durable=self.config.data_dir is not None).run)
             users = {str(found.path): found.user for found in self.config.user_sockets}
@@ -230,6 +233,7 @@ class Node:
         with anyio.move_on_after(STOP_TIMEOUT_S, shield=True):
             for listener in self._listeners:
                 await listener.aclose()
+            self._messages.flush()
             self.driver.stop()
             await self._ended.wait()
             await anyio.sleep(ANSWER_TIME_S)

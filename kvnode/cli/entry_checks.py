@@ -54,6 +54,7 @@ _OTHERS: Final = [
     "logbook",
     "logins",
     "moat",
+    "messages",
     "newcomers",
     "nodes",
     "partial",

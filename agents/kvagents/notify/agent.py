@@ -46,6 +46,7 @@ from kvagents.notify.delivery import check_reachable, deliver, secret_names
 from kvagents.notify.inbox_only import fill_inbox
 from kvagents.notify.language import read_language
 from kvagents.notify.message import STATES, Deferred, Notification, Paused, Rejected
+from kvagents.notify.missed import MissedMessages, sender_of
 from kvagents.notify.outbox import Outbox, Parcel, memory
 from kvagents.notify.questions import Questions, entry_for
 from kvagents.notify.telegram import Bot
@@ -57,6 +58,7 @@ from kvnode.data.clock import CLOCK, GAP_S, SYSTEM
 from kvnode.data.clock import SETTLE_S as CLOCK_SETTLES_S
 from kvnode.data.errors import Severity
 from kvnode.model.literals import MISFIT
+from kvnode.model.messages import MESSAGES
 from kvnode.model.points import Points
 from kvnode.model.wording import Wording
 
@@ -138,10 +140,6 @@ class Notify(AgentKind[Channel]):
                     await _Sender(spec, link, state, http, access).run()
 
 
-def _sender_of(event: EventItem) -> str:
-    return f"{event.node}/{event.session}"
-
-
 class _Sender:
     def __init__(self, channel: Channel, link: Link, state: BindingState, http: HttpClient, access: Access) -> None:
         self._channel: Final = channel
@@ -155,6 +153,7 @@ class _Sender:
         """True from a failure of the network until the next contact with the server."""
         self._patterns: Final = [Pattern(text) for text in channel.events]
         self._questions: Final = Questions(link.path, self._patterns)
+        self._missed: Final = MissedMessages(link.path, self._patterns, channel.max_age_s, self._outbox.ledger.taken)
         self._answers: Answers | None = None
         if channel.has_buttons and isinstance(channel.target, Ntfy | PushService):
             self._answers = Answers(channel.target, self._questions, link, http)
@@ -194,7 +193,7 @@ class _Sender:
             stack.enter_context(link.answering(f"test {Path(link.path[2:])}", self._test))
             stack.enter_context(link.answering(f"secret {Path(link.path[2:])}", self._access.take_secret))
             stack.callback(link.on_connection(lambda is_up: self._troubles.connected(is_up, link.wall())))
-            tops = {*self._watched, *(pattern.prefix for pattern in self._patterns)}
+            tops = {*self._watched, *self._missed.tops, *(pattern.prefix for pattern in self._patterns)}
             if self._answers is not None:
                 tops |= self._questions.tops
             self._loading.update(top for top in tops if not any(top.is_below(other) for other in tops - {top}))
@@ -216,7 +215,8 @@ class _Sender:
             async with kv.events(pattern.prefix, pattern, back=self._channel.max_age_s) as events:
                 async for event in events:
                     if self._link.is_void(event):
-                        self._outbox.hear(_sender_of(event), event.seq)  # or the next instance would send it
+                        self._outbox.hear(sender_of(event), event.seq)  # or the next instance would send it
+                        self._missed.note_taken(event)
                         self._wake.set()
                     elif event.age <= self._listened_s + SYSTEM.steady():
                         self._take(event)
@@ -224,15 +224,25 @@ class _Sender:
             log.info("cannot ask for missed events: %s", error)
 
     def _take(self, event: EventItem) -> None:
-        sender = _sender_of(event)
-        if is_answer(event.path, event.value):
+        if event.seq > self._heard_before.get(sender_of(event), -1):
+            self._queue(event, self._link.wall() - timedelta(seconds=event.age))
+
+    def _take_missed(self) -> None:
+        """Queue the copies of missed events. While hosts meet, the news that they were delivered may still come."""
+        if self._loading or self._link.is_catching_up:
             return
-        if (sender, event.seq) in self._heard or event.seq <= self._heard_before.get(sender, -1):
+        for event, time in self._missed.take(self._link.wall()):
+            self._queue(event, time)
+
+    def _queue(self, event: EventItem, time: datetime) -> None:
+        sender = sender_of(event)
+        if is_answer(event.path, event.value) or (sender, event.seq) in self._heard:
             return
+        self._missed.note_taken(event)
         self._heard.append((sender, event.seq))
         self._outbox.hear(sender, event.seq)
         unfollowed_s = SYSTEM.stepped() - self._stepped  # the next round adds this to the whole queue
-        message = Notification.of(event.value, self._link.wall() - timedelta(seconds=event.age + unfollowed_s))
+        message = Notification.of(event.value, time - timedelta(seconds=unfollowed_s))
         if asks(event.path, event.value):
             message = self._with_question(message, event)
         self._outbox.add(message)
@@ -264,6 +274,7 @@ class _Sender:
 
     def _take_facts(self, ledger: Any) -> None:
         self._outbox.take_facts(ledger)
+        self._missed.merge(self._outbox.ledger.taken)
         self._save()
         self._wake.set()
 
@@ -289,6 +300,8 @@ class _Sender:
             self._loading.discard(top)
         elif isinstance(item, EventItem) and any(pattern.matches(item.path) for pattern in self._patterns):
             self._take(item)
+        elif isinstance(item, Change) and item.path.is_below(MESSAGES):
+            self._missed.on_change(item, is_snapshot=top in self._loading)
         elif isinstance(item, Change) and item.path.is_below(INBOX) and self._answers is not None:
             self._answers.take(item.path, None if item.deleted else item.value)
         elif isinstance(item, Change) and any(map(item.path.is_below, self._watched)):
@@ -298,9 +311,12 @@ class _Sender:
         self._wake.set()
 
     def _save(self) -> None:
+        if not self._loading:
+            self._outbox.ledger.taken = self._missed.pruned()
         self._state.save(self._outbox.value())
 
     async def _round(self) -> None:
+        self._take_missed()
         self._wake = anyio.Event()
         if self._link.kv.is_connected:
             await self._open_questions()

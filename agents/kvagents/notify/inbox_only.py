@@ -10,8 +10,10 @@ import anyio
 from kvagents.framework import Failed, Link, Question, WatchItem
 from kvagents.framework.toolbox.inbox import asks, is_answer
 from kvagents.framework.toolbox.inbox_writes import keep_unsent
+from kvagents.framework.tree.reads import value_at
 from kvagents.notify.access import Access
 from kvagents.notify.config import Channel
+from kvagents.notify.message import STATES
 from kvnode.client import EventItem
 from kvnode.core.path import Path, Pattern
 
@@ -31,6 +33,9 @@ async def fill_inbox(channel: Channel, link: Link) -> None:
         raise Failed("bad_request", f"this is a trial, so nothing is sent; see kv trial hand-over {link.path}")
 
     name = Path(link.path[2:])
+    ledger = await value_at(link.kv, STATES / name)
+    if isinstance(ledger, dict) and ledger.get("taken") is not None:  # the trial's messages do not count as missed
+        link.tell(STATES / name, ledger | {"taken": None})
     with ExitStack() as stack:
         stack.enter_context(link.answering(f"secret {name}", Access(channel.target, link).take_secret))
         stack.enter_context(link.answering(f"test {name}", refuse_test))

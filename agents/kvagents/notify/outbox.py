@@ -19,6 +19,7 @@ from kvagents.framework.toolbox.memory import Entry, Memory, greatest, least
 from kvagents.notify.config import Channel
 from kvagents.notify.language import Language
 from kvagents.notify.message import PRIORITIES, Notification, shortened
+from kvagents.notify.missed import MAX_SENDERS, Taken
 from kvagents.notify.troubles import Trouble
 from kvnode.data.errors import Severity
 from kvnode.model.locale import Locale
@@ -31,7 +32,6 @@ WINDOW: Final = timedelta(minutes=5)
 """Events and troubles are each sent at most :data:`BURST` times in this window, and as often again if urgent."""
 GATHER: Final = timedelta(seconds=30)
 """In a burst of troubles, further ones are collected for this long."""
-MAX_SENDERS: Final = 200
 SUMMARY_LINE_BYTES: Final = 200
 LATE: Final = timedelta(minutes=1)
 """A message older than this gets its original time appended."""
@@ -54,6 +54,8 @@ class Ledger:
     """When the channel began to listen."""
     alive: str | None = None
     """The date of the last sign of life."""
+    taken: Taken | None = None
+    """The events whose copies need no delivery. With None, that is all which have one now."""
 
 
 def memory(started: datetime) -> Memory:
@@ -72,6 +74,7 @@ def memory(started: datetime) -> Memory:
         facts={
             "queue": unsent,
             "heard": _last_events,
+            "taken": _all_taken,
             "since": least,
             **dict.fromkeys(("sent", "dropped", "alive"), greatest),
         },
@@ -81,6 +84,12 @@ def memory(started: datetime) -> Memory:
 
 def _last_events(name: str, own: Entry, other: Entry) -> Any:
     return {sender: greatest(sender, own[name], other[name]) for sender in other[name] | own[name]}
+
+
+def _all_taken(name: str, own: Entry, other: Entry) -> Any:
+    ours = own[name] or {}
+    theirs = other[name]
+    return {sender: sorted({*ours.get(sender, ()), *theirs.get(sender, ())}) for sender in theirs | ours}
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,6 +159,7 @@ class Outbox:
             if message not in ledger.queue and message not in self._inherited:
                 self._inherited.add(message)
                 self.add(message)
+        ledger.taken = merged.taken
         ledger.since = merged.since
         ledger.sent = merged.sent
         ledger.dropped = merged.dropped

@@ -7,6 +7,5 @@ An instance drives once it has passed up to four checks:
 3. ``claim``: it holds the agent's lease, which ``keeper`` acquires and renews. ``process`` detects a dead holder.
 4. ``buses``: no other agent holds the bus of the binding.
 
-An instance that waits is listed by ``standby``. ``courier`` forwards the events of a host that was cut off.
-Agents whose instances are all active use ``unclaimed``.
+An instance that waits is listed by ``standby``. Agents whose instances are all active use ``unclaimed``.
 """

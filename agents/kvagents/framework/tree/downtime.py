@@ -11,11 +11,11 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
+from kvagents.framework.tree.reads import node_record
 from kvnode.client import Client, Reading, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
-from kvnode.model.dialling import NODES
 from kvnode.model.hosts import agent_of, run_of
 from kvnode.model.sources import STATUS
 
@@ -37,13 +37,13 @@ async def read_downtime(kv: Client, agent: Path, points: Collection[Path] | None
     status = await visible(kv, STATUS / agent)
     if status is None:
         return Downtime() if points is None else Downtime(None, await _configured_at(kv, agent))
-    node_record = await visible(kv, NODES / (kv.node,))
+    boot = await node_record(kv, kv.node)
 
     def predates_boot(write: Reading) -> bool:
-        return node_record is not None and write.node == kv.node and run_of(write.dot) != run_of(node_record.dot)
+        return boot is not None and write.node == kv.node and run_of(write.dot) != run_of(boot.dot)
 
-    if node_record is not None and predates_boot(status):
-        return Downtime(began=node_record.time)
+    if boot is not None and predates_boot(status):
+        return Downtime(began=boot.time)
     if isinstance(status.value, dict) and status.value.get("state") == "stopped":
         return Downtime(status.time if status.node == kv.node else None, status.time)
     if points is None:

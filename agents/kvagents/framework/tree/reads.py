@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any
 
-from kvnode.client import Change, Client, NotFound, Reading
+from kvnode.client import Change, Client, NotFound, Reading, Refused
+from kvnode.client.points import visible
 from kvnode.core.path import Path
+from kvnode.model.dialling import NODES
 
 
 async def reading_at(kv: Client, path: Path) -> Reading | None:
@@ -38,3 +41,14 @@ async def entries_below(kv: Client, top: Path) -> dict[Path, Any]:
     """Read an agent's configuration, the oldest entry first. Raises KvError."""
     async with kv.tree(top) as rows:
         return oldest_first([row async for row in rows])
+
+
+async def node_record(kv: Client, node: str) -> Reading | None:
+    """Read the record of a member or a partial replica, which is its first write after each start. Raises KvError."""
+    record = await visible(kv, NODES / (node,))
+    if record is None:
+        with suppress(Refused):
+            async with kv.tree(Path(("@", "partial", node))) as rows:  # without a grant, agents can only list these
+                async for row in rows:
+                    record = row
+    return record

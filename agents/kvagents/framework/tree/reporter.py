@@ -22,7 +22,7 @@ import anyio
 
 from kvagents.framework.tree.down_list import shortened
 from kvagents.framework.tree.pace import News
-from kvagents.framework.tree.reads import values_below
+from kvagents.framework.tree.reads import node_record, values_below
 from kvagents.framework.tree.report import CONFIGURATION, SILENCE, STATUS_EVERY_S, Report
 from kvagents.framework.tree.silence import overdue_by_device
 from kvagents.framework.tree.source_writes import load_sources, source_writes
@@ -33,7 +33,6 @@ from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, loop_time
 from kvnode.data.errors import acknowledgement_of
-from kvnode.model.dialling import NODES
 from kvnode.model.hosts import CLAIMS, run_of
 from kvnode.model.quality import CARRIED_OVER, Verdict, covering, down_value
 from kvnode.model.sources import SOURCES, STATUS, Computed, Quality, state_of
@@ -81,6 +80,8 @@ class Reporter(Report):
         """The time of the earlier run's last status, unless that run has stopped in order."""
         self.last_seen: datetime | None = None
         """The time of that status in any case."""
+        self.has_node_restarted = False
+        """True if the node that took that status has started again since."""
 
     async def load(self, *, has_taken_over: bool = False) -> None:
         """Load the records and sources of an earlier run. Raises KvError."""
@@ -105,7 +106,8 @@ class Reporter(Report):
             self._since = self._wall()  # as after a start, the old readings need confirming
         self._held_back = {}
         claim = await visible(self._kv, CLAIMS / self.agent)
-        if has_taken_over and status is not None and await self._has_its_node_restarted(status):
+        self.has_node_restarted = status is not None and await self._has_its_node_restarted(status)
+        if self.has_node_restarted:
             has_taken_over = False  # the instance before this one has never got to work since then
         self.liveness.begin(claim, status, self._wall(), has_taken_over=has_taken_over)
 
@@ -115,7 +117,7 @@ class Reporter(Report):
 
     async def _has_its_node_restarted(self, write: Reading) -> bool:
         """Compare a write with its node's record, which is the first write of each run."""
-        record = await visible(self._kv, NODES / (write.node,))
+        record = await node_record(self._kv, write.node)
         return record is not None and run_of(record.dot) != run_of(write.dot)
 
     async def run(self) -> None:
