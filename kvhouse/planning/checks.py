@@ -26,6 +26,7 @@ from kvhouse.files.errors import Invalid
 from kvhouse.files.placing import hosts_of
 from kvhouse.planning.device_checks import device_warnings, index_of, unit_problems
 from kvhouse.planning.options import check_options
+from kvhouse.planning.view_checks import outside_views
 from kvnode.cli.entry_checks import star_mistakes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
@@ -121,6 +122,7 @@ def check(
         for use, hint in found.awaited([*house.values, *described, *declared]):
             doubts.append(lacks(use, f" so far{hint or '; that is right if its device is still to be found'}"))
     problems += [*_shared_buses(house, found), *_across_rules(entries, found), *_units(house, found)]
+    problems += outside_views(house, found)
     for problem in unit_problems(entries, found):
         (doubts if problem.is_warning else problems).append(problem)
     errors, warnings = check_options(house), list[str]()

@@ -15,10 +15,12 @@ import anyio
 import anyio.to_thread
 
 from kvnode.core.effects import Now
+from kvnode.core.entry import plain
 from kvnode.core.limits import Limits
 from kvnode.core.messages import METERED
 from kvnode.core.path import Path as TreePath
 from kvnode.core.replica import Replica
+from kvnode.core.view import VIEW_META, WHOLE_TREE
 from kvnode.data.clock import SYSTEM, Clock
 from kvnode.data.system.versions import installed_version
 from kvnode.node.config.model import EACH_AGENT, SERVICE_SOCKET_DIR, NodeConfig
@@ -55,6 +57,7 @@ def load_replica(
     features = [software_feature(installed_version())]
     if config.metered:
         features.append(METERED)
+    stored_view = plain(loaded.meta.get(VIEW_META, WHOLE_TREE))
     replica = Replica(
         config.name,
         session=random_bits(64),
@@ -64,7 +67,7 @@ def load_replica(
         loaded=loaded,
         cluster=config.cluster,
         features=features,
-        view=expand_view(config.name, config.view),
+        view=expand_view(config.name, config.view, stored_view if isinstance(stored_view, list) else ()),
     )
     if replica.state.view is not None and replica.state.view_changed:
         _check_new_view(replica)

@@ -151,6 +151,8 @@ async def acknowledged_messages(client: Client) -> set[str]:
 
 def _is_told_by_node(place: Path, record: ErrorRecord, node: str) -> bool:
     """Return True for an error that is among the node's own findings."""
+    if record.code == "outside_view":  # nobody may be at that site to ask its doctor
+        return place[2:4] == ("node", node)
     return place[2:3] == ("node",) or (record.subsystem == f"host/{node}" and record.code == PROGRAM_FAILED)
 
 

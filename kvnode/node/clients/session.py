@@ -32,7 +32,7 @@ from kvnode.transport.frame_reader import Frames
 from .calls import ClientCalls
 from .gate import Gate
 from .open_streams import OpenStreams
-from .outside_view import check_read
+from .outside_view import ViewCheck
 from .shared import Shared
 from .totals import is_total
 from .trust import TrustCalls
@@ -73,7 +73,8 @@ class ClientSession:
         self._trust: Final = TrustCalls(shared.membership, caller, shared.access)
         self._shared: Final = shared
         self._driver: Final = shared.driver
-        self._node_view: Final = shared.driver.replica.state.view
+        view = shared.driver.replica.state.view
+        self._view_check: Final = None if view is None else ViewCheck(view, hello.author, shared.unmet_needs)
         self._limits: Final = shared.limits
         self._connection: Final = connection
         self._frames: Final = frames
@@ -136,6 +137,8 @@ class ClientSession:
         self._streams.start()
         self._tasks.start_soon(self._close_when_idle)
         self._tasks.start_soon(self._writes.run)
+        if self._view_check is not None:
+            self._tasks.start_soon(self._view_check.run)
         if self._gate.rights.visit is not None:
             self._tasks.start_soon(self._close_after, self._gate.rights.visit)
         try:
@@ -270,8 +273,8 @@ class ClientSession:
         kind = type(request)
         try:
             self._gate.check(request)
-            if self._node_view is not None:
-                check_read(self._node_view, request)
+            if self._view_check is not None:
+                self._view_check.check(request)
             self._handlers[kind](request)
         except RequestError as refused:
             self._send(failure(request.id, refused))

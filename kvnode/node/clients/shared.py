@@ -17,6 +17,7 @@ from .limits import ClientLimits
 from .lock_tokens import LockTokens
 from .login_uses import LoginUses
 from .memory_limit import MemoryLimit
+from .outside_view import UnmetNeeds
 from .recent_events import RecentEvents
 from .resuming import ReadersAhead
 from .rows import RowEncoder
@@ -59,6 +60,7 @@ class Shared(ABC):
         self.events: Final[dict[EventStream, None]] = {}
         self.readers_ahead: Final = ReadersAhead()
         self.recent: Final = RecentEvents()
+        self.unmet_needs: Final = UnmetNeeds(driver)
         self.senders: Final[dict[int, Sender]] = {}
         """The local senders of undelivered events, by sequence number."""
 

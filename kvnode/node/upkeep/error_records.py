@@ -29,12 +29,14 @@ from .memory_watch import LOW_MEMORY
 STORE_FAILED: Final = "store_failed"
 STORE_HANGS: Final = "store_hangs"
 STORE_DOUBT: Final = "store_doubt"
+OUTSIDE_VIEW: Final = "outside_view"
 SHOWN: Final[Mapping[str, Severity]] = {
     STORE_FAILED: Severity.CRITICAL,
     STORE_HANGS: Severity.ERROR,  # a busy card can hang for seconds, which must not ring a phone at once
     STORE_DOUBT: Severity.WARNING,
     CLOCK: Severity.WARNING,
     LOW_MEMORY: Severity.WARNING,
+    OUTSIDE_VIEW: Severity.ERROR,
 }
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0

@@ -1,0 +1,23 @@
+"""The view of a host that holds only a part of the tree. Pure."""
+
+from __future__ import annotations
+
+from kvhouse.files.model import Host
+from kvnode.core.path import Path, Pattern
+
+_REPORTERS = ("host", "house", "broker", "web")
+
+
+def view_of(host: Host) -> list[str]:
+    """Return the view in a host's files, with its agents and the entries of its servers. Empty for the whole tree."""
+    node = host.servers.get("node")
+    given = None if node is None else (node.value or {}).get("view")
+    if not given:
+        return []
+    texts = [str(text) for text in given] if isinstance(given, list) else [str(given)]
+    texts += sorted(Pattern.below(root).text for root in host.agents)
+    places = ["@.house.hosts", "@.house.health", "@.mqtt.+", "@.status.agent.broker", "@.status.agent.web"]
+    places += [f"{top}.{reporter}" for top in ("@.errors", "@.acknowledged") for reporter in _REPORTERS]
+    own = Pattern.below(Path((host.name,))).text
+    texts += [f"{place}.{own}" for place in places]
+    return list(dict.fromkeys([*texts, "web.#", "@.logins.#", "@.used.#", "@.mqtt.passwords.#"]))
