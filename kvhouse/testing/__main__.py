@@ -31,6 +31,7 @@ from . import (
     generate_mechanisms,
     generate_meetings,
     generate_rivals,
+    generate_sites,
     generate_standbys,
     generate_trials,
     twin,
@@ -56,6 +57,7 @@ _ALL_FAMILIES: Final = _FAMILIES | {
     "derived": generate_derived.generate,
     "trials": generate_trials.generate,
     "edits": generate_edits.generate,
+    "sites": generate_sites.generate,
 }
 
 

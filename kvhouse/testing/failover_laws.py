@@ -6,6 +6,7 @@ harmless.
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -51,15 +52,15 @@ def outages_are_bounded(journal: Journal) -> Iterator[str]:
 def messages_go_once(journal: Journal) -> Iterator[str]:
     """A message is sent once, unless both sides of a cut reach the phone. The loss of another host drops none.
 
-    Nor does a pulled cable, if the host has an instance of the agent, and a router tells it that the cable is out.
+    Nor does a cut or a pulled cable.
     """
     for inbox in _channels(journal, "inbox"):
         causes: dict[str, list[float]] = defaultdict(list)
         for event in [event for event in journal.events if event.path == inbox.path]:
             causes[event.value].append(event.time)
             troubles = journal.troubles(event.time - REACTION_S, event.time + REACTION_S)
-            can_wait = journal.has_router and event.host in journal.hosts_of[inbox.device]
-            own = [one for one in troubles if event.host in one.places and not (can_wait and one.kind == "unplugged")]
+            troubles = [fault for fault in troubles if fault.kind not in ("cut", "loud cut") or journal.cards]
+            own = [one for one in troubles if event.host in one.places and one.kind != "unplugged"]
             is_heard = not own and all(one in _lone_losses(journal) for one in troubles)
             if is_heard and not _deliveries(inbox, event.value):
                 yield f"{inbox.path} did not get the message of {event.time:.1f} s"
@@ -117,7 +118,8 @@ def _presses_are_announced(journal: Journal) -> Iterator[str]:
 def _deliveries(inbox: Channel, text: str) -> list[float]:
     """Return the time of each delivery of a text. Several may be combined in one message, each on a line."""
     lines = [(move.time, line) for move in inbox.writes for line in move.value.splitlines()]
-    return [time for time, line in lines if line.endswith((text, f"{text} was pressed"))]
+    undated = [(time, re.sub(r" \([^()]* UTC\)$", "", line)) for time, line in lines]
+    return [time for time, line in undated if line.endswith((text, f"{text} was pressed"))]
 
 
 def _lone_losses(journal: Journal) -> list[Fault]:

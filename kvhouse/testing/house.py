@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
 from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from datetime import UTC, datetime
-from functools import cache
+from functools import cache, partial
 from ipaddress import IPv4Address
 from pathlib import Path as FilePath
 from types import SimpleNamespace
@@ -42,7 +42,8 @@ from .mqtt import Mqtt
 from .network import ROUTER, running_place
 from .people import SUBNET, WIFI, Lan
 from .phone import Phone
-from .programs import AgentProgram, NodeProgram, Place, Program
+from .programs import AgentProgram, NodeProgram, Place, Program, Site
+from .serial_cables import SerialCables, serial_address
 from .trust import OWNER, Authority
 from .wallbox import Wallbox
 from .wiring import Channel, Role
@@ -69,6 +70,7 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
             async with anyio.create_task_group() as tasks:
                 house = House(loop, tasks, folder, seed, start)
                 patches.enter_context(patch("kvagents.inv.presence.household.lan", house.lan))
+                patches.enter_context(patch("kvnode.transport.serial_line.SerialPort", SerialCables(loop.network).open))
                 try:
                     result = await story(house)
                 except Exception as error:  # kept, or the task group would wrap it
@@ -173,23 +175,37 @@ class House:
                     with suppress(CasFailed):
                         await kv.set(Path(path[len(ABOUT) :]), about["initial"], expect=ABSENT)
 
-    async def add_host(self, name: str) -> None:
-        """Add a host with a node, linked to all others."""
-
-        def peers() -> tuple[str, ...]:
-            return tuple(node.place.address for host, node in self.nodes.items() if host != name)
-
+    async def add_host(self, name: str, site: Site | None = None) -> None:
+        """Add a host with a node, linked to all others unless its `site` has a serial line."""
+        site = site or Site()
+        peers = partial(self._peers_of, name)
         place, identity = self._add_place(name), self._authority.admit_node(name, self._folder / f"node-{name}")
         self.nodes[name] = NodeProgram(place, peers, self._rng(name), identity)
+        self.nodes[name].site = site
         await self.add(self.nodes[name])
-        if self.network.has_address:
+        if site.serial_to is not None:  # that node needs its end of the line as a peer
+            await self._node(site.serial_to).stop()
+            await self._node(site.serial_to).start(self._tasks)
+        if self.network.has_address and site == Site():
             await self.add(AddressProgram(place))
+
+    def _peers_of(self, name: str) -> tuple[str, ...]:
+        if (hub := self.nodes[name].site.serial_to) is not None:
+            return (serial_address(name, hub),)
+        peers = []
+        for host, node in self.nodes.items():
+            if node.site.serial_to == name:
+                peers.append(serial_address(name, host))
+            elif host != name and node.site.serial_to is None:
+                peers.append(node.place.address)
+        return tuple(peers)
 
     async def add_address(self) -> None:
         """Give the house an address, which follows the lead. MQTT devices and wallboxes that come later dial it."""
         self.network.has_address = True
         for node in self.nodes.values():
-            await self.add(AddressProgram(node.place))
+            if node.site == Site():
+                await self.add(AddressProgram(node.place))
 
     async def add_agent(
         self, kind: str | Callable[[], AgentKind[Any]], name: str, host: str, **options: Any

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path as FilePath
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import anyio
 from anyio.abc import TaskGroup
@@ -174,6 +174,15 @@ class _OwnersListener:
         await self._inner.serve(partial(handler, user=trust.OWNER), **limits)
 
 
+class Site(NamedTuple):
+    """The settings of a remote host."""
+
+    is_metered: bool = False
+    view: tuple[str, ...] = ()
+    serial_to: str | None = None
+    """The host at the other end of its serial line, which is then its only link."""
+
+
 class NodeProgram(Program):
     """A node, with its store on a disk in memory. With an `identity`, it belongs to a secured cluster."""
 
@@ -182,6 +191,7 @@ class NodeProgram(Program):
     ) -> None:
         super().__init__(f"node@{place.name}", place)
         self.disk = MemoryDisk()
+        self.site = Site()
         self._identity: Final = identity
         self.replica: Replica | None = None
         """The replica of its last run."""
@@ -192,7 +202,15 @@ class NodeProgram(Program):
     async def main(self) -> None:
         """Run the node."""
         self._stop, address = anyio.Event(), self.place.address
-        config = NodeConfig(self.place.name, store="memory", listen=address, peers=self._peers(), socket="none")
+        config = NodeConfig(
+            self.place.name,
+            store="memory",
+            listen=address,
+            peers=self._peers(),
+            socket="none",
+            metered=self.site.is_metered,
+            view=self.site.view,
+        )
         with closing(MemoryStore(self.disk)) as store:
             replica = load_replica(config, store, NodeClock().now(), self._rng.getrandbits)
             async with listening(config) as (listener,):

@@ -47,7 +47,7 @@ from .journal import RESTORE, Command, Form, Journal, Rule, Version
 from .laws import COMMAND_AGE_S, Broken, broken_laws
 from .network import ROUTER
 from .observe import active_rules, faults_of, hosts_of, look_at, open_errors, recorded
-from .programs import Program
+from .programs import Program, Site
 from .wiring import Role
 
 STEP_S: Final = 0.1
@@ -220,6 +220,10 @@ class _Player:
     async def _hosts(self, names: str) -> None:
         for name in names.split():
             await self._house.add_host(name)
+
+    @_step("site NAME[ (metered)][ by serial line to NAME][ with view TEXT]")
+    async def _site(self, name: str, metered: str | None, hub: str | None, view: str | None) -> None:
+        await self._house.add_host(name, Site(bool(metered), tuple((view or "").split()), hub))
 
     @_step("router")
     async def _router(self) -> None:

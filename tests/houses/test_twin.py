@@ -25,6 +25,7 @@ BUGS = [
     ("airing", "renamed", "kvagents.rules.engine.left_on.successors", {}),
     ("evening", "rooms-renamed", "kvagents.rules.engine.renames.Renamed.is_followed_by", False),
     ("evening", "plugs-replaced", "kvagents.framework.driving.addresses.Addresses.start", False),
+    ("people", "view-line-lost-and-cut", "kvagents.notify.missed.MissedMessages.take", ()),
     ("zones", "upgrade", "kvagents.rules.engine.steps.Steps.note_undoing", None),
 ]
 
@@ -53,6 +54,7 @@ def house_with(recipe: str, bus: str) -> twin.Story:
         ("evening", "modbus", "rooms-renamed"),
         ("evening", "modbus", "plugs-replaced"),
         ("gates", "mqtt", "upgrade"),
+        ("people", "mqtt", "view-line-lost-and-cut"),
     ],
 )
 def test_a_fault_changes_nothing(recipe: str, bus: str, fault: str) -> None:

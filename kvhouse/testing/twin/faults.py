@@ -31,6 +31,8 @@ class Fault(NamedTuple):
     """The only kind of device that can have it."""
     is_edit: bool = False
     """True if it only edits the rules. Each device must then get the very writes of its twin."""
+    site: str = ""
+    """The setting of a host ``{cabin}``, to which the devices and their rules are moved. Phones stay with the lead."""
 
     def has_step(self, words: str) -> bool:
         """Return True if one of its steps has these words."""
@@ -61,6 +63,13 @@ def _power_cut(length_s: int, clock: str = "right") -> Fault:
         )
     )
 
+
+_SITES: Final = {"metered": "metered", "view": "metered with view {view}", "serial": "by serial line to {lead}"}
+_AT_A_SITE: Final = {
+    "cut": ((15, "power off {cabin}"), (40, "power on {cabin}")),
+    "line-lost": ((-10, "cut {cabin}"), (45, "heal")),
+    "line-lost-and-cut": ((-10, "cut {cabin}"), (15, "power off {cabin}"), (40, "power on {cabin}"), (60, "heal")),
+}
 
 FAULTS: Final = {
     "rules-killed": _restart("kill", "rules/house"),
@@ -117,4 +126,9 @@ FAULTS: Final = {
         has_standby=True,
         is_blind=True,
     ),
+    **{
+        f"{setting}-{name}": Fault(steps, desk="{cabin}", site=site)
+        for setting, site in _SITES.items()
+        for name, steps in _AT_A_SITE.items()
+    },
 }

@@ -14,6 +14,7 @@ from .faults import Fault
 from .law import SETTLE_S, SLACK_S, Exceptions, Period
 
 STANDBY: Final = "standby"
+CABIN: Final = "cabin"
 SENSORS: Final = "sensors"
 FIRST_BEAT_S: Final = 60.0
 """The house has been built by then."""
@@ -108,7 +109,10 @@ class Story(NamedTuple):
             gaps = [gap for gap in gaps if not any(map(self._is_press, self.beats[gap].lines))]
         if fault.is_blind:
             gaps = [gap for gap in gaps if not self.beats[gap].replaced]
-        faulty = self._inputs(times, gaps, self._named(fault.desk), heals_s + SETTLE_S if fault.is_deaf else 0.0)
+        with_devices = self._replace(lead=CABIN) if fault.site else self
+        faulty = with_devices._inputs(
+            times, gaps, self._named(fault.desk), heals_s + SETTLE_S if fault.is_deaf else 0.0
+        )
         periods = []
         for gap, next_gap in zip_longest(gaps, gaps[1:]):
             faulty += [(times[gap] + after_s, self._named(line)) for after_s, line in fault.steps]
@@ -149,6 +153,8 @@ class Story(NamedTuple):
         return fault.has_step("sharing router") or (fault.has_step("split off") and kind not in ("mqtt", "gpio"))
 
     def _building_for(self, fault: Fault) -> list[str]:
+        if fault.site:
+            return self._at_site(fault.site)
         if fault.has_standby:
             return self._with_standby()
         if not fault.has_step("{sensors}"):
@@ -207,7 +213,29 @@ class Story(NamedTuple):
 
     def _named(self, line: str) -> str:
         name, kind = self._first_device()
-        return line.format(lead=self.lead, standby=STANDBY, device=name, driver=f"{kind}/{name}", sensors=SENSORS)
+        return line.format(
+            lead=self.lead, standby=STANDBY, cabin=CABIN, device=name, driver=f"{kind}/{name}", sensors=SENSORS
+        )
+
+    def _at_site(self, site: str) -> list[str]:
+        """Move all but the phones to a remote host. Its view names only its agents, and the tops of their values."""
+        lines = []
+        view = {"home"}
+        for line in self.building:
+            match line.split():
+                case ["device", name, kind, "on", _] | ["agent", kind, name, "on", _] if kind != "notify":
+                    lines.append(f"{line.removesuffix(self.lead)}{CABIN}")
+                    view.add(f"agent.{kind}.{name}")
+                case ["address"]:
+                    pass  # the devices dial the remote host
+                case [_, path, "on", *_]:
+                    lines.append(line)
+                    view.add(path.partition(".")[0])
+                case _:
+                    lines.append(line)
+        setting = site.format(lead=self.lead, view=" ".join(sorted(view)))
+        lines.insert(lines.index(f"hosts {self.lead}") + 1, f"site {CABIN} {setting}")
+        return lines
 
     def _with_standby(self) -> list[str]:
         lines = []
