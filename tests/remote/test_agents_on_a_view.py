@@ -29,11 +29,12 @@ def test_an_agent_works_on_a_view(kind: str, caplog: pytest.LogCaptureFixture) -
     caplog.set_level(logging.DEBUG, "kvagents")
     root = TreePath(("agent", kind, NAME))
     with house_node() as node:
-        node.args += (f"--view={root}", "--view=home")  # one bench starts its node as it opens
+        node.args += (f"--view={root}", "--view=home", f"--view={NAME}")  # some benches start it as they open
+        node.args += (f"--view=@.homekit.{NAME}2",)  # that bench prepares a second bridge
         with suite.bench_type(node, NAME).opened() as bench:
             uses = survey({root: dict(bench.good)}, [root]).uses
             paths = [bench.reading, *(use.pattern.prefix for use in uses)]
-            tops = {str(path[0]) for path in paths if path} - {"@", "agent", "mqtt", "inv"}
+            tops = {str(path[0]) for path in paths if path} - {"@", "agent", "inv"}
             node.args += tuple(f"--view={top}" for top in sorted(tops))
             for check in (
                 contract.is_told_of_a_bad_configuration_and_takes_a_good_one,

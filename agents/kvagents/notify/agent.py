@@ -232,20 +232,22 @@ class _Sender:
         if self._loading or self._link.is_catching_up:
             return
         for event, time in self._missed.take(self._link.wall()):
-            self._queue(event, time)
+            self._queue(event, time, is_copy=True)
 
-    def _queue(self, event: EventItem, time: datetime) -> None:
+    def _queue(self, event: EventItem, time: datetime, *, is_copy: bool = False) -> None:
         sender = sender_of(event)
         if is_answer(event.path, event.value) or (sender, event.seq) in self._heard:
             return
         self._missed.note_taken(event)
         self._heard.append((sender, event.seq))
         self._outbox.hear(sender, event.seq)
+        if self._missed.is_sent_anew(event, SYSTEM.steady(), is_copy=is_copy):
+            return
         unfollowed_s = SYSTEM.stepped() - self._stepped  # the next round adds this to the whole queue
         message = Notification.of(event.value, time - timedelta(seconds=unfollowed_s))
         if asks(event.path, event.value):
             message = self._with_question(message, event)
-        self._outbox.add(message)
+        self._outbox.add(replace(message, sender=sender, seq=event.seq))
         self._wake.set()
 
     def _with_question(self, message: Notification, event: EventItem) -> Notification:

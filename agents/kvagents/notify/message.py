@@ -62,6 +62,9 @@ class Notification:
     question: str = ""
     """The entry below ``@.inbox`` that its `buttons` answer."""
     buttons: tuple[ShownButton, ...] = ()
+    sender: str = ""
+    seq: int = 0
+    """The run of a node, and the number of its event that has become this message."""
 
     @classmethod
     def of(cls, value: Any, time: datetime) -> Self:

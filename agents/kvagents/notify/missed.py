@@ -6,11 +6,11 @@ has taken, for as long as that may have a copy.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
-from kvagents.notify.message import Notification
 from kvnode.client import Change, EventItem
 from kvnode.core.path import Path, Pattern
 from kvnode.model.hosts import agent_of
@@ -19,6 +19,8 @@ from kvnode.model.messages import MAX_KEPT, MESSAGES, KeptMessage, sent_to
 MAX_SENDERS: Final = 200
 SAME_CAUSE: Final = timedelta(minutes=2)
 """If two hosts send the same message of one rule within this time, the second has taken over from the first."""
+MEETING_S: Final = 10.0
+"""When two hosts meet, the lead's rules react to the other's readings within this time of getting its copies."""
 
 Taken = dict[str, list[int]]
 """The numbers of events, by the run of the node that has sent them."""
@@ -33,9 +35,22 @@ class _Copy(NamedTuple):
     event: EventItem
     kept: KeptMessage
 
-    @property
-    def text(self) -> str:
-        return Notification.of(self.event.value, self.kept.time).text
+
+class _Queued(NamedTuple):
+    event: EventItem
+    at_s: float
+    is_copy: bool
+
+
+def _are_twins(event: EventItem, other: EventItem) -> bool:
+    """Return True if one agent has sent the same message from two hosts. The IDs of their questions may differ."""
+    if event.node == other.node or (event.path, event.author) != (other.path, other.author):
+        return False
+    return bool(agent_of(event.author)) and _text_of(event) == _text_of(other)
+
+
+def _text_of(event: EventItem) -> object:
+    return event.value.get("message", event.value) if isinstance(event.value, dict) else event.value
 
 
 class MissedMessages:
@@ -48,6 +63,7 @@ class MissedMessages:
         self._is_new: Final = taken is None
         self._taken: Final[dict[str, set[int]]] = {}
         self._copies: Final[dict[Path, _Copy]] = {}
+        self._recent: Final[deque[_Queued]] = deque(maxlen=MAX_KEPT)
         self.tops: Final = {MESSAGES / pattern.prefix for pattern in patterns}
         self.merge(taken)
 
@@ -87,13 +103,17 @@ class MissedMessages:
                 yield copy.event, self._time_of(copy.kept, now)
 
     def _repeats(self, copy: _Copy, other: _Copy) -> bool:
-        """Return True if the same agent has sent the same message from another host, and that one was taken."""
-        event = copy.event
-        if other.event.node == event.node or (other.event.path, other.event.author) != (event.path, event.author):
-            return False
-        if not agent_of(event.author) or abs(other.kept.time - copy.kept.time) > SAME_CAUSE:
-            return False
-        return self.has_taken(other.event) and other.text == copy.text
+        is_same_cause = _are_twins(copy.event, other.event) and abs(other.kept.time - copy.kept.time) <= SAME_CAUSE
+        return is_same_cause and self.has_taken(other.event)
+
+    def is_sent_anew(self, event: EventItem, now_s: float, *, is_copy: bool) -> bool:
+        """Note a message. Return True for the second of a pair: a former lead's copy, and the present lead's event."""
+        for other in self._recent:
+            if other.is_copy != is_copy and now_s - other.at_s <= MEETING_S and _are_twins(event, other.event):
+                self._recent.remove(other)
+                return True
+        self._recent.append(_Queued(event, now_s, is_copy))
+        return False
 
     def _time_of(self, kept: KeptMessage, now: datetime) -> datetime:
         """A host that has booted without its line may have any date, which must not make its alarm expire."""

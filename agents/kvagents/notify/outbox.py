@@ -68,13 +68,22 @@ def memory(started: datetime) -> Memory:
         known = [*own[name], *filter(None, [own["last"]])]
         texts = {message["text"] for message in known}
         missed = [message for message in other[name] if message["time"] < started and message["text"] not in texts]
-        return [*missed, *own[name]]
+        taken = _events_in(own.get("taken"))
+        return [*(message for message in missed if _event_of(message) not in taken), *own[name]]
+
+    def all_taken(name: str, own: Entry, other: Entry) -> Any:
+        """Add the other host's events, except those that are left in its queue. Their copies stand in for them."""
+        left = set(map(_event_of, other["queue"])) - set(map(_event_of, unsent("queue", own, other)))
+        merged: Taken = {}
+        for sender, seq in sorted(_events_in(own[name]) | (_events_in(other[name]) - left)):
+            merged.setdefault(sender, []).append(seq)
+        return merged
 
     return Memory(
         facts={
             "queue": unsent,
             "heard": _last_events,
-            "taken": _all_taken,
+            "taken": all_taken,
             "since": least,
             **dict.fromkeys(("sent", "dropped", "alive"), greatest),
         },
@@ -86,10 +95,12 @@ def _last_events(name: str, own: Entry, other: Entry) -> Any:
     return {sender: greatest(sender, own[name], other[name]) for sender in other[name] | own[name]}
 
 
-def _all_taken(name: str, own: Entry, other: Entry) -> Any:
-    ours = own[name] or {}
-    theirs = other[name]
-    return {sender: sorted({*ours.get(sender, ()), *theirs.get(sender, ())}) for sender in theirs | ours}
+def _events_in(taken: Taken | None) -> set[tuple[str, int]]:
+    return {(sender, seq) for sender, numbers in (taken or {}).items() for seq in numbers}
+
+
+def _event_of(message: Entry) -> tuple[str, int]:
+    return message.get("sender", ""), message.get("seq", 0)
 
 
 @dataclass(frozen=True, slots=True)
