@@ -16,7 +16,8 @@ def view_of(host: Host) -> list[str]:
         return []
     texts = [str(text) for text in given] if isinstance(given, list) else [str(given)]
     texts += sorted(Pattern.below(root).text for root in host.agents)
-    places = ["@.house.hosts", "@.house.health", "@.mqtt.+", "@.status.agent.broker", "@.status.agent.web"]
+    places = ["@.house.hosts", "@.house.health", "@.status.agent.broker", "@.status.agent.web"]
+    places += ["@.mqtt.brokers", "@.mqtt.callers", "@.mqtt.certificates", "@.mqtt.logins"]
     places += [f"{top}.{reporter}" for top in ("@.errors", "@.acknowledged") for reporter in _REPORTERS]
     own = Pattern.below(Path((host.name,))).text
     texts += [f"{place}.{own}" for place in places]

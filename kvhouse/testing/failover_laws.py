@@ -60,7 +60,7 @@ def messages_go_once(journal: Journal) -> Iterator[str]:
             causes[event.value].append(event.time)
             troubles = journal.troubles(event.time - REACTION_S, event.time + REACTION_S)
             troubles = [fault for fault in troubles if fault.kind not in ("cut", "loud cut") or journal.cards]
-            own = [one for one in troubles if event.host in one.places and one.kind != "unplugged"]
+            own = [fault for fault in troubles if event.host in fault.places and fault.kind != "unplugged"]
             is_heard = not own and all(one in _lone_losses(journal) for one in troubles)
             if is_heard and not _deliveries(inbox, event.value):
                 yield f"{inbox.path} did not get the message of {event.time:.1f} s"

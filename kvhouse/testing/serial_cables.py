@@ -52,7 +52,8 @@ class _Port:
     def write(self, data: bytes = b"") -> bool:
         far_end = self._cables.ports.get((self._other, self._host))
         is_alive = self._owner is not None and not self._owner.is_dead
-        if data and far_end is not None and is_alive and self._cables.network.connects(self._host, self._other):
+        is_connected = is_alive and self._cables.network.connects(self._host, self._other)
+        if data and far_end is not None and is_connected:
             far_end.receive(data)
         return True
 

@@ -39,7 +39,15 @@ _BY_KIND: Final = {
     "series": (_STATUSES,),
 }
 _ALL_TOPICS: Final = "mqtt.#"
-_BROKER: Final = ("wills", "brokers", "parts", "logins", "callers", "certificates", "passwords")
+_BROKER: Final = (
+    "@.mqtt.wills.#",
+    "@.mqtt.brokers.#",
+    "@.mqtt.parts.#",
+    "@.mqtt.logins.#",
+    "@.mqtt.callers.#",
+    "@.mqtt.certificates.#",
+    "@.mqtt.passwords.#",
+)
 _SERVER_RECORDS: Final = ("@.status.agent", "@.errors", "@.acknowledged", "@.newcomers", "@.ask")
 
 
@@ -90,7 +98,7 @@ def _for_broker(view: Sequence[str]) -> list[str]:
         return []
     return [
         *(f"@.mqtt.retained.{topic}" for topic in topics),
-        *(f"@.mqtt.{part}.#" for part in _BROKER),
+        *_BROKER,
         *(f"{place}.broker.#" for place in _SERVER_RECORDS),
         "@.used.#",
     ]
