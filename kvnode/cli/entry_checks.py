@@ -54,6 +54,7 @@ _OTHERS: Final = [
     "locks",
     "logbook",
     "logins",
+    "messages",
     "moat",
     "newcomers",
     "nodes",

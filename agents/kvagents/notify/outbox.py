@@ -19,6 +19,7 @@ from kvagents.framework.toolbox.memory import Entry, Memory, greatest, least
 from kvagents.notify.config import Channel
 from kvagents.notify.language import Language
 from kvagents.notify.message import PRIORITIES, Notification, shortened
+from kvagents.notify.missed import MAX_SENDERS, Taken
 from kvagents.notify.troubles import Trouble
 from kvnode.data.errors import Severity
 from kvnode.model.locale import Locale
@@ -31,7 +32,6 @@ WINDOW: Final = timedelta(minutes=5)
 """Events and troubles are each sent at most :data:`BURST` times in this window, and as often again if urgent."""
 GATHER: Final = timedelta(seconds=30)
 """In a burst of troubles, further ones are collected for this long."""
-MAX_SENDERS: Final = 200
 SUMMARY_LINE_BYTES: Final = 200
 LATE: Final = timedelta(minutes=1)
 """A message older than this gets its original time appended."""
@@ -54,6 +54,8 @@ class Ledger:
     """When the channel began to listen."""
     alive: str | None = None
     """The date of the last sign of life."""
+    taken: Taken | None = None
+    """The events whose copies need no delivery. With None, that is all which have one now."""
 
 
 def memory(started: datetime) -> Memory:
@@ -66,12 +68,22 @@ def memory(started: datetime) -> Memory:
         known = [*own[name], *filter(None, [own["last"]])]
         texts = {message["text"] for message in known}
         missed = [message for message in other[name] if message["time"] < started and message["text"] not in texts]
-        return [*missed, *own[name]]
+        taken = _events_in(own.get("taken"))
+        return [*(message for message in missed if _event_of(message) not in taken), *own[name]]
+
+    def all_taken(name: str, own: Entry, other: Entry) -> Any:
+        """Add the other host's events, except those that are left in its queue. Their copies stand in for them."""
+        left = set(map(_event_of, other["queue"])) - set(map(_event_of, unsent("queue", own, other)))
+        merged: Taken = {}
+        for sender, seq in sorted(_events_in(own[name]) | (_events_in(other[name]) - left)):
+            merged.setdefault(sender, []).append(seq)
+        return merged
 
     return Memory(
         facts={
             "queue": unsent,
             "heard": _last_events,
+            "taken": all_taken,
             "since": least,
             **dict.fromkeys(("sent", "dropped", "alive"), greatest),
         },
@@ -81,6 +93,14 @@ def memory(started: datetime) -> Memory:
 
 def _last_events(name: str, own: Entry, other: Entry) -> Any:
     return {sender: greatest(sender, own[name], other[name]) for sender in other[name] | own[name]}
+
+
+def _events_in(taken: Taken | None) -> set[tuple[str, int]]:
+    return {(sender, seq) for sender, numbers in (taken or {}).items() for seq in numbers}
+
+
+def _event_of(message: Entry) -> tuple[str, int]:
+    return message.get("sender", ""), message.get("seq", 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,6 +170,7 @@ class Outbox:
             if message not in ledger.queue and message not in self._inherited:
                 self._inherited.add(message)
                 self.add(message)
+        ledger.taken = merged.taken
         ledger.since = merged.since
         ledger.sent = merged.sent
         ledger.dropped = merged.dropped

@@ -30,6 +30,7 @@ from .removed import REMOVED
 STORE_FAILED: Final = "store_failed"
 STORE_HANGS: Final = "store_hangs"
 STORE_DOUBT: Final = "store_doubt"
+OUTSIDE_VIEW: Final = "outside_view"
 SHOWN: Final[Mapping[str, Severity]] = {
     STORE_FAILED: Severity.CRITICAL,
     STORE_HANGS: Severity.ERROR,  # a busy card can hang for seconds, which must not ring a phone at once
@@ -37,6 +38,7 @@ SHOWN: Final[Mapping[str, Severity]] = {
     CLOCK: Severity.WARNING,
     LOW_MEMORY: Severity.WARNING,
     REMOVED: Severity.ERROR,
+    OUTSIDE_VIEW: Severity.ERROR,
 }
 """The kinds of reports that get a record. Each has only one subject, so the kind serves as the record's path."""
 WRITE_EVERY_S: Final = 1.0
