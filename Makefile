@@ -26,10 +26,11 @@ SEED ?= 1
 SEEDS ?= 1..100
 MINUTES ?= 5
 ROUNDS ?= 200
+BINDIR ?= /usr/local/bin
 CHECK ?= bash .ci/run
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all proofs proof-mutants sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor lock docs build dist release clean install dev
+.PHONY: help demo test test-all proofs proof-mutants sim houses torture damage soak bench bench-quick lint types contracts reference picture screenshot vendor lock docs build dist release clean install compose-kv dev
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { sub("%", "PART", $$1); printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -38,6 +39,12 @@ install: $(RUN) ## build .venv, a virtual environment with kv and the agents
 	@echo "make: $(VENV) is ready; '. $(BIN)/activate' puts kv on your path"
 
 dev: $(DEV) ## the same, plus the tools for tests, checks and documentation
+
+compose-kv: $(RUN) ## put kv into BINDIR=/usr/local/bin, and let it act on the containers of compose/host
+	@test -f compose/host/.env || { echo "make: first copy compose/host/env.example to compose/host/.env, and edit it" >&2; exit 1; }
+	@settings="$${XDG_CONFIG_HOME:-$$HOME/.config}/kvnode"; mkdir -p "$$settings" && ln -sf "$(CURDIR)/compose/host/.env" "$$settings/containers.env"
+	@[ $(BINDIR)/kv -ef $(BIN)/kv ] || $$(test -w $(BINDIR) || echo sudo) ln -sf "$(CURDIR)/$(BIN)/kv" $(BINDIR)/kv
+	@echo "make: $(BINDIR)/kv now acts on this machine's containers; if kv is an alias in your shell, remove that"
 
 $(EMPTY):
 	@command -v $(PYTHON) >/dev/null || { echo "make: $(PYTHON) is missing; on Debian: apt-get install python3 python3-venv" >&2; exit 1; }
@@ -80,7 +87,7 @@ proofs: $(DEV) ## run the shards of long tests that a release still needs, or SH
 	@bash .ci/proofs $(SHARDS)
 
 # These share one container engine, or print figures.
-proof-package proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
+proof-package proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-life proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
 proof-%: $(DEV) ## run the long tests of one kind of agent or part, such as proof-onewire or proof-store
 	@found=$$(find tests -name '$*' -type d -o -name 'test_$*.py' -o -name 'test_$*_*.py'); \
 	[ -n "$$found" ] || { echo "make: no test folder or file is named $*" >&2; exit 1; }; \

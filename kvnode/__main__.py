@@ -23,6 +23,7 @@ def run() -> None:
     if heeded:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     gc.disable()  # imports make hardly any garbage
+    _find_containers(sys.argv[1:])
     if sys.argv[1:2] == ["get"] and _got_quickly():
         os._exit(0)
     from kvnode.cli.main import main
@@ -36,6 +37,29 @@ def run() -> None:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
     gc.freeze()  # or Python would search all modules for garbage before it ends
     sys.exit(code)
+
+
+def _find_containers(words: list[str]) -> None:
+    """Lead this process to the machine's containers, unless its command runs a node of its own."""
+    from kvnode.data.system.user_folders import COMPOSE_DIR
+    from kvnode.service.containers import NODE_VARIABLE, linked_variables
+    from kvnode.service.errors import ServiceError
+
+    while words and words[0].startswith("-"):  # the global options have values
+        words = words[1:] if "=" in words[0] else words[2:]
+    match words:
+        case [] | ["demo" | "up" | "help" | "version", *_] | ["node", "run", *_]:
+            if os.environ.get(COMPOSE_DIR):  # inherited from another kv
+                os.environ.pop(NODE_VARIABLE, None)
+            os.environ[COMPOSE_DIR] = ""
+            return
+    try:
+        os.environ.update(linked_variables(os.environ))
+    except ServiceError as error:
+        from kvnode.cli.errors import Exit, complain
+
+        complain(str(error))
+        sys.exit(Exit.USAGE)
 
 
 def _got_quickly() -> bool:

@@ -30,6 +30,7 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "ci"))
 # Settings and sockets of whoever runs the tests are not for them, nor for the processes that they start.
 for _name in [name for name in os.environ if name.startswith(("KV_", "KVNODE_")) or name == "XDG_RUNTIME_DIR"]:
     del os.environ[_name]
+os.environ["KV_COMPOSE_DIR"] = ""  # nor are their containers
 
 # Tests start thousands of processes. Without cached bytecode, each would compile kvnode again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

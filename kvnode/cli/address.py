@@ -10,6 +10,7 @@ from typing import Final
 
 from kvnode.data.system.user_folders import SANDBOX, sandbox, socket_folder
 from kvnode.data.text.host_port import split_host
+from kvnode.service.containers import node_socket
 
 from .errors import CliError, Exit, usage
 from .house_sockets import house_socket_dirs
@@ -24,7 +25,9 @@ def socket_dirs(environ: Mapping[str, str]) -> list[Path]:
     """Return the folders for local node sockets: the user's first, then the service's, except in a sandbox."""
     own = socket_folder(environ)
     folders = [] if own is None else [own]
-    if sandbox(environ) is None:
+    if container := node_socket(environ):
+        folders.append(container.parent)
+    elif sandbox(environ) is None:
         folders.append(Path(SERVICE_DIR))
     return folders
 
@@ -78,6 +81,8 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
     served = local_sockets(folders)
     if sandbox(environ) is not None:  # the default port may be the real house's
         return _only(served or [folders[0] / "house.sock"])
+    if not served and (container := node_socket(environ)):
+        return f"unix:{container}"
     found = [path for path in served if os.access(path, os.W_OK)]
     if served and not found and not answers(DEFAULT_ADDRESS):
         raise CliError(_other_user_hint(served[0]), Exit.UNREACHABLE)

@@ -33,7 +33,7 @@ SOFTWARE: Final = "kvnode-python"
 
 @asynccontextmanager
 async def connect(
-    address: str | Sequence[str],
+    address: str | Sequence[str] | None = None,
     *,
     author: str = "",
     patient: bool = False,
@@ -50,9 +50,15 @@ async def connect(
     Unavailable if no node answers within `timeout` seconds. With `patient`, it returns at once, and each call waits for
     a node up to its own time limit; a mirror then waits without one.
 
+    The default is ``KV_NODE``, else the node in this user's containers, else ``127.0.0.1:27590``.
+
     Over the network, a secured cluster needs an `identity` (the key from ``kv user join``) or a `login` (a name, and a
     password or token). A Unix socket needs neither. `transport` and `random` are for tests.
     """
+    if address is None:
+        from .default_node import default_node
+
+        address = default_node(os.environ)
     texts = [address] if isinstance(address, str) else list(address)
     addresses = [address_of(text) for text in texts]
     if not addresses:

@@ -17,6 +17,7 @@ from typing import Final, Self
 
 import kvnode
 from kvnode.cli.ports import free_port as free_port  # re-exported for tests
+from kvnode.data.system.user_folders import COMPOSE_DIR
 
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 60.0
@@ -30,6 +31,7 @@ class ProcessError(Exception):
 def environment(more: Mapping[str, str] | None = None) -> dict[str, str]:
     """Return this process's environment without any kvnode settings, extended by `more`."""
     env = {key: value for key, value in os.environ.items() if not key.startswith(("KVNODE_", "KV_"))}
+    env[COMPOSE_DIR] = ""
     root = str(Path(kvnode.__file__).parent.parent)
     env["PYTHONPATH"] = os.pathsep.join(filter(None, [root, env.get("PYTHONPATH", "")]))
     return env | (dict(more) if more else {})

@@ -24,6 +24,7 @@ from anyio.streams.text import TextReceiveStream
 
 from kvnode.cli.errors import CliError
 from kvnode.cli.ports import free_port
+from kvnode.data.system.user_folders import COMPOSE_DIR
 
 HOST: Final = "127.0.0.1"
 STOP_S: Final = 5.0
@@ -119,6 +120,7 @@ def _environment() -> dict[str, str]:
     """Return our environment without other nodes' settings, extended so that these packages can be found."""
     env = {key: value for key, value in os.environ.items() if not key.startswith(("KVNODE_", "KV_"))}
     env.pop("XDG_RUNTIME_DIR", None)  # other commands would find the demo's socket there
+    env[COMPOSE_DIR] = ""
     folders = [str(Path(__file__).parents[3])]
     agents = find_spec("kvagents")
     if agents is not None and agents.submodule_search_locations:

@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import Final
 
 SANDBOX: Final = "KV_SANDBOX"
+COMPOSE_DIR: Final = "KV_COMPOSE_DIR"
+"""The data folder of this machine's containers. If it is set but empty, ``kv`` does not look for them."""
 
 
 def sandbox(environ: Mapping[str, str]) -> Path | None:
@@ -17,12 +19,14 @@ def sandbox(environ: Mapping[str, str]) -> Path | None:
 
 def config_home(environ: Mapping[str, str]) -> Path:
     """Return the base folder of settings and keys."""
+    if environ.get(COMPOSE_DIR) and not sandbox(environ):
+        return Path(environ[COMPOSE_DIR], "config")
     return _chosen(environ, "XDG_CONFIG_HOME") or _home(environ) / ".config"
 
 
 def state_home(environ: Mapping[str, str]) -> Path:
     """Return the base folder of data."""
-    return _chosen(environ, "XDG_STATE_HOME") or _home(environ) / ".local/state"
+    return _chosen(environ, COMPOSE_DIR) or _chosen(environ, "XDG_STATE_HOME") or _home(environ) / ".local/state"
 
 
 def socket_folder(environ: Mapping[str, str]) -> Path | None:

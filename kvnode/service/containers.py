@@ -1,0 +1,80 @@
+"""Finds the containers of ``compose/host``, so that the machine's own ``kv`` acts on them as the service admin does.
+
+``make compose-kv`` leaves a link to their ``.env`` among the user's settings. Every start of ``kv`` imports this.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from kvnode.data.system.user_folders import COMPOSE_DIR, config_home, sandbox
+from kvnode.service.errors import USAGE, ServiceError
+
+NODE_VARIABLE: Final = "KV_COMPOSE_NODE"
+"""The name of the machine's node. Every container has this variable."""
+PROJECT_VARIABLE: Final = "KV_COMPOSE_PROJECT"
+"""The folder of the Compose file. Only the machine's own ``kv`` knows it."""
+PROFILES_VARIABLE: Final = "KV_COMPOSE_PROFILES"
+LINK: Final = "kvnode/containers.env"
+
+_SETTING: Final = r"""(?x) \s* (?:export\s+)? (?P<key>\w+) \s* [=:] [ \t]*
+    (?: '(?P<literal>[^']*)' | "(?P<quoted>[^"]*)" | (?P<plain>.*?) ) \s* (?: (?<=\s)\#.* )?"""
+_REFERENCE: Final = r"\$(?:(?P<dollar>\$)|(?P<bare>\w+)|\{(?P<braced>\w+)(?::?-(?P<default>[^}]*)|:?\?[^}]*)?\})"
+
+
+def linked_variables(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that lead to the linked containers, if there are any. Raises ServiceError.
+
+    None of them means anything to other programs, since editors and handlers inherit them.
+    """
+    if COMPOSE_DIR in environ or NODE_VARIABLE in environ or sandbox(environ):
+        return {}
+    link = config_home(environ) / LINK
+    if not os.path.islink(link):
+        return {}
+    file = link.parent / link.readlink()
+    try:
+        settings = read_settings(file.read_text(encoding="utf-8-sig", errors="surrogateescape"), environ)
+    except OSError as error:
+        way = f"run make compose-kv in the clone, or remove {link} if the containers are gone"
+        raise ServiceError(f"{file}: {error.strerror}; {way}", USAGE) from None
+    if not settings.get("KV_NAME") or not os.path.isabs(settings.get("KV_DIR", "")):
+        raise ServiceError(f"{file} must set KV_NAME, and KV_DIR to an absolute path; see env.example", USAGE)
+    return {
+        COMPOSE_DIR: settings["KV_DIR"],
+        NODE_VARIABLE: settings["KV_NAME"],
+        PROFILES_VARIABLE: settings.get("COMPOSE_PROFILES", ""),
+        PROJECT_VARIABLE: str(file.parent),
+    }
+
+
+def read_settings(text: str, environ: Mapping[str, str]) -> dict[str, str]:
+    """Parse the one-line settings of a ``.env``. As in Compose, the environment overrides them."""
+    settings: dict[str, str] = {}
+
+    def expand(reference: re.Match[str]) -> str:
+        if reference["dollar"]:
+            return "$"
+        name = reference["bare"] or reference["braced"]
+        return environ.get(name, settings.get(name)) or reference["default"] or ""
+
+    for line in text.splitlines():
+        if setting := re.fullmatch(_SETTING, line):
+            value = setting["literal"]
+            if value is None:
+                value = re.sub(_REFERENCE, expand, setting["quoted"] or setting["plain"] or "")
+            settings[setting["key"]] = environ.get(setting["key"], value)
+    return settings
+
+
+def node_socket(environ: Mapping[str, str]) -> Path | None:
+    """Return the socket of the node's container, if `environ` has the :func:`linked_variables`."""
+    folder = environ.get(COMPOSE_DIR)
+    node = environ.get(NODE_VARIABLE)
+    if not folder or not node or sandbox(environ):
+        return None
+    return Path(folder, "kvnode", f"{node}.sock")
