@@ -38,6 +38,8 @@ from kvnode.data.system.logs import LOGGERS, JsonFormatter, TextFormatter, set_u
 from kvnode.node.descriptors import have_descriptors
 from kvnode.node.errors import StartError
 from kvnode.service.manager import ServiceManager
+from kvnode.service.stages import Stage
+from kvnode.service.stop_order import Turn, wait_for_turn
 from kvnode.service.unit import PROGRAM_WATCHDOG_S
 from kvnode.service.watchdog import show_progress
 
@@ -171,13 +173,24 @@ async def _serve(host: str, hosting: Hosting, file: FilePath) -> None:
                 tell(name, Process(failure=ending(Exit.USAGE, str(error))))
         gc.freeze()  # what the start has made lives on, so the collector can skip it
 
+    async def stop(stage: Stage) -> None:
+        await guests.stop([name for name, program in running.items() if program.stage is stage])
+
     with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT, signal.SIGHUP) as signals:
         async with hosting(tell), anyio.create_task_group() as tasks:
             guests = Guests(tasks, tell)
-            await follow(_lineup_in(file).shared())
-            while await anext(signals) == signal.SIGHUP:
-                await follow(_lineup_in(file).shared())
-            await follow({})
+            agents = Turn(Stage.AGENT)
+            rules = Turn(Stage.RULES)
+            async with agents.held():
+                async with rules.held():
+                    await follow(_lineup_in(file).shared())
+                    while await anext(signals) == signal.SIGHUP:
+                        await follow(_lineup_in(file).shared())
+                    agents.is_stopping = rules.is_stopping = True
+                    await stop(Stage.RULES)
+                await stop(Stage.AGENT)
+            await wait_for_turn(Stage.NODE)  # for the programs that have processes of their own
+            await stop(Stage.SERVER)
 
 
 def _lineup_in(file: FilePath) -> Lineup:

@@ -32,6 +32,8 @@ from kvnode.cli.house_sockets import simulation_link
 from kvnode.data.system.user_folders import SANDBOX, sandbox
 from kvnode.data.system.versions import installed_version
 from kvnode.service.manager import PIPE_VARIABLE
+from kvnode.service.stages import Stage
+from kvnode.service.stop_order import GROUP_VARIABLE
 from kvnode.service.unit import PROGRAM_START_S, PROGRAM_WATCHDOG_S, SHARED_WATCHDOG_S, WATCHDOG_S
 
 MAX_SCRATCH_BYTES: Final = 30
@@ -97,7 +99,9 @@ class _Programs:
             if name not in self._running:
                 main = partial(_run_shared, wanted.file) if name == shared else partial(_run_alone, description)
                 is_node = description.kind == NODE
-                program = Program(name, partial(reporting, main), description.stage)
+                # The process of --compact has guests of all stages. So all get their signal at once, and take turns.
+                stage = Stage.NODE if shared == SHARED else description.stage
+                program = Program(name, partial(reporting, main), stage)
                 program.watchdog_s = _WATCHDOGS_S.get(name, PROGRAM_WATCHDOG_S)
                 program.start_s = math.inf if is_node else PROGRAM_START_S
                 self._supervisor.start(program)
@@ -138,6 +142,8 @@ def run(request: Request) -> int:
     """Run a host until a signal stops it. With `request.install`, systemd runs its programs. Raises CliError."""
     for name in _NOT_INHERITED:
         os.environ.pop(name, None)
+    if request.compact:
+        os.environ[GROUP_VARIABLE] = os.urandom(8).hex()
     for name in () if request.compact else _SHARED:
         with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
             import_module(name)

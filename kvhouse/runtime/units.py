@@ -19,11 +19,11 @@ from kvnode.cli.key_files import admin_folder
 from kvnode.data.system.versions import installed_at, version_on_disk
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.unit import FIRST_TO_STOP, AgentUnit, Unit, steward_text
+from kvnode.service.stages import Stage
+from kvnode.service.unit import AgentUnit, Unit, steward_text
 from kvnode.service.whereabouts import code
 
 STEWARD: Final = "kvhouse-"
-_RULES: Final = f"kvagent-{FIRST_TO_STOP}-"
 _WORDS: Final = ("up", "--install")
 
 
@@ -96,8 +96,9 @@ def _steward_unit(layout: Layout) -> str:
 
 
 def unwanted_units(places: Places, wanted: Mapping[str, str]) -> list[FilePath]:
-    """Return the units that an earlier ``kv up --install`` wrote and the house no longer has, the node's last."""
-    return [file for file in places.house_units() if file.name not in wanted]
+    """Return the units that an earlier ``kv up --install`` wrote and the house no longer has, in stopping order."""
+    files = [file for file in places.house_units() if file.name not in wanted]
+    return sorted(files, key=lambda file: (not file.name.startswith(STEWARD), -Stage.of_unit(file.name)))
 
 
 def describe(places: Places, wanted: Mapping[str, str]) -> str:
@@ -144,9 +145,9 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True, re
     outdated = [file.name for file in programs[1:] if file in changed and file.exists()]
     if start and programs[0] in changed and outdated:
         # Their last writes need the running node. The units are still unchanged, so an interrupted round is repeated.
-        rules = [name for name in outdated if name.startswith(_RULES)]
-        others = [name for name in outdated if name not in rules]
-        service.run([places.systemctl("stop", *names) for names in (rules, others) if names])
+        for stage in reversed(Stage):
+            if names := [name for name in outdated if Stage.of_unit(name) is stage]:
+                service.run([places.systemctl("stop", *names)])
     service.write(InstallPlan([(file, files[file]) for file in changed], []), places, _WORDS)
     sys.stdout.write("".join(f"wrote {file}\n" for file in changed))
     sys.stdout.flush()
@@ -161,18 +162,18 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True, re
 
 
 def stop(places: Places, *, uninstall: bool) -> int:
-    """Stop all services of the house: the steward first, then the rules, and the node last. Raises CliError."""
-    files = sorted(
-        places.house_units(), key=lambda file: [not file.name.startswith(prefix) for prefix in (STEWARD, _RULES)]
-    )
+    """Stop all services of the house: the steward first, then the others, which take turns. Raises CliError."""
+    files = unwanted_units(places, {})
     if not files:
         raise CliError(f"no house is installed in {places.units}; for system services, use sudo", Exit.NOT_FOUND)
     service.check_writable(InstallPlan([(file, "") for file in files], []), places, ("up",))
+    if service.RUNNING.is_dir() or not uninstall:
+        stewards = [file.name for file in files if file.name.startswith(STEWARD)]
+        programs = [file.name for file in files if file.name not in stewards]
+        service.run([places.systemctl("stop", *names) for names in (stewards, programs) if names])
     for file in files:
         if uninstall:
             service.remove(places, file.name, file.name, ())
-        else:
-            service.run([places.systemctl("stop", file.name)])
         sys.stdout.write(f"removed {file}\n" if uninstall else f"stopped {file.name}\n")
     kept = f"its data and keys stay in {places.state}, {places.agents} and {places.configs}"
     complain(f"{kept if uninstall else 'it starts again at boot'}; to start it now: kv up DIR --install")

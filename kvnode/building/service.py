@@ -60,6 +60,8 @@ from kvnode.node.upkeep.scrubber import Scrubber
 from kvnode.node.upkeep.upgrade import Upgrader, start_again
 from kvnode.security.identity import Identity
 from kvnode.service.manager import ServiceManager
+from kvnode.service.stages import Stage
+from kvnode.service.stop_order import wait_for_turn
 from kvnode.service.unit import WATCHDOG_S
 from kvnode.service.watchdog import show_progress
 from kvnode.store.base import Store
@@ -360,12 +362,16 @@ async def _run_until_signal(config: NodeConfig, ready: Ready) -> bool:
     async with anyio.create_task_group() as tasks:
         with anyio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as received:
 
+            async def stop_in_turn() -> None:
+                await wait_for_turn(Stage.NODE)
+                stop.set()
+
             async def listen() -> None:
                 async for _ in received:
                     if signalled.is_set():
                         tasks.cancel_scope.cancel()
                     signalled.set()
-                    stop.set()
+                    tasks.start_soon(stop_in_turn)
 
             tasks.start_soon(listen)
             await run_node(config, ready=ready, stop=stop, restart=stop.set)

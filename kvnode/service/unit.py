@@ -3,6 +3,7 @@
 Agents write their last values when they stop, so they must stop before their node. Neither unit knows the name of the
 other. Instead, all agents run in one slice, and each node is ordered before that slice, which needs no unit file.
 In the same way, the rules have a slice inside that one, and stop before the other agents.
+Programs that systemd stops at the same time keep the order themselves; see :mod:`kvnode.service.stop_order`.
 """
 
 from __future__ import annotations
@@ -10,6 +11,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
+
+from kvnode.service.stages import FIRST_TO_STOP, Stage
 
 STATE: Final = "/var/lib/kvnode"
 AGENT_STATE: Final = "/var/lib/kvagents"
@@ -23,8 +26,8 @@ PROGRAM_WATCHDOG_S: Final = 8
 SHARED_WATCHDOG_S: Final = 6
 """The same for a node that shares its process. That takes longer to start again."""
 PROGRAM_START_S: Final = 300
-FIRST_TO_STOP: Final = "rules"
-"""This kind of agent switches devices off when it stops, so their drivers must still be running."""
+_MQTT: Final = "mqtt"
+"""The kind of the broker, and of the agents that reach their devices through it."""
 
 _SANDBOX: Final = (
     "CapabilityBoundingSet=",
@@ -131,7 +134,9 @@ class Unit:
         """The unit file."""
         watchdog = _watchdog_lines(SHARED_WATCHDOG_S if self.guests else WATCHDOG_S)
         lines = (*watchdog, "TimeoutStartSec=infinity", "TimeoutStopSec=30")
-        order = ("# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}")
+        order = ["# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}"]
+        if any(folder.startswith(f"{FIRST_TO_STOP}-") for folder in self.guests):
+            order = ["# Its rules stop before the other services, and its node after them. It sees to that itself."]
         own = [*_NODE, *_device_lines(self.devices, self.groups)]
         for folder in self.guests:
             own += _own_folder(folder)
@@ -185,9 +190,11 @@ class AgentUnit:
             *_device_lines(self.devices, self.groups),
             *(f"BindReadOnlyPaths={folder}:{place}" for folder, place in self.mounts),
         )
-        is_first = self.kind == FIRST_TO_STOP
+        is_first = Stage.of(self.kind, self.name) is Stage.RULES
         inner = _agent_slice(FIRST_TO_STOP, user=self.user)
-        order = () if is_first else (f"Before={inner}",)
+        order = [] if is_first else [f"Before={inner}"]
+        if self.kind == _MQTT and self.name:
+            order.append(f"After=kvagent-{_MQTT}.service")
         lines = (
             *_watchdog_lines(PROGRAM_WATCHDOG_S),
             f"TimeoutStartSec={PROGRAM_START_S}",
