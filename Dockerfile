@@ -20,24 +20,33 @@ FROM venv AS program
 COPY . /src
 RUN /opt/kvnode/bin/pip install --no-cache-dir --no-deps --root /program /src
 
+# The lists of libraries. Unlike pyproject.toml, they stay the same in a new version, and so do the layers below.
+FROM python AS lists
+WORKDIR /lists
+COPY pyproject.toml distribution/libraries.py ./
+ARG KIND=all
+RUN python3 libraries.py pyproject.toml > common.txt \
+    && python3 libraries.py pyproject.toml "$KIND" > agent.txt \
+    && python3 libraries.py pyproject.toml knx,mdns,onewire,serial,trio > node.txt \
+    && python3 libraries.py pyproject.toml hass,mqtt,web > home-assistant.txt
+
 FROM venv AS libraries
 WORKDIR /src
-COPY pyproject.toml distribution/libraries.py distribution/requirements.lock ./
-RUN python3 libraries.py pyproject.toml > wanted.txt \
-    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
+COPY distribution/requirements.lock ./
+COPY --from=lists /lists/common.txt ./
+RUN /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement common.txt
 
 FROM libraries AS build-agent
-ARG KIND=all
-RUN python3 libraries.py pyproject.toml "$KIND" > wanted.txt \
-    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
+COPY --from=lists /lists/agent.txt ./
+RUN /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement agent.txt
 
 FROM libraries AS build-node
-RUN python3 libraries.py pyproject.toml knx,mdns,onewire,serial,trio > wanted.txt \
-    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
+COPY --from=lists /lists/node.txt ./
+RUN /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement node.txt
 
 FROM libraries AS build-home-assistant
-RUN python3 libraries.py pyproject.toml hass,mqtt,web > wanted.txt \
-    && /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement wanted.txt
+COPY --from=lists /lists/home-assistant.txt ./
+RUN /opt/kvnode/bin/pip install --no-cache-dir --constraint requirements.lock --requirement home-assistant.txt
 
 # An owserver without hardware: two thermometers with fixed values.
 FROM debian:12-slim AS owserver
@@ -49,6 +58,10 @@ EXPOSE 4304
 ENTRYPOINT ["owserver", "--foreground", "-p", "0.0.0.0:4304", "--tester=DS18B20,DS18B20"]
 
 FROM python AS base
+# With the machine's /run/avahi-daemon mounted, this resolves names that end in .local.
+RUN apt-get update \
+    && apt-get install --no-install-recommends -y libnss-mdns \
+    && rm -rf /var/lib/apt/lists/*
 RUN groupadd --system --gid 990 kvnode \
     && useradd --system --uid 990 --gid 990 --home-dir /var/lib/kvnode --create-home kvnode \
     && install -d -o kvnode -g kvnode /run/kvnode /var/lib/kvagents
@@ -80,6 +93,9 @@ VOLUME /var/lib/house
 CMD ["up", "/house"]
 
 FROM base AS agent
+# For the service resolver of compose/host.
+RUN install -D -o nobody -m 644 /dev/null /var/lib/resolver/resolv.conf
+COPY --chown=nobody distribution/follow-resolv-conf /usr/local/bin/
 COPY --from=build-agent /opt/kvnode /opt/kvnode
 COPY --from=program /program/opt/kvnode /opt/kvnode
 # Each agent has its folder KIND-NAME below /var/lib/kvagents.

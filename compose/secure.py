@@ -64,8 +64,10 @@ def secured(services: dict[str, Service]) -> dict[str, Any]:
         "profiles": ["admin"],
         "command": ["--help"],
         "working_dir": "/admin",
+        "read_only": True,  # a file outside its volumes would end with the container
         "logging": {"driver": "none"},
-        "environment": admin["environment"] | {"XDG_STATE_HOME": str(STATE.parent), "KV_COMPOSE_DEMO": "1"},
+        "environment": admin["environment"]
+        | {"XDG_STATE_HOME": str(STATE.parent), "KV_COMPOSE_DEMO": "1", "TMPDIR": "/admin"},
         "volumes": [*admin["volumes"], *([store] if store else []), *states],
     }
     changed["keys"] = admin | {"command": command, "volumes": [*admin["volumes"], *mounts], "depends_on": [*nodes]}

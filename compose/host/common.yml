@@ -1,6 +1,6 @@
 # The settings that all containers of compose.yml share. Further agents in compose.override.yml extend it too.
 services:
-  program:
+  command: &command
     image: kvnode-all:local
     pull_policy: never
     # This runs what an install command has left in the working directory.
@@ -18,7 +18,8 @@ services:
       XDG_STATE_HOME: ${KV_DIR:?copy env.example to .env}
       HOME: /tmp
       TZ: ${KV_ZONE:-UTC}
-    tmpfs: [/var/lib/kvagents]  # or else the image leaves a nameless volume for each container
+    volumes: [&avahi "/run/avahi-daemon:/run/avahi-daemon:ro"]  # for names that end in .local
+    tmpfs: ["/var/lib/kvagents:ro"]  # or else the image leaves a nameless volume for each container
     logging:
       driver: json-file
       options: {max-size: 5m, max-file: "2"}
@@ -26,3 +27,10 @@ services:
       test: [CMD-SHELL, "find $$KV_HEALTH_FILE -newermt '-30 seconds' | grep -q ."]
       interval: 15s
       start_period: 5m
+
+  # A container that keeps running resolves names as the machine does, also after a later DHCP lease.
+  program:
+    <<: *command
+    volumes:
+      - {type: volume, source: resolver, target: /etc/resolv.conf, read_only: true, volume: {subpath: resolv.conf, nocopy: true}}
+      - *avahi

@@ -5,23 +5,49 @@ name: kvhost
 # Each container mounts its folder at the path that it has on the machine. Docker would create a missing one for root.
 x-folder: &folder {type: bind, bind: {create_host_path: false}}
 
-# An agent sees only its own folder, and never the node's socket, which gives all rights.
-x-agent: &agent
+# A server or an agent sees only its own folder, and never the node's socket, which gives all rights.
+x-server: &server
   extends: &program {file: common.yml, service: program}
   depends_on: [node]
 
+x-agent: &agent
+  extends: *program
+  depends_on:
+    node: {condition: service_started}
+    broker: &if-enabled {condition: service_started, required: false}
+
 x-whole-folder: &whole-folder
   extends: *program
+  read_only: true  # a file outside the machine's folder would end with the container
   working_dir: ${KV_DIR}
   volumes: [{<<: *folder, source: "${KV_DIR}", target: "${KV_DIR}"}]
   environment:
     KV_NODE: unix:${KV_DIR}/kvnode/${KV_NAME}.sock
     XDG_CONFIG_HOME: ${KV_DIR}/config
+    KV_LASTING_DIR: ${KV_DIR}
+    TMPDIR: ${KV_DIR}
     COMPOSE_PROFILES: ${COMPOSE_PROFILES:-}
 
+volumes:
+  resolver:
+  # Unlike a plain bind mount, this leaves out what is mounted below /run, such as the users' sessions.
+  machine-run: {driver_opts: {type: none, device: /run, o: "bind,ro"}}
+
 services:
+  # Passes the machine's name servers on to the other containers.
+  resolver:
+    extends: &command {file: common.yml, service: command}
+    entrypoint: [sh, /usr/local/bin/follow-resolv-conf]
+    user: "65534:65534"
+    read_only: true
+    working_dir: /
+    volumes: ["resolver:/var/lib/resolver", "/etc:/machine-etc:ro", "machine-run:/run:ro,nocopy"]
+    healthcheck:
+      test: [CMD, test, -w, /var/lib/resolver/resolv.conf]
+
   node:
     extends: *program
+    depends_on: [resolver]
     build: {context: ../.., target: agent}
     working_dir: ${KV_DIR}/kvnode
     command: ["${KV_NAME}"]
@@ -31,10 +57,12 @@ services:
     healthcheck:
       test: [CMD, python3, -ISc, "import os, socket; socket.socket(socket.AF_UNIX).connect(os.environ['KVNODE_SOCKET'])"]
 
-  # The command kv: docker compose run --rm admin status
+  # The command kv, for a machine without Python: docker compose run --rm admin status
   admin:
     <<: *whole-folder
+    extends: *command
     profiles: [admin]
+    ipc: none  # leaves out /dev/shm, where files would not last either
     entrypoint: [kv]
     restart: "no"
     healthcheck: {disable: true}
@@ -47,13 +75,13 @@ services:
 
   # The servers, from kv mqtt install and kv web install.
   broker:
-    <<: *agent
+    <<: *server
     profiles: [broker]
     working_dir: &broker ${KV_DIR}/kvagents/mqtt
     volumes: [{<<: *folder, source: *broker, target: *broker}]
 
   web:
-    <<: *agent
+    <<: *server
     profiles: [web]
     working_dir: &web ${KV_DIR}/kvagents/web
     volumes: [{<<: *folder, source: *web, target: *web}]
@@ -198,7 +226,7 @@ services:
     # Rules switch devices off when they stop, so they stop before the agents of those devices.
     depends_on:
       node: {condition: service_started}
-      dbus: &if-enabled {condition: service_started, required: false}
+      dbus: *if-enabled
       broker: *if-enabled
       esphome: *if-enabled
       gpio: *if-enabled

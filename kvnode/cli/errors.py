@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import errno
+import os
 import sys
 from collections.abc import Iterator, Sequence
 from enum import IntEnum
@@ -146,6 +148,8 @@ def _explain(exc: BaseException) -> tuple[Exit, str]:
         return Exit.UNREACHABLE, "the node did not answer in time"
     if isinstance(exc, OSError):
         name = f"{exc.filename}: " if exc.filename else ""
+        if exc.errno == errno.EROFS and (folder := os.environ.get("KV_LASTING_DIR")):
+            return Exit.FAILED, f"{name}this would vanish with the container; choose a place in {folder}"
         return Exit.FAILED, f"{name}{exc.strerror or exc}"
     if isinstance(exc, MemoryError):
         return Exit.FAILED, "out of memory"
