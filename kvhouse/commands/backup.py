@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
 import sys
@@ -107,6 +108,8 @@ def _check_target(file: FilePath, *, force: bool) -> None:
         raise usage(f"{file}: already exists; choose another name, or replace it with --force")
     if not file.parent.is_dir():
         raise usage(f"{file.parent}: no such folder")
+    if os.statvfs(file.parent).f_flag & os.ST_RDONLY:
+        raise OSError(errno.EROFS, os.strerror(errno.EROFS), str(file))
 
 
 def _layout_of(name: str, data: FilePath | None) -> Layout:
@@ -162,17 +165,13 @@ def _report_access(data: FilePath) -> None:
 
 
 def _next_steps(layout: Layout, header: Header, data: FilePath) -> list[str]:
-    from kvnode.service import compose
-    from kvnode.service.installation import Installation, typed
+    from kvnode.service.installation import installer_for, typed
 
-    installation = Installation(layout.places)
-    if layout.places.compose_node:
-        if installation.nodes:
-            return [compose.how_to_enable(layout.name, installation.container_folders())]
-        complain("after the node, repeat the install commands of the broker and the agents")
-        return ["kv node install --secure"]
-    if os.environ.get(compose.DEMO_VARIABLE):
-        return [str(installation.how_to_start())]
+    installer = installer_for(layout.places)
+    if steps := installer.steps_after_restore():
+        if steps[0].startswith("kv node install"):
+            complain("after the node, repeat the install commands of the broker and the agents")
+        return steps
     is_as_it_was = header.is_system != layout.places.user
     commands = header.commands if header.commands and is_as_it_was else [_first_command(layout, data)]
     _mention_folders(commands)
@@ -212,12 +211,13 @@ def _restore(file: FilePath, user: bool | None, data: FilePath | None) -> tuple[
     from kvhouse.host.hosts import Layout
     from kvhouse.upkeep import archive
     from kvnode.service.install import Places
+    from kvnode.service.installation import installer_for
     from kvnode.store.sqlite import FILE_NAME
 
     header = archive.read_header(file)
-    if node := Places.chosen(None).compose_node:
-        if node != header.node:
-            raise usage(f"this is a backup of {header.node}, but this machine is {node}; set KV_NAME in .env")
+    installer = installer_for(Places.chosen(None))
+    installer.node_name(header.node)  # refuses a name that this machine's node cannot have
+    if not installer.shares_machine:
         user = True
     layout = Layout.of(header.node, os.environ, user=not header.is_system if user is None else user)
     if not layout.places.user and os.geteuid() != 0:

@@ -78,10 +78,11 @@ async def _show_recovery_code(text: str, sure: bool) -> None:
 def install_line(names: Sequence[str], listen: str) -> str:
     """Return the command with which hosts without a node join the one that listens at this address."""
     from kvnode.node.peers.discovery import is_wildcard
+    from kvnode.service.installation import installer_for
 
     address = parse_address(listen, DEFAULT_PORT)
     peer = f"{platform.node()}:{address.port}" if is_wildcard(address) else shlex.quote(listen)
-    kv = "kv" if Places.chosen(None).compose_node else "sudo kv"
+    kv = installer_for(Places.chosen(None)).kv
     return f"{kv} node install --name {names[0] if len(names) == 1 else 'NAME'} --join CODE --peer {peer}"
 
 

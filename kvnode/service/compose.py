@@ -1,4 +1,4 @@
-"""The containers of ``compose/host/compose.yml``, as ``kv`` sees them from within one.
+"""The containers of ``compose/host/compose.yml``, as ``kv`` sees them.
 
 That file is static, and ``kv`` has no access to Docker. So an ``install`` command leaves a program's arguments in its
 folder, in place of a unit. The container that mounts the folder runs them, and restarts when they are written again.
@@ -11,11 +11,14 @@ import os
 import platform
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-NODE_VARIABLE: Final = "KV_COMPOSE_NODE"
-"""The name of the machine's node. Every container of the file has this variable."""
+from kvnode.data.system.entry_points import AGENTS, installed
+from kvnode.service.containers import NODE_VARIABLE as NODE_VARIABLE
+from kvnode.service.containers import PROFILES_VARIABLE, PROJECT_VARIABLE
+
 PROGRAM_VARIABLE: Final = "KV_COMPOSE_PROGRAM"
 """The name of the folder whose program a container runs."""
 DEMO_VARIABLE: Final = "KV_COMPOSE_DEMO"
@@ -25,15 +28,12 @@ UP: Final = "docker compose up --detach --wait"
 FIRST_STEP: Final = "kv node install --secure; on a further machine, with the line that kv cluster invite prints"
 
 _SERVERS: Final = {"broker": "mqtt", "web": "web"}
-_ATTACHED: Final = ("gpio", "meter", "onewire", "satellite")
-_OF_HOUSE: Final = (
-    *("akumuli", "battery", "cal", "dbus", "ems", "esphome", "hass", "heat", "homekit", "http", "inv"),
-    *("job", "knx", "modbus", "mqtt", "notify", "ocpp", "pid", "rules", "schedule", "series", "wago"),
-)
 _FURTHER_AGENT: Final = """
   {folder}:
     extends: {{file: common.yml, service: program}}
-    depends_on: [node]
+    depends_on:
+      node: {{condition: service_started}}
+      broker: {{condition: service_started, required: false}}
     working_dir: ${{KV_DIR}}/kvagents/{folder}
     volumes:
       - type: bind
@@ -54,19 +54,34 @@ def read_command(folder: Path) -> list[str]:
         return []
 
 
-def folders_by_profile(node: str) -> dict[str, str]:
-    """Return the folder that each profile runs on the machine of this node."""
-    return _SERVERS | {kind: f"{kind}-{node}" for kind in _ATTACHED} | {kind: f"{kind}-house" for kind in _OF_HOUSE}
+def folder_of(node: str, profile: str) -> str | None:
+    """Return the folder that a profile runs on the machine of this node. Each built-in kind has a profile."""
+    if profile in _SERVERS:
+        return _SERVERS[profile]
+    for entry in installed(AGENTS):
+        if entry.name == profile and entry.module.startswith("kvagents."):
+            return f"{profile}-{node if entry.load().is_named_after_host else 'house'}"
+    return None
 
 
 def profile_of(node: str, folder: str) -> str | None:
     """Return the profile that runs a folder, or None if it needs a service in the override file."""
-    return next((profile for profile, own in folders_by_profile(node).items() if own == folder), None)
+    candidates = (*_SERVERS, folder.partition("-")[0])
+    return next((profile for profile in candidates if folder_of(node, profile) == folder), None)
 
 
 def enabled_profiles() -> list[str]:
     """Return the profiles that ``.env`` names."""
-    return os.environ.get("COMPOSE_PROFILES", "").replace(",", " ").split()
+    return os.environ.get(PROFILES_VARIABLE, os.environ.get("COMPOSE_PROFILES", "")).replace(",", " ").split()
+
+
+def in_project(step: str) -> str:
+    """Add the folder of the Compose file to a step that is taken there, unless the user is in it."""
+    project = os.environ.get(PROJECT_VARIABLE)
+    with suppress(OSError):
+        if project and not os.path.samefile(project, os.curdir):
+            return f"{step} (in {project})"
+    return step
 
 
 def install_command(folder: str) -> str:
@@ -85,7 +100,7 @@ def how_to_enable(node: str, folders: Sequence[str]) -> str:
         edits.append(f"add {','.join(disabled)} to COMPOSE_PROFILES in .env")
     if further:
         edits.append("put the lines below into compose.override.yml")
-    step = ", ".join([*edits, f"and run {UP}"]) if edits else UP
+    step = in_project(", ".join([*edits, f"and run {UP}"]) if edits else UP)
     return f"{step}\nservices:{further}" if further else step
 
 
@@ -93,8 +108,9 @@ def how_to_disable(node: str, folder: str) -> str:
     """Return the step that removes the container of a folder. Without its profile, Compose would leave it running."""
     profile = profile_of(node, folder)
     if profile is None:
-        return f"remove {folder} from compose.override.yml, and run {UP} --remove-orphans"
-    return f"remove {profile} from COMPOSE_PROFILES in .env, and run docker compose rm --stop --force {profile}"
+        return in_project(f"remove {folder} from compose.override.yml, and run {UP} --remove-orphans")
+    removal = f"docker compose rm --stop --force {profile}"
+    return in_project(f"remove {profile} from COMPOSE_PROFILES in .env, and run {removal}")
 
 
 def host_name() -> str | None:

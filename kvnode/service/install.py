@@ -56,13 +56,6 @@ class Places:
             user = not is_root or bool(os.environ.get(compose.NODE_VARIABLE))
         return cls.of(user, os.environ)
 
-    def file_of(self, unit: str) -> FilePath:
-        """Return the file that installs a service: its unit, or the command of its container."""
-        if not self.compose_node:
-            return self.units / unit
-        prefix, _, folder = unit.removesuffix(".service").partition("-")
-        return (self.state if prefix == "kvnode" else self.agents) / folder / compose.COMMAND_FILE
-
     @property
     def agents(self) -> FilePath:
         """The parent of the agents' folders."""
@@ -151,26 +144,16 @@ def carry_out(plan: InstallPlan, places: Places, *, start: bool, words: Sequence
 def check_writable(plan: InstallPlan, places: Places, words: Sequence[str]) -> None:
     """Raise ServiceError for the usual reasons for which :func:`write` would fail, without writing."""
     refuse_in_sandbox()
-    for path, text in plan.files:
+    for path, _ in plan.files:
         folder = next(parent for parent in path.parents if parent.exists())
-        if not _is_kept(path, text, places) and not os.access(folder, os.W_OK):
+        if not os.access(folder, os.W_OK):
             raise ServiceError(f"{path}: Permission denied; run {sudo(*words)} ..., or add --user")
 
 
-def _is_kept(path: FilePath, text: str, places: Places) -> bool:
-    if path.parent != places.configs or not path.exists():
-        return False
-    if path.read_text(encoding="utf-8") != text:
-        raise ServiceError(f"{path} exists with different settings; edit it, or run with --config {path}", REFUSED)
-    return True
-
-
 def write(plan: InstallPlan, places: Places, words: Sequence[str]) -> None:
-    """Write the files, so that the service can read them whatever the umask is; an existing configuration is kept."""
+    """Write the files, so that the service can read them whatever the umask is."""
     refuse_in_sandbox()
     for path, text in plan.files:
-        if _is_kept(path, text, places):
-            continue
         try:
             if not path.parent.is_dir():
                 path.parent.mkdir(parents=True)
@@ -210,22 +193,24 @@ def remove(places: Places, unit: str, what: str, keep: Sequence[FilePath]) -> tu
     Returns a report, as data and as text, of the removed unit and of the files in `keep` that remain.
     """
     refuse_in_sandbox()
-    file = places.file_of(unit)
-    has_systemd = RUNNING.is_dir() and not places.compose_node
+    file = places.units / unit
+    is_loaded = RUNNING.is_dir() and file.exists()
+    if is_loaded:
+        run([places.systemctl("disable", "--now", file.name)])
+    report = remove_file(file, what, keep)
+    if is_loaded:
+        run([places.systemctl("daemon-reload")])
+    return report
+
+
+def remove_file(file: FilePath, what: str, keep: Sequence[FilePath]) -> tuple[dict[str, Any], str]:
+    """Remove the file that installs a service, and return the report of :func:`remove`. Raises ServiceError."""
     if not file.exists():
         raise ServiceError(f"no service is installed for {what}: {file} does not exist", NOT_FOUND)
-    if has_systemd:
-        run([places.systemctl("disable", "--now", file.name)])
     try:
         file.unlink()
     except OSError as exc:
         raise ServiceError(f"{file}: {exc.strerror}") from None
-    if has_systemd:
-        run([places.systemctl("daemon-reload")])
     kept = [str(path) for path in keep if path.exists()]
     lines = [f"removed {file}", *(f"kept {path}" for path in kept)]
-    if places.compose_node and unit.startswith("kvnode-"):
-        lines.append("next: docker compose --profile '*' down")
-    elif places.compose_node:
-        lines.append(f"next: {compose.how_to_disable(places.compose_node, file.parent.name)}")
     return {"removed": str(file), "kept": kept}, "\n".join(lines)

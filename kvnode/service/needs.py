@@ -72,11 +72,6 @@ class ProgramNeeds:
     install: str = ""
 
 
-def visible_needs(places: Places, needs: Sequence[Need]) -> list[Need]:
-    """Return the needs that this command can check. A container's devices show only within it."""
-    return [need for need in needs if not (places.compose_node and isinstance(need, DeviceFile))]
-
-
 def new_account(places: Places, folder: Path, device_classes: Sequence[str]) -> ServiceAccount | None:
     """Return the account that a service would get if it were installed now. A user's service has none."""
     import grp  # Windows lacks it, and other commands import this module

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 import kvnode
-from kvnode.service.compose import NODE_VARIABLE
+from kvnode.service.compose import NODE_VARIABLE, in_project
 
 SECURE_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 """sudo's search path (``secure_path``). It does not include virtual environments."""
@@ -34,7 +34,7 @@ def sudo(*words: str) -> str:
 def how_to_read_logs() -> str:
     """Return the advice that leads to the messages of this host's programs."""
     if os.environ.get(NODE_VARIABLE):
-        return "see docker compose ps --all, and docker compose logs"
+        return in_project("see docker compose ps --all, and docker compose logs")
     return "see the messages of kv up, or journalctl -u 'kv*'"
 
 

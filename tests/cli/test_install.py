@@ -156,10 +156,19 @@ def test_sudo_needs_the_whole_path_of_a_virtual_environment(monkeypatch: pytest.
 def test_a_changed_configuration_is_not_overwritten(run: Run, tmp_path: Path) -> None:
     run("install", "--system", "--name", "a")
     (tmp_path / "etc/a.yaml").write_text("name: a\ndata: /var/lib/kvnode/a\npeers: [b:1]\n")
-    code, _, err = run("install", "--system", "--name", "a")
+    assert run("install", "--system", "--name", "a", "--no-start")[0] == 0
+    code, _, err = run("install", "--system", "--name", "a", "--data", "/var/lib/kvnode/b")
     assert code == 4
-    assert "exists with different settings" in err
+    assert "would leave the store behind" in err
     assert "peers" in (tmp_path / "etc/a.yaml").read_text()
+
+
+def test_an_open_node_that_is_secured_later_listens_on_the_network(run: Run, tmp_path: Path) -> None:
+    run("install", "--user", "--name", "a", "--insecure", "--no-start")
+    code, out, _ = run("install", "--user", "--secure", "--dry-run")
+    assert code == 0
+    assert "[::]:27590" in out
+    assert "insecure" not in out
 
 
 def test_uninstall_removes_the_unit_and_keeps_the_rest(run: Run, tmp_path: Path) -> None:

@@ -14,8 +14,10 @@ import pytest
 from kvagents.framework.claims.process import Process
 from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.service import compose
+from kvnode.service.containers import LINK, read_settings
 from kvnode.service.install import Places
 from kvnode.service.installation import Installation
+from kvnode.service.stages import Stage
 from kvnode.testing.processes import NodeProcess, environment, free_port
 from tests.integration import test_compose
 from tests.integration.build_context import ROOT
@@ -66,15 +68,22 @@ def test_each_kind_has_a_profile_that_mounts_only_its_folder(tmp_path):
     overrides = [f"--file={tmp_path / name}" for name in ("override.example.yml", "further.yml")]
     text = test_compose.compose(*overrides, "--profile=*", "config", "--format=json", file=f"{tmp_path}/compose.yml")
     services = json.loads(text)["services"]
-    folders = compose.folders_by_profile("attic")
     kinds = {entry.name for entry in installed(AGENTS) if entry.module.startswith("kvagents.")}
-    assert folders.keys() == kinds | {"broker", "web"}
-    assert services.keys() == {*folders, "node", "admin", "backup", "knx-garden"}
+    folders = {profile: compose.folder_of("attic", profile) for profile in (*kinds, "broker", "web")}
+    assert services.keys() == {*folders, "node", "admin", "backup", "resolver", "knx-garden"}
     assert {service["network_mode"] for service in services.values()} == {"host"}
     assert [services[profile]["profiles"] for profile in folders] == [[profile] for profile in folders]
     for name, own in (folders | {"knx-garden": "knx-garden"}).items():
-        (mount,) = services[name]["volumes"]
+        mounts = {mount["target"]: mount for mount in services[name]["volumes"]}
+        assert mounts.pop("/etc/resolv.conf")["read_only"]
+        assert mounts.pop("/run/avahi-daemon")["read_only"]
+        (mount,) = (mount for target, mount in mounts.items() if not target.startswith("/dev"))
         assert mount["source"] == mount["target"] == services[name]["working_dir"] == f"/kvdata/kvagents/{own}"
+    stages = {name: Stage.of_unit(f"kvagent-{own}") for name, own in folders.items()}
+    for name, stage in stages.items():
+        assert all(stages.get(needed, Stage.NODE) < stage for needed in services[name]["depends_on"])
+    assert services["admin"]["read_only"]
+    assert all(mount.endswith(":ro") for mount in services["admin"]["tmpfs"])
 
 
 def test_a_machine_is_installed_backed_up_and_restored(kv, folder, spawn, tmp_path, monkeypatch):
@@ -94,6 +103,11 @@ def test_a_machine_is_installed_backed_up_and_restored(kv, folder, spawn, tmp_pa
     kv("wait @.status.agent.rules.house --timeout 60")
     assert "add broker to COMPOSE_PROFILES" in kv("mqtt install --listen", f"127.0.0.1:{free_port()}")
     assert "mqtt is installed, but its profile" in kv("doctor", expect=1)
+    with monkeypatch.context() as patch:
+        assert "but the containers run" not in kv("doctor", expect=1)
+        patch.setattr("kvnode.service.compose_installer.installed_version", lambda: "99")
+        assert "kv is version 99, but the containers run" in kv("doctor", expect=1)
+        assert "kv is version 99" in kv("agent install pid house --dry-run")
     kv("set home.kept 42")
     kv("backup", tmp_path / "attic.tar")
     said = kv("agent uninstall rules house")
@@ -129,6 +143,51 @@ def test_a_machine_is_installed_backed_up_and_restored(kv, folder, spawn, tmp_pa
 def test_what_a_container_cannot_do_is_refused(kv, folder, line, code, advice):
     assert advice in kv(line, expect=code)
     assert list(folder.iterdir()) == []
+
+
+@pytest.mark.slow
+def test_the_machines_own_kv_and_python_find_the_containers(tmp_path_factory, spawn, monkeypatch):
+    home = tmp_path_factory.mktemp("h")
+    shutil.copy(ROOT / "compose/host/env.example", home / ".env")
+    (home / ".config/kvnode").mkdir(parents=True)
+    (home / ".config" / LINK).symlink_to(home / ".env")
+
+    def python(*words):
+        done = subprocess.run([sys.executable, *words], env={"HOME": str(home)}, capture_output=True, check=False)
+        return (done.stdout + done.stderr).decode().strip()
+
+    def own_kv(line):
+        return python("-m", "kvnode", *line.split())
+
+    assert f"{compose.UP} (in {home})" in own_kv(f"node install --secure --yes --listen 127.0.0.1:{free_port()}")
+    assert (home / "kvdata/config/kvnode/admin").is_dir()
+    monkeypatch.chdir(home / "kvdata/kvnode")
+    spawn("kvnode.cli.container_entry", "attic", until="ready on", KVNODE_SOCKET=f"{home}/kvdata/kvnode/attic.sock")
+    python("-c", "from kvnode.client import sync; sync.connect().set('home.kept', 42)")
+    assert own_kv("get home.kept") == "42"
+    (home / ".env").unlink()
+    (line,) = own_kv("get home.kept").splitlines()
+    assert "run make compose-kv" in line
+    assert "Usage" in own_kv("--timeout 5 up --help")
+
+
+@pytest.mark.needs("docker-compose")
+def test_settings_are_read_as_compose_reads_them(tmp_path):
+    lines = (
+        "# Eva's machine",
+        "export KV_A = /mnt/my disk  # the SSD",
+        'KV_B="${KV_A}/kv#1" # quoted',
+        "KV_C='$KV_A'",
+        "KV_D=${KV_UNSET:-/srv}/$KV_C#2",
+        "KV_E=",
+        "KV_F: knx, broker",
+    )
+    text = "\r\n".join(lines)
+    (tmp_path / ".env").write_text(text)
+    service = {"image": "none", "environment": {f"KV_{letter}": f"$KV_{letter}" for letter in "ABCDEF"}}
+    (tmp_path / "compose.yml").write_text(json.dumps({"services": {"a": service}}))
+    config = test_compose.compose("config", "--format=json", file=f"{tmp_path}/compose.yml").replace("$$", "$")
+    assert read_settings(text, {}) == json.loads(config)["services"]["a"]["environment"]
 
 
 def test_stored_commands_are_read():
@@ -196,3 +255,9 @@ def test_doctor_backup_and_restore_follow_the_variables_of_the_image(kv, kv_here
     with node:
         assert kv("get home.kept") == "42"
         kv("user add eva")
+
+
+def test_web_install_names_the_page_and_the_next_step(kv, attic):
+    port = free_port()
+    said = kv(f"web install --user --no-start --listen 127.0.0.1:{port}")
+    assert f"open http://127.0.0.1:{port}/; to log in, run kv web invite NAME" in said

@@ -47,6 +47,7 @@ class Gpio(AgentKind[Pin]):
     """
 
     kind: ClassVar[str] = "gpio"
+    is_named_after_host: ClassVar[bool] = True
     summary: ClassVar[str] = "GPIO pins of a Raspberry Pi or another board"
     role = Role.DRIVER
     tie = Tie.HOST

@@ -28,9 +28,9 @@ from kvnode.core.path import Path
 from kvnode.model.applied import RECORD
 from kvnode.model.dialling import BROKERS, house_address
 from kvnode.model.login_policy import LoginPolicy
-from kvnode.service import compose, install, mosquitto
+from kvnode.service import install, mosquitto
 from kvnode.service.install import Places
-from kvnode.service.installation import Installation
+from kvnode.service.installation import Installation, installer_for
 
 USER: Final = "homeassistant"
 PORT: Final = 1883
@@ -146,7 +146,7 @@ async def setup(
     is_usual = start and not user and not new_password
     if (conf or undo) and not is_usual:
         raise click.UsageError("--from and --undo cannot be combined with --user, --no-start or --new-password")
-    if (conf or undo) and Places.chosen(None).compose_node:
+    if (conf or undo) and not installer_for(Places.chosen(None)).shares_machine:
         raise click.UsageError("a container cannot stop or start this machine's mosquitto; see kv mqtt import --help")
     is_house = await _is_house(console)
     if undo:
@@ -173,6 +173,7 @@ async def _set_up_host(
             raise click.ClickException(text)
         console.answer({"notes": [text]}, text)
         return
+    installer = installer_for(places)
     has_node = await _has_node(console, places)
     host = platform.node()
     more = ("--user" if places.user else "--system", *(() if start else ("--no-start",)))
@@ -181,17 +182,16 @@ async def _set_up_host(
             trust = await session.client.trust.get()
         is_new = trust is None or trust.value("user", USER) is None
         todo = secured_steps(agent, add_user=is_new, new_token=is_new or new_password, more=more)
-    elif places.compose_node:
-        raise click.ClickException(f"the node is not running; start it with {Installation(places).how_to_start()}")
+    elif installer.is_always_secured:
+        raise click.ClickException(f"the node is not running; start it with {installer.how_to_start()}")
     else:
         secret = None if _has_login(users) and not new_password else secrets.token_urlsafe(PASSWORD_BYTES)
         todo = steps(agent, users, node=None if has_node else host.partition(".")[0], password=secret, more=more)
     if dry_run:
         console.answer({"commands": [str(step) for step in todo]}, "\n".join(map(str, todo)))
         return
-    if start and not places.compose_node and not install.RUNNING.is_dir():
-        raise click.ClickException("systemd is not running; use --no-start to only write the files")
     if start:
+        installer.check_can_start()
         takeover.refuse_beside_mosquitto(PORT)
     try:
         users.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -202,9 +202,9 @@ async def _set_up_host(
     refuse_unadmitted(printed.values())
     fields = {"broker": host, "addresses": _addresses(), "port": PORT, "username": USER, "password": password}
     text = _instructions(fields)
-    if places.compose_node:
-        fields["next"] = compose.how_to_enable(places.compose_node, ["mqtt", f"hass-{agent}"])
-        text += f"\nnext: {fields['next']}"
+    if enabling := installer.how_to_enable(["mqtt", f"hass-{agent}"]):
+        fields["next"] = enabling
+        text += f"\nnext: {enabling}"
     console.answer(fields, text)
 
 

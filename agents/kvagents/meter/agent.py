@@ -66,6 +66,7 @@ class Meter(AgentKind[MeterSpec]):
     """Each entry with a ``port`` is a meter."""
 
     kind: ClassVar[str] = "meter"
+    is_named_after_host: ClassVar[bool] = True
     summary: ClassVar[str] = "Household electricity meters with a P1 port (DSMR) or an optical interface (SML)"
     role = Role.DRIVER
     tie = Tie.DIALS

@@ -48,6 +48,7 @@ class OneWire(AgentKind[Reads]):
     """Agent kind ``onewire``. A binding is one device, or all unconfigured devices of a server."""
 
     kind: ClassVar[str] = "onewire"
+    is_named_after_host: ClassVar[bool] = True
     summary: ClassVar[str] = "1-Wire sensors, counters and switches, through owserver"
     role = Role.DRIVER
     tie = Tie.DIALS

@@ -35,6 +35,7 @@ class Satellite(AgentKind[Board]):
     """Agent kind ``satellite``. A binding is a board. The lock on a serial port keeps other agents off it."""
 
     kind: ClassVar[str] = "satellite"
+    is_named_after_host: ClassVar[bool] = True
     summary: ClassVar[str] = "ESP32 and RP2040 boards running MicroPython"
     role = Role.DRIVER
     tie = Tie.HOST

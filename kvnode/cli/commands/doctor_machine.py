@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 
 import anyio.to_thread
 
+from kvnode.client import KvError
 from kvnode.data.clock import system_time_source
 from kvnode.data.system.entry_points import NEEDS, installed
 from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis.needs import needs_of_node, node_label
-from kvnode.service import compose
 from kvnode.service.host_checks import HostFinding, examine, of_time_source
 from kvnode.service.installation import Installation, installed_units, typed
 from kvnode.service.needs import ProgramNeeds
@@ -37,7 +37,7 @@ async def machine_findings(client: Client | None, config: NodeConfig | None, hou
     findings = await anyio.to_thread.run_sync(examine, [*programs.values(), *others])
     if client is None:  # otherwise the node has said it
         findings += of_time_source(system_time_source())
-    return [*findings, *_outdated_units(), *_nodes_beside_a_house(), *_profiles()]
+    return [*findings, *_outdated_units(), *_nodes_beside_a_house(), *await _mismatches(client)]
 
 
 def _installed_nodes() -> Iterator[tuple[str, ProgramNeeds]]:
@@ -68,19 +68,12 @@ def _nodes_beside_a_house() -> Iterator[HostFinding]:
             yield HostFinding("warning", "node", what, f"to get them back, see docs/how-to/upgrade.md; or run {remove}")
 
 
-def _profiles() -> Iterator[HostFinding]:
-    """Yield the differences between what is installed and what Compose starts."""
-    installation = Installation.of_this_host()
-    node = installation.places.compose_node
-    if not node:
-        return
-    folders = installation.container_folders()
-    enabled = compose.enabled_profiles()
-    for profile, folder in compose.folders_by_profile(node).items():
-        if profile in enabled and folder not in folders:
-            what = f"the profile {profile} is in .env, but {folder} is not installed"
-            way = f"run {compose.install_command(folder)}; or {compose.how_to_disable(node, folder)}"
-            yield HostFinding("error", "programs", what, way)
-        elif folder in folders and profile not in enabled:
-            what = f"{folder} is installed, but its profile is not in .env"
-            yield HostFinding("warning", "programs", what, compose.how_to_enable(node, [folder]))
+async def _mismatches(client: Client | None) -> list[HostFinding]:
+    """Return the differences between what is installed and what runs."""
+    installer = Installation.of_this_host().installer
+    findings = [HostFinding(level, "programs", problem, remedy) for level, problem, remedy in installer.mismatches()]
+    if client is not None and not installer.shares_machine:
+        with suppress(KvError):
+            if skew := installer.version_mismatch(await client.status()):
+                findings.append(HostFinding(skew.level, "upgrade", skew.problem, skew.remedy))
+    return findings

@@ -5,10 +5,8 @@ The code shared by all services is in :mod:`kvnode.service`.
 
 from __future__ import annotations
 
-import grp
 import json
 import platform
-import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from importlib.util import find_spec
@@ -17,18 +15,17 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvnode.cli.address import SERVICE_DIR
+from kvnode.cli.address import DEFAULT_ADDRESS, SERVICE_DIR
 from kvnode.cli.command import command
 from kvnode.cli.commands.node_install_secure import Securing
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
 from kvnode.cli.idle_options import only_with
 from kvnode.cli.rows import check_names
-from kvnode.service import compose
 from kvnode.service import install as service
-from kvnode.service.install import InstallPlan, Places, is_below_home
+from kvnode.service.install import InstallPlan, Places
+from kvnode.service.installation import installer_for
 from kvnode.service.unit import STATE, Unit
-from kvnode.service.whereabouts import code, sudo
 
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
@@ -37,41 +34,27 @@ _ORDER: Final = ("name", "data", "listen", "peers", "view", "metered", "http", "
 EVERYWHERE: Final = "[::]:27590"
 
 
-def plan_install(
-    places: Places,
-    options: Mapping[str, Any],
-    config: FilePath | None,
-    name: str,
-    *,
-    start: bool,
-    program: str,
-    code: Sequence[FilePath] = (),
-    devices: Sequence[str] = (),
-) -> InstallPlan:
-    """Plan the node's service, run by the Python `program`, which needs `code`."""
-    files: list[tuple[FilePath, str]] = []
-    if config is None:
-        config = places.configs / f"{name}.yaml"
-        given = {"name": name, "data": str(places.state / name)} | dict(options)
-        files.append((config, _yaml(given)))
-    if places.compose_node:
-        arguments = ["node", "run", "--config", str(config.relative_to(places.state))]
-        files.append((places.file_of(Unit(name, ()).file_name), compose.command_text(arguments)))
-        passing = ["pass the serial port to the service node, as in override.example.yml"] if devices else []
-        return InstallPlan(files, [], [*passing, compose.UP])
-    words = [program, "-m", "kvnode", "node", "run", "--config", str(config.absolute())]
-    unit = Unit(name, words, places.user, is_below_home(program, code), devices, {g.gr_name for g in grp.getgrall()})
-    files.append((places.units / unit.file_name, unit.text()))
-    hints = [sudo("status", "--node", f"unix:/run/kvnode/{name}.sock")] if not places.user else []
-    if places.user:
-        hints = ["loginctl enable-linger, to keep it running after you log out", "kv status"]
-    return InstallPlan(files, places.starting(unit.file_name, start=start), hints)
-
-
 def _yaml(settings: Mapping[str, Any]) -> str:
     """Render the settings as a configuration file, quoting each value so that it is read literally."""
-    rows = [f"{key}: {json.dumps(settings[key])}" for key in _ORDER if key in settings]
+    rows = [f"{key}: {json.dumps(settings[key])}" for key in _ORDER if settings.get(key) is not None]
     return "\n".join(["# Settings of the node, see `kv node run --show-config`.", *rows]) + "\n"
+
+
+def _with_options(file: FilePath, options: Mapping[str, Any]) -> str | None:
+    """Return a saved configuration with these options, or None if it has them. Other settings and comments stay."""
+    from kvnode.data.text import yaml_text
+
+    text = file.read_text(encoding="utf-8-sig")
+    saved = yaml_text.load(text) or {}
+    wanted = {key: list(value) if isinstance(value, tuple) else value for key, value in options.items()}
+    changes = {key: value for key, value in wanted.items() if saved.get(key) != value}
+    if "data" in changes:
+        raise CliError(f"--data would leave the store behind; stop the node, move it, and edit {file}", Exit.REFUSED)
+    for key, value in changes.items():
+        if key in saved:
+            complain(f"{key} changes from {json.dumps(saved[key], default=str)} to {json.dumps(value or False)}")
+        text = yaml_text.with_entry(text, key, value) or text
+    return text if changes else None
 
 
 def check_data(places: Places, data: str) -> None:
@@ -129,49 +112,55 @@ async def install(
     """Install a node as a systemd service that starts now and at boot.
 
     Writes a configuration file (unless --config names one) and a unit that can access only its own folder and the
-    network. The service is restarted if it fails or hangs. If you repeat the command, files and keys are kept.
+    network. The service is restarted if it fails or hangs. If you repeat the command, it changes only the
+    options that you give, and restarts the node. Its store and keys are kept.
 
     With --secure the node starts a secured cluster, and with --join or --invitation it joins one. It then listens on
     all addresses, and announces itself by mDNS, unless you give --listen. Its name defaults to the host name.
 
-    In the service admin of compose/host, this prepares the node's container instead, and needs one of those three.
+    With compose/host, this prepares the node's container instead, and at first needs one of those three.
     """
     only_with("--secure", "--yes")
     places = Places.chosen(user)
     given = {key: value for key, value in options.items() if value not in (None, (), False)}
     securing = Securing(*(options[key] for key in Securing._fields))
     given = {key: value for key, value in given.items() if key not in Securing._fields}
-    if places.compose_node:
-        _check_for_container(places.compose_node, securing, config, given)
-        options["name"] = given["name"] = places.compose_node
-    if securing.is_used_up and config is None and (config := _saved_config(places, options["name"])):
-        given = {}
-    if securing.is_wanted and config is None:
-        given = {"name": platform.node().partition(".")[0], "listen": EVERYWHERE} | given
-    if securing.invitation is not None and config is None:
-        given = securing.with_invited(given, has_name=options["name"] is not None)
-    settings = _checked(places, config, given, secured=securing.is_wanted)
+    installer = installer_for(places)
+    installer.check_node(
+        is_secured=securing.is_wanted or bool(installer.nodes()),
+        has_own_files=config is not None or "data" in given,
+        invites=bool(securing.invite),
+    )
+    if config is None:
+        settings, config, files = _configure(places, securing, given)
+    elif given:
+        raise usage("--config cannot be combined with other settings; put them in the file")
+    else:
+        settings = _checked(places, config, {}, secured=securing.is_wanted)
+        files = []
     securing.check(settings, start=start)
     name = settings.name
     instead = f"put the node's options into its file, as in hosts: {{{name}: {{node: {{...}}}}}}, and run kv apply"
     service.refuse_on_house(places, instead, Unit(name, ()).file_name)
-    if securing.is_wanted and not options["listen"] and find_spec("zeroconf") is not None:
-        given["mdns"] = True
     if not places.user and service.RUNNING.is_dir():  # else the files are for another machine
-        service.check_readable(config)
+        service.check_readable(None if files else config)
     devices = ["serial"] if any(peer.kind == "serial" for peer in settings.peer_addresses) else []
-    plan = plan_install(places, given, config, name, start=start, program=sys.executable, code=code(), devices=devices)
+
+    def planned(*, restart: bool) -> InstallPlan:
+        plan = installer.plan_node(name, config, devices, start=start, restart=restart)
+        return replace(plan, files=[*files, *plan.files])
+
+    plan = planned(restart=bool(files))
     _warn_of_host(places, settings, devices)
     out = console.output()
     if not dry_run:
         if securing.is_wanted:
             service.check_writable(plan, places, ("node", "install"))  # before a code is used up
-            unit = Unit(name, ()).file_name
-            if await securing.make_keys(settings) and start and (places.units / unit).exists():
-                plan = replace(plan, commands=[*plan.commands, places.systemctl("restart", unit)])
-            service.write(plan, places, ("node", "install"))
-            securing.delete_invitation()
-        service.carry_out(plan, places, start=start)
+            if await securing.make_keys(settings):
+                plan = planned(restart=True)
+        service.write(plan, places, ("node", "install"))
+        securing.delete_invitation()
+        service.carry_out(replace(plan, files=[]), places, start=start)
     out.one(plan.as_data(dry_run), lambda: plan.for_people(dry_run))
     if securing.invite and not dry_run:
         is_system_socket = settings.socket == "auto" and not places.user
@@ -179,16 +168,36 @@ async def install(
         await securing.wait_for_hosts(console, settings)
 
 
-def _check_for_container(node: str, securing: Securing, config: FilePath | None, given: Mapping[str, Any]) -> None:
-    """Raise CliError for options that the container of the node cannot follow."""
-    if given.get("name", node) != node:
-        raise usage(f"this machine's node is {node}; to call it {given['name']}, set KV_NAME in .env")
-    if config is not None or "data" in given:
-        raise usage("a container takes neither --config nor --data; its files are in the KV_DIR of .env")
-    if not securing.is_wanted:
-        raise usage(f"a node in a container is always secured; install it with {compose.FIRST_STEP}")
-    if securing.invite:
-        raise usage("--invite needs a started node; leave it out, and use kv cluster invite once the container is up")
+def _configure(
+    places: Places, securing: Securing, given: dict[str, Any]
+) -> tuple[NodeConfig, FilePath, list[tuple[FilePath, str]]]:
+    """Return the node's settings, their file, and that file with its text if it has to be written."""
+    given = _named(places, securing, given)
+    name = str(given.get("name"))
+    file = places.configs / f"{name}.yaml"
+    saved = file if file.exists() else None
+    if saved is None:
+        given = {"data": str(places.state / name)} | given
+    settings = _checked(places, saved, given, secured=securing.is_wanted)
+    if securing.is_wanted and (saved is None or not settings.encrypted):
+        given = {"insecure": None} | given
+        if "listen" not in given and (saved is None or settings.listen == DEFAULT_ADDRESS):
+            settings = replace(settings, listen=EVERYWHERE)
+            given |= {"listen": EVERYWHERE, "mdns": True if find_spec("zeroconf") else None}
+    text = _yaml(given) if saved is None else _with_options(saved, given)
+    return settings, file, [] if text is None else [(file, text)]
+
+
+def _named(places: Places, securing: Securing, given: dict[str, Any]) -> dict[str, Any]:
+    """Add the node's name to the options, if it has a default, and what an invitation says."""
+    installer = installer_for(places)
+    if securing.is_used_up and (saved := _saved_config(places, given.get("name"))):
+        given = given | {"name": saved.stem}
+    elif securing.invitation is not None:
+        given = securing.with_invited(given, has_name="name" in given)
+    if name := installer.node_name(given.get("name")):
+        return given | {"name": name}
+    return {"name": platform.node().partition(".")[0]} | given if securing.is_wanted else given
 
 
 def _saved_config(places: Places, name: str | None) -> FilePath | None:
@@ -200,11 +209,12 @@ def _saved_config(places: Places, name: str | None) -> FilePath | None:
 def _warn_of_host(places: Places, config: NodeConfig, devices: Sequence[str]) -> None:
     from kvnode.node.diagnosis.needs import needs_of_node, node_label
     from kvnode.service.host_checks import warnings_before_start
-    from kvnode.service.needs import ProgramNeeds, new_account, visible_needs
+    from kvnode.service.needs import ProgramNeeds, new_account
 
-    is_installed = places.file_of(Unit(config.name, ()).file_name).exists()
+    installer = installer_for(places)
+    is_installed = installer.service(Unit(config.name, ()).file_name) is not None
     account = new_account(places, places.state, devices)
-    needs = visible_needs(places, needs_of_node(config))
+    needs = installer.visible_needs(needs_of_node(config))
     program = ProgramNeeds(node_label(config), needs, account, is_installed, "this command again")
     complain(warnings_before_start([program]))
 
@@ -213,9 +223,7 @@ def _checked(places: Places, config: FilePath | None, options: Mapping[str, Any]
     """Validate and return the node's settings, reporting all problems as ``kv node run`` would."""
     from kvnode.node.config.load import ConfigError, load
 
-    if config is not None and options:
-        raise usage("--config cannot be combined with other settings; put them in the file")
-    flags = {} if config else {"data": str(places.state / str(options.get("name")))} | dict(options)
+    flags = dict(options)
     if secured:  # the key that permits listening on the network is made later
         flags["insecure"] = True
     try:
@@ -242,5 +250,5 @@ async def uninstall(console: Console, name: str, user: bool | None) -> None:
     places = Places.chosen(user)
     service.refuse_on_house(places, "remove all of them with kv up --uninstall", Unit(name, ()).file_name)
     keep = (places.configs / f"{name}.yaml", places.state / name)
-    data, text = service.remove(places, Unit(name, ()).file_name, repr(name), keep)
+    data, text = installer_for(places).remove(Unit(name, ()).file_name, repr(name), keep)
     console.output().one(data, lambda: text)

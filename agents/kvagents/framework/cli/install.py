@@ -31,7 +31,6 @@ from kvagents.framework.cli.systemd import (
     DRY_RUN,
     MODE,
     START,
-    Service,
     check_name,
     check_readable,
     folder_of,
@@ -55,6 +54,8 @@ from kvnode.client import KvError
 from kvnode.core.path import Path
 from kvnode.service import install as service
 from kvnode.service.install import Places
+from kvnode.service.installation import installer_for
+from kvnode.service.installer import Service
 from kvnode.service.unit import AgentUnit
 
 _FORMAT: Final = click.Option(
@@ -124,7 +125,7 @@ async def _install(
         candidate = Candidate(kind, name, attributes, folder)
         prepared = await _prepare(console, places, candidate, addresses, wait=start and sys.stdin.isatty())
     what = replace(what, words=_run_words(kind, name, prepared.addresses, given))
-    plan = plan_service(places, what, start=start, hints=prepared.hints)
+    plan = await plan_service(console, places, what, start=start, hints=prepared.hints)
     if not dry_run:
         service.carry_out(plan, places, start=start, words=("agent", "install"))
     written = {str(ROOT / (kind.kind, name)): attributes} if attributes else {}
@@ -152,7 +153,7 @@ def _warn_of_options(
     for problem in problems:
         if problem.key in attributes.keys() - {"zone"}:
             warn(f"--{problem.key}: {problem.message}")
-    if places.compose_node:  # the agent's container has other files and devices than this one
+    if not installer_for(places).shares_machine:
         return
     refused = {problem.key for problem in problems}
     for option in kind.options:

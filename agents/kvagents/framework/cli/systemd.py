@@ -9,23 +9,24 @@ import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path as FilePath
 from typing import Any, Final
 
 import asyncclick as click
 
 from kvagents.framework.cli.admitting import ask_for_server, may_admit
-from kvagents.framework.cli.console import Console, Unreachable, console_of
+from kvagents.framework.cli.console import Console, Unreachable, console_of, warn
 from kvagents.framework.cli.host_needs import SERVERS, needs_of_server
 from kvnode.client import KvError, parse_address
-from kvnode.service import compose, install
+from kvnode.service import install
 from kvnode.service.host_checks import warnings_before_start
-from kvnode.service.install import InstallPlan, Places, is_below_home
-from kvnode.service.installation import Installation
-from kvnode.service.needs import DeviceFile, Need, ProgramNeeds, new_account, visible_needs
+from kvnode.service.install import InstallPlan, Places
+from kvnode.service.installation import installer_for
+from kvnode.service.installer import Service
+from kvnode.service.needs import Need, ProgramNeeds, new_account
 from kvnode.service.unit import AgentUnit
-from kvnode.service.whereabouts import code, sudo
+from kvnode.service.whereabouts import sudo
 
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}")
 
@@ -38,22 +39,6 @@ START: Final = click.Option(
     ["--start/--no-start"], default=True, help="Start and enable the service (default), or only write the files."
 )
 DRY_RUN: Final = click.Option(["--dry-run"], is_flag=True, help="Print what would be done, and do nothing.")
-
-
-@dataclass(frozen=True, slots=True)
-class Service:
-    """A service to install.
-
-    `words` are the arguments after ``kv``, without ``--data``. `by` is the command whose ``install`` creates it.
-    `needs_data` means that it does not find its folder through ``$STATE_DIRECTORY``.
-    """
-
-    kind: str
-    name: str
-    words: Sequence[str]
-    devices: Sequence[str] = ()
-    by: str = "kv agent"
-    needs_data: bool = False
 
 
 def check_name(name: str) -> str:
@@ -71,41 +56,32 @@ def folder_of(places: Places, kind: str, name: str) -> FilePath:
     return places.agents / AgentUnit(kind, name, ()).folder
 
 
-def plan_service(places: Places, service: Service, *, start: bool, hints: Sequence[str] = ()) -> InstallPlan:
-    """Plan the installation of the service."""
-    import grp  # Windows lacks it, and other commands import this module
-
-    folder = folder_of(places, service.kind, check_name(service.name))
-    if places.compose_node:
-        command = (folder / compose.COMMAND_FILE, compose.command_text(service.words))
-        return InstallPlan([command], [], [*hints, compose.how_to_enable(places.compose_node, [folder.name])])
-    data = ["--data", str(folder)] if places.user or service.needs_data else []
-    unit = AgentUnit(
-        service.kind,
-        service.name,
-        [sys.executable, "-m", "kvnode", *service.words, *data],
-        places.user,
-        is_below_home(sys.executable, code()),
-        service.devices,
-        {group.gr_name for group in grp.getgrall()},
-        service.by,
-    )
-    more = ["loginctl enable-linger: lets it run while you are not logged in"] if places.user else []
-    files = [(places.units / unit.file_name, unit.text())]
-    commands = places.starting(unit.file_name, start=start)
-    if start and files[0][0].exists():  # a running service must pick up its new options and key
-        commands.append(places.systemctl("restart", unit.file_name))
-    return InstallPlan(files, commands, [*more, *hints])
+async def plan_service(
+    console: Console, places: Places, service: Service, *, start: bool, hints: Sequence[str] = ()
+) -> InstallPlan:
+    """Plan the installation of the service. Warns if it loses an option, or would run another version."""
+    installer = installer_for(places)
+    if earlier := installer.service(service.unit):
+        kept = {"--data", *service.words}
+        if lost := [f"--{key}" for key in earlier.options() if f"--{key}" not in kept]:
+            warn(f"this drops {', '.join(lost)}; the service was installed with: {earlier.install_command()}")
+    if not installer.shares_machine:
+        with suppress(KvError, OSError, click.ClickException):
+            async with console.client() as client:
+                status = await client.status()
+            if mismatch := installer.version_mismatch(status):
+                warn(f"{mismatch.problem}; {mismatch.remedy}")
+    return installer.plan(service, start=start, hints=hints)
 
 
 def warn_of_host(places: Places, service: Service, program: str, needs: Sequence[Need]) -> None:
     """Say what this machine lacks for a service that is about to be installed."""
+    installer = installer_for(places)
     account = new_account(places, folder_of(places, service.kind, service.name), service.devices)
-    is_installed = places.file_of(AgentUnit(service.kind, service.name, ()).file_name).exists()
-    for need in dict.fromkeys(needs):
-        if places.compose_node and isinstance(need, DeviceFile) and need.path:
-            click.echo(f"kv: pass {need.path} to the container of {program}, as in override.example.yml", err=True)
-    needs = visible_needs(places, needs)
+    is_installed = installer.service(service.unit) is not None
+    for step in installer.how_to_provide(program, needs):
+        click.echo(f"kv: {step}", err=True)
+    needs = installer.visible_needs(needs)
     install = "this command again"
     for line in warnings_before_start([ProgramNeeds(program, needs, account, is_installed, install)]).splitlines():
         click.echo(f"kv: {line}", err=True)
@@ -118,18 +94,14 @@ def check_readable(places: Places) -> None:
 
 
 def refuse_own_files(places: Places, service: Service, given: Mapping[str, str | None]) -> None:
-    """Raise UsageError for files outside a system service's folder, which its user cannot access.
+    """Raise ServiceError or UsageError for files outside a service's folder, if it cannot access them.
 
     For any service, ``--data`` must name that folder.
     """
     folder = folder_of(places, service.kind, service.name)
     for option, path in given.items():
-        if path is not None and places.compose_node and not FilePath(path).absolute().is_relative_to(folder):
-            raise click.UsageError(f"{option}: the container sees only {folder}: move {path} there")
-        if path is not None and not places.user and not FilePath(path).is_relative_to(folder):
-            raise click.UsageError(
-                f"{option}: a system service keeps its files in {folder}: move {path} there, or add --user"
-            )
+        if path is not None:
+            installer_for(places).check_file(service, option, path)
     if (data := given.get("--data")) is not None and FilePath(data) != folder:
         raise click.UsageError(f"--data: the service always keeps its files in {folder}")
 
@@ -165,6 +137,8 @@ class HostServer:
     files: Sequence[str]
     launch: Callable[..., object]
     is_operator: bool = False
+    first_use: Callable[[Mapping[str, Any], Places, bool], str] | None = None
+    """Says how to reach it, from its options, its places, and whether the cluster is secured."""
 
     async def install(self, ctx: click.Context, user: bool | None, start: bool, dry_run: bool, **given: Any) -> None:
         """Install the service, and print what was done."""
@@ -184,8 +158,10 @@ class HostServer:
             check_readable(places)
             wait = start and sys.stdin.isatty()
             hints = await give_key(console, places, kind, "", operator=self.is_operator, wait=wait)
-        plan = plan_service(places, server, start=start, hints=hints)
+        plan = await plan_service(console, places, server, start=start, hints=hints)
         if not dry_run:
+            if self.first_use is not None:
+                plan = replace(plan, hints=[*plan.hints, self.first_use(given, places, await is_secured(console))])
             install.carry_out(plan, places, start=start, words=(kind, "install"))
         console.answer(plan.as_data(dry_run), plan.for_people(dry_run))
 
@@ -200,7 +176,7 @@ def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
     unit = AgentUnit(kind, check_name(name), ()).file_name
     instead = "remove the agent from the house's files, and run kv apply" if name else "run kv up --uninstall"
     install.refuse_on_house(places, instead, unit)
-    return install.remove(places, unit, f"{kind}/{name}".rstrip("/"), [folder_of(places, kind, name)])
+    return installer_for(places).remove(unit, f"{kind}/{name}".rstrip("/"), [folder_of(places, kind, name)])
 
 
 async def report_remaining_access(console: Console, kind: str, name: str) -> None:
@@ -231,8 +207,9 @@ async def give_key(
     With `wait`, a server waits for an admin on another host.
     """
     if not await is_secured(console):
-        if places.compose_node:
-            start = Installation(places).how_to_start()
+        installer = installer_for(places)
+        if installer.is_always_secured:
+            start = installer.how_to_start()
             raise Unreachable(f"the node is not running, so there is no key to give; start it with {start}")
         return []
     folder = folder_of(places, kind, name)
