@@ -48,7 +48,7 @@ def _find_containers(words: list[str]) -> None:
     while words and words[0].startswith("-"):  # the global options have values
         words = words[1:] if "=" in words[0] else words[2:]
     match words:
-        case [] | ["demo" | "up" | "help" | "version", *_] | ["node", "run", *_]:
+        case ["demo" | "up" | "help" | "version", *_] | ["node", "run", *_]:
             if os.environ.get(COMPOSE_DIR):  # inherited from another kv
                 os.environ.pop(NODE_VARIABLE, None)
             os.environ[COMPOSE_DIR] = ""

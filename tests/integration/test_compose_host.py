@@ -152,8 +152,9 @@ def test_the_machines_own_kv_and_python_find_the_containers(tmp_path_factory, sp
     (home / ".config/kvnode").mkdir(parents=True)
     (home / ".config" / LINK).symlink_to(home / ".env")
 
-    def python(*words):
-        done = subprocess.run([sys.executable, *words], env={"HOME": str(home)}, capture_output=True, check=False)
+    def python(*words, **variables):
+        env = {"HOME": str(home), **variables}
+        done = subprocess.run([sys.executable, *words], env=env, capture_output=True, check=False)
         return (done.stdout + done.stderr).decode().strip()
 
     def own_kv(line):
@@ -168,6 +169,7 @@ def test_the_machines_own_kv_and_python_find_the_containers(tmp_path_factory, sp
     (home / ".env").unlink()
     (line,) = own_kv("get home.kept").splitlines()
     assert "run make compose-kv" in line
+    assert line == python("-m", "kvnode", _KV_COMPLETE="bash_complete")  # completion follows the link too
     assert "Usage" in own_kv("--timeout 5 up --help")
 
 
