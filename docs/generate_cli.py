@@ -83,6 +83,9 @@ RULES: Final = """\
 4. `127.0.0.1:27590`.
 5. If nothing listens there and `XDG_RUNTIME_DIR` is not set, the house that you have started with `kv up`.
 
+On a [machine with containers](../how-to/containers.md), `kv` uses their node and their keys, unless `KV_COMPOSE_DIR` is
+set and empty.
+
 With [`KV_SANDBOX`](../agents/index.md#quick-starts), `kv` looks only for a socket in that folder, and refuses a
 `KV_NODE` that is outside it.
 

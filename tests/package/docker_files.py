@@ -11,6 +11,7 @@ from distribution.commands import ROOT, run
 
 CACHE = ROOT.joinpath("build/docker").resolve()
 LOCK = ROOT / "distribution/requirements.lock"
+PACKAGES = "ca-certificates,libnss-mdns,python3,python3-venv,tzdata"
 
 
 def engine_programs() -> Path:
@@ -34,22 +35,44 @@ def engine_programs() -> Path:
     return programs
 
 
+def avahi_files() -> Path:
+    """Return a folder with Debian's Avahi. Installed here, it would announce this machine on its real network."""
+    folder = CACHE / "avahi"
+    if not folder.exists():
+        partial = CACHE / "partial-avahi"
+        partial.mkdir(parents=True, exist_ok=True)
+        packages = ("avahi-daemon", "libavahi-common3", "libavahi-core7", "libdaemon0", "libdbus-1-3")
+        run("apt-get", "download", *packages, cwd=partial)
+        for package in partial.glob("*.deb"):
+            run("dpkg", "--extract", package, partial)
+        partial.rename(folder)
+    return folder
+
+
+def wheels() -> Path:
+    """Return a folder with all that the Dockerfile and ``make install`` ask of pip."""
+    tools = LOCK.with_name("development.lock")
+    folder = CACHE / f"pip-{hashlib.sha256(tools.read_bytes()).hexdigest()[:12]}/wheels"
+    if not folder.exists():
+        partial = folder.with_name("partial")
+        build = (sys.executable, "-m", "pip", "wheel", "--wheel-dir", partial)
+        run(*build, "--no-deps", "--requirement", LOCK)
+        run(*build, "--constraint", tools, "hatchling", "editables")
+        partial.rename(folder)
+    return folder
+
+
 def base_image() -> Path:
     """Return a Debian 12 that already holds what the Dockerfile asks of apt and pip, so that builds need no network."""
-    archive = CACHE / f"base-{hashlib.sha256(LOCK.read_bytes()).hexdigest()[:12]}.tar"
+    archive = CACHE / f"base-{hashlib.sha256(LOCK.read_bytes() + PACKAGES.encode()).hexdigest()[:12]}.tar"
     if not archive.exists():
-        wheels = CACHE / "wheels"
-        python = (sys.executable, "-m", "pip")
-        run(*python, "wheel", "--no-deps", "--wheel-dir", wheels, "--requirement", LOCK)
-        run(*python, "wheel", "--wheel-dir", wheels, "hatchling")
         hooks = (
-            f"copy-in {wheels} /",
+            f"copy-in {wheels()} /",
             r'printf "[global]\nno-index = true\nfind-links = /wheels\n" > "$1/etc/pip.conf"',
             ': > "$1/etc/apt/sources.list"',
         )
-        options = ("--variant=apt", "--include=ca-certificates,python3,python3-venv,tzdata")
+        options = ("--variant=apt", f"--include={PACKAGES}")
         partial = archive.with_stem("partial")
         run("mmdebstrap", *options, *(f"--customize-hook={hook}" for hook in hooks), "bookworm", partial)
         partial.rename(archive)
-        shutil.rmtree(wheels)
     return archive

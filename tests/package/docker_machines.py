@@ -11,7 +11,7 @@ from pathlib import Path
 
 from distribution.commands import ROOT, run
 from tests.failover.lan import until
-from tests.package.docker_files import CACHE, base_image, engine_programs
+from tests.package.docker_files import CACHE, avahi_files, base_image, engine_programs, wheels
 
 ROUTER = "10.78.0.254"
 DEVICES = "10.78.0.100"
@@ -21,26 +21,43 @@ USER_ID = 1000
 NEXT_VERSION = "+next"
 """The suffix that makes another version of this one."""
 ENVIRONMENT = {
-    "PATH": "/opt/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+    "PATH": "/opt/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
     "HOME": "/home/eva",
     "DOCKER_HOST": "unix:///run/engine.sock",
     "XDG_RUNTIME_DIR": "/run/user",
     "COMPOSE_ANSI": "never",
     "BUILDKIT_PROGRESS": "plain",
+    "PIP_NO_INDEX": "1",
+    "PIP_FIND_LINKS": "/run/wheels",
     "TERM": "dumb",
 }
 BOOT = """
 hostname {name}
 mount -t tmpfs tmpfs /run
-mkdir -m 1777 /run/user /run/disk
+mkdir -m 1777 /run/user /run/disk /run/wheels
+mount --bind {wheels} /run/wheels
 mount --bind {disk} /run/disk
 mount --bind {programs} /opt
-mount --bind /run/disk/hosts /etc/hosts
-mount --bind /run/disk/resolv.conf /etc/resolv.conf
+mkdir /run/etc /run/etc-work /run/dev
+cp /run/disk/hosts /run/disk/resolv.conf /run/etc
+mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work overlay /etc
+mount -t tmpfs -o mode=755 tmpfs /run/dev
+(cd /dev; cp --archive null zero full random urandom tty fd stdin stdout stderr /run/dev)
+mknod -m 666 /run/dev/ptmx c 5 2
+mkdir -m 1777 /run/dev/pts /run/dev/shm /run/dev/mqueue
+mount --bind /dev/pts /run/dev/pts
+mount --move /run/dev /dev
 mount --bind /run/disk/home /home
+mount --bind /home/eva/bin /usr/local/bin
 ip link set lo up
 echo
 exec /opt/bin/tini-static -- cat
+"""
+AVAHI = r"""
+id avahi || useradd --system --no-log-init avahi
+printf '[server]\nenable-dbus=no\n' > /run/avahi.conf
+export LD_LIBRARY_PATH=$(echo /run/avahi/lib/*-linux-* /run/avahi/usr/lib/*-linux-* | tr ' ' :)
+/run/avahi/usr/sbin/avahi-daemon --daemonize --no-chroot --no-rlimits --file=/run/avahi.conf
 """
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
 
@@ -93,19 +110,24 @@ class Machine:
         run("cp", "--archive", *(set(layers.parent.iterdir()) - {layers}), self.disk / "docker")
         run("cp", "--archive", "--link", layers, self.disk / "docker")
 
-    def boot(self) -> None:
-        script = BOOT.format(name=self.name, disk=self.disk, programs=engine_programs())
+    def boot(self, *, has_lease: bool = True) -> None:
+        script = BOOT.format(name=self.name, disk=self.disk, programs=engine_programs(), wheels=wheels())
         namespaces = ("--net", "--mount", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc")
         self._holder = subprocess.Popen(["unshare", *namespaces, "sh", "-ec", script], **PIPES)
         assert self._holder.stdout.readline(), f"{self.name} has not booted"
         self._init = int(run("pgrep", "--parent", str(self._holder.pid)))
+        self.root = Path(f"/proc/{self._init}/root")
         self.network = ("nsenter", f"--target={self._init}", "--net")
         self.as_root = (*self.network, "--mount", "--uts", "--pid")
         self.as_user = (*self.as_root, f"--setuid={USER_ID}", f"--setgid={USER_ID}")
         card = f"eth0 address 00:00:5e:00:53:1{self.address[-1]} netns {self._init}"
         self._switch.ip(f"link add {self.name} master switch up type veth peer name {card}")
-        for words in (f"addr add {self.address}/24 dev eth0", "link set eth0 up", f"route add default via {ROUTER}"):
-            run(*self.network, "ip", *words.split())
+        run(*self.network, "ip", "link", "set", "eth0", "up")
+        if has_lease:
+            for words in (f"addr add {self.address}/24 dev eth0", f"route add default via {ROUTER}"):
+                run(*self.network, "ip", *words.split())
+        else:
+            run(*self.as_root, "truncate", "--size=0", "/etc/resolv.conf")
         self.start_engine()
 
     def start_engine(self) -> None:
@@ -122,6 +144,10 @@ class Machine:
             return "API listen on" in text
 
         until(is_ready, f"the engine of {self.name}", 300)
+
+    def start_avahi(self) -> None:
+        shutil.copytree(avahi_files(), self.root / "run/avahi", symlinks=True)
+        run(*self.as_root, "sh", "-ec", AVAHI)
 
     def stop_engine(self) -> None:
         os.kill(int(run("pgrep", "--parent", str(self._engine.pid))), signal.SIGTERM)
@@ -179,6 +205,7 @@ def template_disk(switch: Switch, *builds: str) -> Path:
     for file in filter(lambda name: (ROOT / name).is_file(), files):
         (builder.clone / file).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / file, builder.clone / file)
+    (builder.home / "bin").mkdir()
     (builder.home / ".docker").mkdir()
     (builder.home / ".docker/cli-plugins").symlink_to("/opt/cli-plugins")
     (builder.home / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
@@ -196,6 +223,7 @@ def template_disk(switch: Switch, *builds: str) -> Path:
     for build in builds:
         builder.sh(build)
     builder.sh("git switch main; docker image prune --force; docker builder prune --force --keep-storage=2gb")
+    builder.sh("make install")
     builder.stop_engine()
     builder.power_off()
     return builder.disk

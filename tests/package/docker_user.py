@@ -117,4 +117,4 @@ class User:
         self.edit_settings("^KV_NAME=.*", f"KV_NAME={self.machine.name}")
         self.type("mkdir -m 700 ~/kvdata")
         self.type("docker compose build")
-        self.type("alias kv='docker compose run --rm admin'")
+        self.type("make -C ../.. compose-kv")

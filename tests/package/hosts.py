@@ -58,12 +58,12 @@ rules:
 class Host:
     """A container with systemd, the package and a simulated chip. `shared` is its /mnt."""
 
-    def __init__(self, podman: Podman, name: str, shared: Path, image: str = BASE) -> None:
+    def __init__(self, podman: Podman, name: str, shared: Path, image: str = BASE, *more: str) -> None:
         self.name, self._podman = name, podman
         network = (f"--hostname={name}", f"--network={NETWORK}", f"--ip={ADDRESSES.get(name, DEVICES)}")
         # systemd needs SYS_ADMIN to set up the sandboxes of our services. The others are for the house's address.
         options = ("--detach", "--systemd=always", "--cap-add=SYS_ADMIN,NET_ADMIN,NET_RAW", f"--volume={shared}:/mnt")
-        self._id = podman("run", *options, *network, image, "/lib/systemd/systemd")
+        self._id = podman("run", *options, *network, *more, image, "/lib/systemd/systemd")
 
     def __call__(self, script: str) -> str:
         return self._podman("exec", self._id, "sh", "-ec", f"umask 077; {script}")  # the strictest in use
@@ -118,8 +118,10 @@ class Host:
     def destroy(self) -> None:
         self._podman("rm", "--force", "--time=0", self._id)
 
-    def boot(self) -> None:
+    def boot(self, *, has_lease: bool = True) -> None:
         self._podman("start", self._id)
+        if not has_lease:
+            self.ip("addr flush dev eth0")
         eventually(self, "systemctl is-active multi-user.target")
 
 
@@ -132,8 +134,8 @@ def new_host(podman: Podman, dist: Path, tmp_path: Path) -> Iterator[Callable[[s
     (tmp_path / "house/house.yaml").write_text(HOUSE)
     hosts: list[Host] = []
 
-    def make(name: str, image: str = BASE) -> Host:
-        hosts.append(Host(podman, name, tmp_path, image))
+    def make(name: str, image: str = BASE, *more: str) -> Host:
+        hosts.append(Host(podman, name, tmp_path, image, *more))
         hosts[-1].set_up()
         return hosts[-1]
 

@@ -154,7 +154,7 @@ def pass_values(site: Site) -> None:
 
     put_file(attic, "house.csv", ETS_EXPORT.encode())
     attic.type("kv edit agent.knx.house dest=home.knx")
-    attic.type("kv knx import house.knxproj house --src home.set", {"knxproj": "csv"})
+    attic.type("kv knx import house.knxproj house --src home.set", {"house.knxproj": "~/kvdata/house.csv"})
     await_value(attic, "home.knx.outside", NUMBER)
 
     pin = """kv set agent.gpio.house.lamp '{"line": "relay", "mode": "write", "dest": "home.lamp", "src": true}'"""
@@ -256,7 +256,7 @@ def restart_an_engine(site: Site) -> None:
 
 def lose_a_disk(site: Site) -> None:
     attic, shed = site.attic, site.shed
-    attic.type("kv backup attic.tar")
+    attic.type("kv backup ~/kvdata/attic.tar")
     assert (attic.machine.home / "kvdata/attic.tar").stat().st_mode & 0o777 == 0o600
     attic.until("the last good backup of attic", "kv doctor")
     backup = max(attic.machine.home.glob("kvdata/kvbackups/attic-*.tar")).read_bytes()
@@ -266,7 +266,7 @@ def lose_a_disk(site: Site) -> None:
     shed.machine.plug(is_in=False)  # so that all comes from the backup
     site.set_up(attic)
     put_file(attic, "attic.tar", backup)
-    attic.follow(attic.type("kv restore attic.tar"))
+    attic.follow(attic.type("kv restore ~/kvdata/attic.tar"))
     attic.type("kv agent admit modbus house")
     site.toggle_relay(attic)
     shed.machine.plug(is_in=True)
@@ -277,10 +277,11 @@ def upgrade(site: Site) -> None:
     for user, other in ((site.shed, site.attic), (site.attic, site.shed)):
         assert user.machine.sh("git status --porcelain") == ""
         user.type("git pull")
-        upgrading = user.start("docker compose up --build --detach --wait")
-        upgrading.expect("(modbus-1 +Recreated)")
+        user.type("make -C ../.. compose-kv")
+        user.type("docker compose build")
+        user.type("docker compose stop")
         site.toggle_relay(other)
-        upgrading.finish()
+        user.type("docker compose up --detach --wait")
         assert NEXT_VERSION in user.until(f"{other.machine.name} .*linked", "kv status")
     site.toggle_relay_as_home_assistant(site.attic.machine)
     site.attic.until(r"\(done\)", "kv set home.lamp true", {"true": "false"})
@@ -293,7 +294,8 @@ def remove(site: Site) -> None:
     assert "wago" not in site.attic.type("docker compose ps")
     for user in (site.attic, site.shed):
         user.type("docker compose logs modbus")
-        user.type("docker compose --profile '*' down --rmi all")
+        user.type("docker compose --profile '*' down --volumes --rmi all")
+        user.type("rm /usr/local/bin/kv ~/.config/kvnode/containers.env")
         user.type("rm -r ~/kvdata")
         assert user.machine.sh("docker ps --all --quiet; docker volume ls --quiet; docker images -q 'kv*'") == ""
 
