@@ -257,6 +257,10 @@ class _Compiler:
             except Mistake as mistake:
                 raise Mistake(str(mistake), key) from None
             host.agents[root] = own
+        if host.has_view:
+            if host.may_lead and "lead" in item.value:
+                raise Mistake("a host with a view cannot lead; remove one of the two", "lead")
+            host.may_lead = False
 
     def _lead(self, host: Host, given: Any, item: Item) -> None:
         if str(given).strip().lower() in ("prefer", "preferred"):

@@ -30,8 +30,21 @@ class Host:
     @property
     def has_peer(self) -> bool:
         """True if the host joins a cluster, rather than founding one."""
+        return self._has_node_option("peer")
+
+    @property
+    def has_view(self) -> bool:
+        """True if the host holds only a part of the tree."""
+        return self._has_node_option("view")
+
+    @property
+    def is_remote(self) -> bool:
+        """True if the rest of the house should not depend on the line to this host."""
+        return self.has_view or self._has_node_option("metered")
+
+    def _has_node_option(self, key: str) -> bool:
         node = self.servers.get("node")
-        return node is not None and bool((node.value or {}).get("peer"))
+        return node is not None and bool((node.value or {}).get(key))
 
 
 @dataclass

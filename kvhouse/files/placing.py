@@ -36,13 +36,13 @@ def place_agents(house: House) -> list[str]:
         if not leading or needs_a_host(found, root):
             why = "it opens devices or runs programs of one host" if leading else "no host may lead"
             problems.append(house.agents[root].says(f"{why}; add {key}: {{}} to one of the hosts"))
-        elif (name := _host_of_controller(house, found, root, outputs[root])) is not None:
+        elif (name := _host_of_controller(house, found, root, outputs)) is not None:
             house.hosts[name].agents[root] = None
         else:
             is_on_each = root in found.kinds and found.kinds[root].instances == "each"
             for host in house.hosts.values() if is_on_each else leading:
                 host.agents[root] = None
-    if HOUSE_RULES in unlisted and len(hosts_of(house, HOUSE_RULES)) > 1:
+    if HOUSE_RULES in unlisted:
         _move_rules(house, found, outputs)
     return problems
 
@@ -112,18 +112,27 @@ def _sole_host(house: House, found: Survey, outputs: set[Path]) -> str | None:
     return hosts[0] if len(hosts) == 1 else None
 
 
-def _host_of_controller(house: House, found: Survey, root: Path, outputs: set[Path]) -> str | None:
+def _host_of_controller(house: House, found: Survey, root: Path, outputs: defaultdict[Path, set[Path]]) -> str | None:
     is_controller = root in found.kinds and found.kinds[root].role is Role.CONTROLLER
-    return _sole_host(house, found, outputs) if is_controller else None
+    name = _sole_host(house, found, outputs[root]) if is_controller else None
+    if name is not None and root == HOUSE_RULES and house.hosts[name].is_remote:
+        # A rule that only reports a leak at home must not follow the others to a cabin.
+        has_other_rules = any(not outputs.get(Path(rule[:4])) for rule in found.plans[root].plan.bindings)
+        if has_other_rules or house.hosts[name].has_view:
+            return None
+    return name
 
 
 def _move_rules(house: House, found: Survey, outputs: Mapping[Path, set[Path]]) -> None:
     """Move rules beside their outputs. Rules that share an output or a group stay together, because ranks need that."""
     of_rules = {top: points for top, points in outputs.items() if top.parent == HOUSE_RULES}
+    hosts = hosts_of(house, HOUSE_RULES)
     moving = defaultdict[str, set[Path]](set)
     for tops, points in _connected(of_rules):
         name = _sole_host(house, found, points)
-        if name is not None and HOUSE_RULES.parent / (name,) not in found.plans:
+        if name is None or HOUSE_RULES.parent / (name,) in found.plans:
+            continue
+        if len(hosts) > 1 or (house.hosts[name].is_remote and name not in hosts):
             moving[name] |= tops
     for name, tops in moving.items():
         _move(house, tops, name)

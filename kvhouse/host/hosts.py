@@ -13,6 +13,7 @@ import msgspec
 from kvhouse.files.compiling import Host, House
 from kvhouse.host.inheritance import LISTENERS, WILDCARDS, Inheritance, inheritances
 from kvhouse.host.lineup import ADDRESS, BROKER, NODE, Description, Lineup
+from kvhouse.host.view import view_of
 from kvhouse.runtime.launching import FILES, normalised
 from kvnode.cli.address import SERVICE_DIR
 from kvnode.cli.errors import usage
@@ -113,6 +114,8 @@ class Options(msgspec.Struct, frozen=True):
             is_shared = name == NODE and len(house.hosts) > 1
             where = "[::]" if is_shared else WILDCARDS[0] if house.address and name != NODE else LOOPBACK
             servers[name].setdefault("listen", f"{where}:{port}")
+        if view := view_of(host):
+            servers[NODE]["view"] = view
         agents = {name_of(root): normalised(item and item.value) for root, item in host.agents.items()}
         return cls(servers, agents, house.address if host.may_lead else "", house.backup)
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kvnode.service.unit import FIRST_TO_STOP
+from kvnode.service.stages import Stage
 
 NODE: Final = "node"
 BROKER: Final = "broker"
@@ -46,11 +46,9 @@ class Description(msgspec.Struct, frozen=True):
     """The time at which its secrets were changed, so that new ones make another description."""
 
     @property
-    def stage(self) -> int:
+    def stage(self) -> Stage:
         """Programs start in this order, and stop in the opposite one."""
-        if self.name:
-            return 3 if self.kind == FIRST_TO_STOP else 2
-        return 0 if self.kind == NODE else 1
+        return Stage.of(self.kind, self.name)
 
 
 class Nightly(msgspec.Struct, frozen=True):

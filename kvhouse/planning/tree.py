@@ -11,7 +11,7 @@ from kvhouse.planning import grants
 from kvnode.cli.errors import CliError, Exit
 from kvnode.cli.session import CommandSession
 from kvnode.cli.sight import require
-from kvnode.client import ABSENT, NotFound, Reading
+from kvnode.client import ABSENT, NotFound, Reading, Refused
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD, hashes_in
 from kvnode.model.locale import LOCALE
@@ -75,6 +75,9 @@ async def rows_below(link: CommandSession, top: Path) -> dict[Path, Reading]:
 async def require_configuration(link: CommandSession) -> None:
     """Raise CliError unless the user may read the whole configuration. Otherwise it would look as if it were empty."""
     with link.limit():
+        if (await link.client.status()).get("view"):
+            message = f"{link.client.node} holds only a part of the house; run this on a host without a view"
+            raise CliError(message, Exit.REFUSED)
         for top in (SETTINGS[0], RECORD):
             await require(link.client, top, whole=True)
 
@@ -91,8 +94,12 @@ async def read_tree(link: CommandSession, more: Collection[Path] = ()) -> Tree:
         rows |= await rows_below(link, top)
     for path in {*more, *(path for one in records for path in one)}:
         if path[:1] not in SETTINGS and path[:2] not in SETTINGS:
-            with link.limit(), suppress(NotFound):
-                rows[path] = await link.client.get(path)
+            try:
+                with link.limit(), suppress(NotFound):
+                    rows[path] = await link.client.get(path)
+            except Refused as error:
+                if error.code != "reserved":  # outside the node's view
+                    raise
     rows = {path: row for path, row in rows.items() if path in more or HISTORY.get(path, ABSENT) != row.value}
     have_run = frozenset(Path(path[2:5]) for path in await rows_below(link, STATUS))
     with link.limit():

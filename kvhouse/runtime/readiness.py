@@ -21,6 +21,7 @@ from kvhouse.host.hosts import root_of
 from kvhouse.host.lineup import Lineup
 from kvnode.cli.errors import complain
 from kvnode.client import Change, Client, Del, KvError, Put, Reading, connect
+from kvnode.client.house import how_to_update_files
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
@@ -149,7 +150,8 @@ async def report_hosts(client: Client, hosts: Collection[str]) -> None:
                 if (error := ErrorRecord.from_value(row.value)) is not None and error.is_open:
                     complain(f"warning: {error.message if host in error.message else f'{host}: {error.message}'}")
         if (await acknowledgement(client, host) or {}).get(STALE_FILES):
-            complain(f"{host} has the changes, but its own copy of the files differs; run kv export there")
+            how = await how_to_update_files(client, host)
+            complain(f"{host} has the changes, but its own copy of the files differs; {how}")
 
 
 async def acknowledge(

@@ -522,7 +522,8 @@ class _Player:
 
     @_step("slow NAME by TIME")
     async def _slow(self, name: str, delay: str) -> None:
-        self._house.network.delay_s[self._house.place(name).name] = parse_duration(delay)
+        slow = self._house.program(name) if "/" in name else self._house.place(name)
+        self._house.network.delay_s[slow.name] = parse_duration(delay)
 
     @_step("narrow NAME to COUNT bytes/s")
     async def _narrow(self, host: str, rate: str) -> None:

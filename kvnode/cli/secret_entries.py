@@ -33,6 +33,7 @@ SUBTREES: Final = {
         "the house's files at @.files", "replace any secret in their comments or options where it was issued"
     ),
     Path.parse("@.logins"): SecretPlace("the logins of browsers, sealed with their cookies"),
+    Path.parse("@.messages"): SecretPlace("copies of messages, with the IDs of their questions"),
     Path.parse("@.inbox"): SecretPlace("the IDs of open questions, from which their buttons are derived"),
     Path.parse("@.notify"): SecretPlace("waiting messages with their buttons"),
 }

@@ -51,3 +51,9 @@ async def read_wording(client: Client) -> Wording:
     for top in (SOURCES, ABOUT):
         await load_subtree(client, points, top)
     return Wording(points)
+
+
+async def how_to_update_files(client: Client, host: str) -> str:
+    """Say how a host gets the applied files. One with a view does not hold them."""
+    has_view = any(child.path[-1] == host for child in await client.children("@.partial"))
+    return f"copy the applied files to {host}" if has_view else f"run kv export on {host}"

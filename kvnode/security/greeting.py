@@ -3,6 +3,8 @@
 TLS proves that the other side holds a key. In the greeting, each side presents the statements that make its key a node
 or user of the cluster, and nodes merge their copies of the trust set before exchanging any data. A newcomer with a code
 requests admission instead, and the holder of the code decides; see :class:`Admission`.
+
+A removed node gets the signed statement of its removal, and nothing else. Otherwise it would take the others for dead.
 """
 
 from __future__ import annotations
@@ -90,7 +92,8 @@ async def accept(
     key = shown_key(tls)
     frames = Frames(connection, g.MAX_GREETING_BYTES)
     announced = identity.trust.hash
-    connection.queue(g.encode(g.Who(announced, raw_statements(identity.trust.chain(NODE, name)))))
+    chain = [*identity.trust.chain(NODE, name), *_removal_of(key, identity.trust)]
+    connection.queue(g.encode(g.Who(announced, raw_statements(chain))))
     payload = await frames.next()
     if key is None:
         return Other(None), frames, payload
@@ -128,6 +131,9 @@ async def dial(
     said = expected(await frames.next(), g.Who)
     other = _identify(identity, key, said)
     if not other.is_node:
+        if kind == NODE and (removal := _removal_of(key, identity.trust)):
+            connection.queue(g.encode(g.Who(said.set_hash, raw_statements(removal))))
+            await connection.finish("it has been removed")
         raise Stranger(f"{connection.peer} is not a node of this cluster, or has been removed")
     connection.queue(g.encode(g.Who(identity.trust.hash, raw_statements(identity.trust.chain(kind, name)))))
     if kind == NODE and said.set_hash != identity.trust.hash:
@@ -186,10 +192,21 @@ async def _let_in(connection: Connection, knock: Knock, admit: Admission) -> Non
     raise ConnectionClosed(connection.why)
 
 
+def _removal_of(key: bytes | None, trust: TrustSet) -> list[Statement]:
+    """Return the proof that the node with this key has been removed, if it has."""
+    if key is None or trust.whose(key) is not None:
+        return []
+    names = [name for name, value in trust.withdrawn(NODE).items() if value.get("key") == key]
+    return [statement for name in names for statement in trust.removal(NODE, name)]
+
+
 def _identify(identity: Identity, key: bytes | None, said: g.Who) -> Other:
     """Identify the holder of this key, after merging the statements that it presented."""
     with suppress(StatementError, OSError):  # the key may be known even without these statements
-        identity.take(read_statements(said.chain))
+        chain = read_statements(said.chain)
+        if _removal_of(key, identity.trust):  # if two sides have removed each other, neither stands down
+            chain = [statement for statement in chain if not statement.is_removal]
+        identity.take(chain)
     found = identity.trust.whose(key) if key is not None else None
     return Other(key, *found) if found is not None else Other(key)
 

@@ -143,6 +143,17 @@ class TrustSet:
         admin = self._newest(ADMIN, value.signer.hex())
         return [self._held[_Place(OWNER, "", self.cluster, False)], *([admin] if admin else []), value]
 
+    def removal(self, kind: str, name: str) -> list[Statement]:
+        """Return the statements that prove the removal of a name, or none if it has not been removed."""
+        if self.value(kind, name) is not None:
+            return []
+        proof = []
+        for signer in dict.fromkeys((self.cluster, *self._keys)):
+            if (removal := self._held.get(_Place(kind, name, signer, True))) is not None:
+                admin = self._newest(ADMIN, signer.hex())
+                proof += [admin, removal] if admin else [removal]
+        return proof
+
     def _find(self, kind: str, name: str) -> Mapping[str, Any] | None:
         newest = self._newest(kind, name)
         return None if newest is None else newest.said.value

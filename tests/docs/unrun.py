@@ -41,7 +41,8 @@ UNRUN: Final = {
     "how-to/house": {
         "kv up house --install": SERVICES,
         "docker build --target house --tag kvnode-house .": IMAGE,
-        "docker run --detach --name house --restart unless-stopped --stop-timeout 60 --network host"
+        "docker run --detach --name house --restart unless-stopped --log-driver json-file --log-opt max-size=10m"
+        " --stop-timeout 60 --network host"
         ' --user "$(stat -c %u:%g house)" --volume ./house:/house:ro --volume kvnode:/var/lib/house'
         " kvnode-house": IMAGE,
     },

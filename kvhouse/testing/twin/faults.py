@@ -52,6 +52,13 @@ def _absence(device: str, length_s: int) -> Fault:
     return Fault(((15, f"cut {device}"), (15 + length_s, f"heal {device}")))
 
 
+def _handover(slow: str, away: str) -> Fault:
+    """Move the lead once the readings are old. Real agents start at different speeds, so one is `slow`."""
+    there = ((75, f"slow {slow}@{{standby}} by 200 ms"), (75, away))
+    back = ((90, "mend"), (92, "entry @.lead.chosen {lead}"), (105, "look"))
+    return Fault((*there, *back), has_standby=True, bus="mqtt")
+
+
 def _power_cut(length_s: int, clock: str = "right") -> Fault:
     boot_s = 15 + length_s
     return Fault(
@@ -114,6 +121,8 @@ FAULTS: Final = {
     "sensors-lost": _absence("{sensors}", ABSENCE_S),
     "blackout": Fault(((15, "power off {lead} {standby}"), (40, "power on {lead} {standby}")), has_standby=True),
     "lead-dies": Fault(((15, "power off {lead}"), (40, "power on {lead}")), has_standby=True),
+    "handed-over": _handover("rules/house", "entry @.lead.chosen {standby}"),
+    "lead-restarted": _handover("{driver}", "shut down {lead}"),
     "two-leads": Fault(((15, "split off {standby}, sharing router"), (60, "heal")), has_standby=True),
     "two-leads-across-an-input": Fault(
         ((-18, "split off {standby}, sharing router"), (7, "heal")), has_standby=True, desk="{standby}"

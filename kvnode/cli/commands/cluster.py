@@ -165,7 +165,7 @@ async def _how_to_join(link: CommandSession, names: Sequence[str]) -> str:
     installation = Installation.of_this_host()
     if installation.is_house:
         complain(f"for a host of the house, use kv cluster invite {names[0]} --file {names[0]}.invitation instead")
-    if installation.places.compose_node:
+    if installation.installer.is_always_secured:
         return install
     if installation.nodes and _linked(status).isdisjoint(names):
         return f"{install}\nif a node runs there already:  sudo kv node join CODE"

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.commands.doctor_grants import grant_findings
 from kvnode.cli.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
 from kvnode.client import Refused
+from kvnode.client.house import how_to_update_files
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
@@ -70,7 +71,7 @@ async def _stale_files(client: Client) -> AsyncIterator[Finding]:
         followed = await visible(client, RECORD / ("hosts", host))
         if followed is not None and isinstance(followed.value, dict) and followed.value.get(STALE_FILES):
             what = f"the house's files on {host} differed from the applied ones when it last read them"
-            yield ADVICE, "configuration", what, f"on {host}, run kv export, and then kv apply if it has edits"
+            yield ADVICE, "configuration", what, f"{await how_to_update_files(client, host)}, and then run kv apply"
 
 
 async def _backups(client: Client) -> AsyncIterator[Finding]:

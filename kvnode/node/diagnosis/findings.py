@@ -75,6 +75,7 @@ _WAYS: Final[Mapping[str, tuple[str, Severity, str]]] = {
     "bad_link": ("links", "warning", "check this host's cable or Wi-Fi"),
     "catching_up": ("links", "warning", "wait; if it goes on, check the network between the two"),
     "clock": ("clock", "warning", "check the date, and turn on NTP"),
+    "outside_view": ("view", "error", "widen the view, or run the program on another node"),
     "low_memory": ("memory", "warning", "raise that limit or delete values, and set limits.max_memory_bytes below it"),
     "namesake": ("duplicates", "error", "give the other node a name and a data folder of its own"),
     "copied_process": ("duplicates", "error", "stop the copy of this machine, or start it with an empty data folder"),

@@ -8,10 +8,12 @@ from typing import Final
 
 import anyio
 
+from kvagents.framework.driving.last_commands import warn_undelivered
 from kvnode.client import Client, KvError, Options, connect
 from kvnode.client.identity import Identity
 from kvnode.client.points import load_points_below, outcomes, visible
 from kvnode.core.path import ROOT, Path
+from kvnode.model.outcomes import Outcome
 
 log: Final = logging.getLogger(__name__)
 
@@ -41,7 +43,11 @@ async def see_carried_out(kv: Client, written: Iterable[Path]) -> None:
         return
     points = await load_points_below(kv, ROOT)
     dots = {}
+    values = {}
     for point, source in points.sources.items():
         if source.set in paths and (command := await visible(kv, source.set)) is not None:
             dots[point] = command.dot
-    await outcomes(kv, points, dots, OUTCOMES_S)
+            values[point] = command.value
+    for point, result in (await outcomes(kv, points, dots, OUTCOMES_S)).items():
+        if not result.is_carried_out and result.outcome is not Outcome.OVERRULED:
+            warn_undelivered(point, values[point], result.message or "its agent has not answered")

@@ -27,14 +27,16 @@ def run_loop(main: Callable[[], Awaitable[None]]) -> None:
 
 
 @asynccontextmanager
-async def until_signal() -> AsyncIterator[TaskGroup]:
-    """Yield a task group. The end of the block waits for SIGINT or SIGTERM, then cancels the tasks."""
+async def until_signal(wait_for_turn: Callable[[], Awaitable[None]] | None = None) -> AsyncIterator[TaskGroup]:
+    """Yield a task group. The end of the block waits for SIGINT or SIGTERM, and its turn, then cancels the tasks."""
     with anyio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(_freeze_start)
             yield tasks
             number = await anext(signals)
             log.info("ending", extra={"signal": signal.Signals(number).name})
+            if wait_for_turn is not None:
+                await wait_for_turn()
             tasks.cancel_scope.cancel()
 
 

@@ -83,6 +83,7 @@ async def serve(
     finally:
         if agent is not None:
             await say_goodbye(agent.farewell, addresses, author, identity)
+            agent.warn_of_undelivered()
 
 
 async def _name_of_node(address: str, author: str, identity: Identity | None) -> str:

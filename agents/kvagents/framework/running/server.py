@@ -19,6 +19,8 @@ from kvnode.data.clock import SYSTEM
 from kvnode.data.system.logs import set_up_logging
 from kvnode.data.system.versions import installed_version
 from kvnode.service.manager import ServiceManager, running_status
+from kvnode.service.stages import Stage
+from kvnode.service.stop_order import Turn
 from kvnode.service.watchdog import show_progress
 
 log: Final = logging.getLogger(__name__)
@@ -39,7 +41,9 @@ class Launch:
         return run_server(self.name, self.log_level, self._until_signal)
 
     async def _until_signal(self) -> None:
-        async with until_signal() as tasks:
+        kind, _, name = self.name.partition("/")
+        turn = Turn(Stage.of(kind, name))
+        async with turn.held(), until_signal(turn.wait) as tasks:
             manager = ServiceManager()
             manager.tell("READY=1", running_status(installed_version()))
             tasks.start_soon(show_progress, manager)
