@@ -21,9 +21,11 @@ from kvhouse.host.lineup import ADDRESS, BROKER
 from kvhouse.runtime.launching import normalised
 from kvhouse.upkeep.removal import is_removed
 from kvnode.client import Client
+from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.model.applied import RECORD
 from kvnode.model.device_model import find_devices
 from kvnode.model.dialling import (
     CALLERS,
@@ -63,8 +65,8 @@ class Whereabouts(msgspec.Struct, frozen=True):
     """The programs of each host that lack a file."""
     agents: Mapping[Path, tuple[str, Collection[str]]] = {}
     """The host of each running agent, and the address that each of its devices has dialled."""
-    present: Collection[str] | None = None
-    """The hosts that are within reach now, or None if that is not known."""
+    absent: Collection[str] = ()
+    """The hosts of the last apply that are known to be out of reach. One that a plan only adds is not among them."""
     without_address: Collection[str] = ()
     """The hosts that report that they cannot hold the house's address."""
 
@@ -81,7 +83,7 @@ async def read_whereabouts(client: Client) -> Whereabouts:
         path: ErrorRecord.from_value(value) for path, value in (await values_below(client, ADDRESS_ERRORS)).items()
     }
     return Whereabouts(
-        present=await _present_hosts(client),
+        absent=await _absent_hosts(client),
         without_address={str(path[len(ADDRESS_ERRORS)]) for path, error in errors.items() if error and error.is_open},
         clients=local_clients(row.value for root, row in statuses.items() if root[1] == BROKER),
         hosts=hosts_by_address(await values_below(client, NODES)),
@@ -98,16 +100,18 @@ async def read_whereabouts(client: Client) -> Whereabouts:
     )
 
 
-async def _present_hosts(client: Client) -> set[str] | None:
+async def _absent_hosts(client: Client) -> set[str]:
     status = await client.status()
     if "peers" not in status or status.get("view"):
-        return None
-    if await is_removed(client, client.node):
         return set()
+    record = await visible(client, RECORD)
+    hosts: set[str] = set() if record is None else set(record.value.get("hosts", ()))
+    if await is_removed(client, client.node):
+        return hosts
     reachable = {peer["name"] for peer in status["peers"] if peer.get("reachable") or peer["state"] == "linked"}
     partial = {str(child.path[-1]) for child in await client.children("@.partial")}  # only their hubs see them
     unheard = {host for host, seen in status.get("hosts", {}).items() if seen["role"] == "unheard"}
-    return {client.node, *reachable, *partial} - unheard
+    return (hosts - {client.node, *reachable, *partial}) | unheard
 
 
 def find_gateways(

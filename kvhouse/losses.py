@@ -87,7 +87,7 @@ class Outlook:
         return (_PAGE, *sorted({caller.name for caller in callers}), *self._named((), wallboxes))
 
     def _is_present(self, host: str) -> bool:
-        return self._known.present is None or host in self._known.present
+        return host not in self._known.absent
 
     def _next_holders(self, host: str) -> list[str]:
         """Return the other hosts that could take the house's address now."""

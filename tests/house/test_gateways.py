@@ -71,9 +71,9 @@ def test_a_gateway_that_dials_from_a_host_stops_with_its_devices_and_rules() -> 
 def test_a_host_that_is_away_or_cannot_hold_the_address_takes_nothing_over() -> None:
     address = f"address: {ADDRESS}"
     page = "the page in your browser stops, because no other host can take the house's address"
-    assert stops(more=address, present={"attic", "cellar"}) == []
+    assert stops(more=address) == []
     assert stops(more=address, without_address={"cellar"}) == [page]
-    agents, *others = stops(more=address, present={"attic"})
+    agents, *others = stops(more=address, absent={"cellar"})
     assert agents.endswith("and rules/house stop, because no other host runs them")
     assert others == [page]
 
