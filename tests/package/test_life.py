@@ -90,6 +90,10 @@ class Life:
         self.form.sh("kv set home.dry false; kv set home.dry true; kv wait home.pump --equals true --timeout 10")
         return self.state_of("valve") == self.state_of("pump") == "true"
 
+    def runs_only(self, version: str) -> bool:
+        status = self.form.sh("kv status")
+        return version in status and not re.search("is installed|runs version", status)
+
     def switch_all_on(self) -> None:
         self.expect("the heater to obey", lambda: self.obeys("heater"))
         self.expect("lamp.local to obey", lambda: self.obeys("lamp"))
@@ -117,7 +121,7 @@ class Life:
         commands = self.folder / "commands"
         commands.write_text("")
         version = self.form.upgrade()
-        self.expect("the new version", lambda: version in self.form.sh("kv status"))
+        self.expect("the new version", lambda: self.runs_only(version))
         for plug in PLUGS:
             self.expect(f"the {plug} to be off meanwhile", lambda name=plug: f"{name} false" in commands.read_text(), 5)
         self.switch_all_on()
