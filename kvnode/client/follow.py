@@ -260,7 +260,7 @@ class FollowStream(ResumingStream[FollowItem]):
         guarded = self._guarded = PatternIndex()
         for text in self._guarded_texts:
             guarded.add(Pattern(text), None)
-        self._mirror.had_snapshot = lambda key: bool(guarded.of(key))
+        self._mirror.limit_guard(lambda key: bool(guarded.of(key)))
 
     def _rows(self, message: p.Rows, size: int) -> None:
         rows, cost = message.rows, cost_of(len(message.rows), size)

@@ -35,6 +35,7 @@ class Stamps:
         self._deleted: Final[OrderedDict[bytes, int]] = OrderedDict()
         self._floor = 0
         """Stands in for the deletes before the first snapshot, and for those that are no longer remembered."""
+        self._is_in_first_snapshot = True
 
     def at(self, key: bytes) -> int:
         """Return the stamp that a version at this path must exceed to be new."""
@@ -52,8 +53,10 @@ class Stamps:
             self._floor = max(self._floor, oldest)
 
     def end_first_snapshot(self) -> None:
-        """Treat everything as old that predates the snapshot and was not in it."""
-        self._floor = max(self.live.values(), default=0)
+        """Treat everything as old that predates the snapshot and was not in it. Later snapshots change nothing."""
+        if self._is_in_first_snapshot:
+            self._is_in_first_snapshot = False
+            self._floor = max(self.live.values(), default=0)
 
 
 class Guard:

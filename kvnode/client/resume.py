@@ -71,6 +71,14 @@ def key_of_row(row: Row) -> bytes:
     return path_key(row.siblings[0].body.path if row.siblings else row.path or ())
 
 
+def _no_key(key: bytes) -> bool:
+    return False
+
+
+def _every_key(key: bytes) -> bool:
+    return True
+
+
 class WatchState:
     """The state of one watch. It consumes the node's messages and returns the items to deliver, in order."""
 
@@ -86,7 +94,7 @@ class WatchState:
         self._at = 0
         self._announce = True
         self._stamps = Stamps()
-        self._has_snapshot = False
+        self._was_in_snapshot: Callable[[bytes], bool] = _no_key
         self._lag: Lag | None = None
         """The node's latest report. It takes effect with the next pass."""
         self._guard: Guard | None = None
@@ -98,8 +106,6 @@ class WatchState:
         self._is_synced = False
         self.had_peers = False
         """True if the last node had other members. A node that has lost its store cannot tell."""
-        self.had_snapshot: Callable[[bytes], bool] | None = None
-        """Returns whether a complete snapshot has covered a key, for a stream whose scope changes."""
 
     @property
     def is_behind(self) -> bool:
@@ -124,6 +130,10 @@ class WatchState:
     def accept_older(self) -> None:
         """Take the next pass as it is. It must be a full one."""
         self._accepts_older = True
+
+    def limit_guard(self, was_in_snapshot: Callable[[bytes], bool]) -> None:
+        """Say which keys a complete snapshot has covered, for a stream whose scope changes."""
+        self._was_in_snapshot = was_in_snapshot
 
     def __len__(self) -> int:
         """The number of entries that have a value."""
@@ -246,9 +256,9 @@ class WatchState:
             return items, True
         self._mirrored = self._guard is None
         self._is_synced = True
-        if not self._has_snapshot:
-            self._has_snapshot = True
-            self._stamps.end_first_snapshot()
+        self._stamps.end_first_snapshot()
+        if self._was_in_snapshot is _no_key:
+            self._was_in_snapshot = _every_key
         if self._announce:
             self._announce = False
             items.append(Uptodate(is_current=self.is_current))
@@ -284,8 +294,7 @@ class WatchState:
             return
         self._fold()
         self._node_totals = GuardedTotals(lag.new_after)
-        has_snapshot = self._has_snapshot
-        self._guard = Guard(lag, self._context, self._stamps, self.had_snapshot or (lambda key: has_snapshot))
+        self._guard = Guard(lag, self._context, self._stamps, self._was_in_snapshot)
 
     def _take_context(self, marker: Marker) -> None:
         context = known_of(marker.context)
