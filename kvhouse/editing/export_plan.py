@@ -16,7 +16,7 @@ from kvhouse.editing import exporting
 from kvhouse.files.compiling import MISSING, House, compile_house
 from kvhouse.files.folder import merge
 from kvhouse.host import agreeing
-from kvhouse.planning import applying, roster
+from kvhouse.planning import applying, differences, roster
 from kvhouse.planning.checks import Checked
 from kvhouse.planning.tree import Tree
 from kvnode.client import ABSENT, Del, Put
@@ -82,8 +82,8 @@ def plan_export(house: House, texts: Mapping[str, str], head: str, running: Runn
     values = tree.values | first_values
     recorded = {path for record in tree.records for path in record} if texts else set()
     known = recorded | house.entries.keys()
-    lacking = {path: value for path, value in applying.decided(values).items() if path not in known}
-    edited = applying.edited_in_tree(house, tree)
+    lacking = {path: value for path, value in differences.decided(values).items() if path not in known}
+    edited = differences.edited_in_tree(house, tree)
     edited |= {path for path in first_values if house.entries.get(path) == tree.rows[path].value}
     edits = {path: without_state(path, values.get(path, ABSENT)) for path in edited}
     paths = {*lacking, *edits}
