@@ -53,8 +53,8 @@ BUGS = {
             "messages_go_once",
             {
                 "kvagents.notify.agent._Sender._catch_up": lambda _: idle,
-                "kvagents.framework.tree.follower.Follower._replay_missed": returns(None),
-                "kvagents.framework.tree.follower.Follower._replay_event": returns(None),
+                "kvagents.framework.tree.replay.Replay.to_topics": returns(None),
+                "kvagents.framework.tree.replay.Replay._replay_event": returns(None),
             },
         ),
     ),
