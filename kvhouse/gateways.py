@@ -18,7 +18,7 @@ from kvagents.framework.running.survey import Survey
 from kvagents.mqtt.adoption.gateways import HOME_ASSISTANT
 from kvhouse.host.inheritance import listeners_in
 from kvhouse.host.lineup import ADDRESS, BROKER
-from kvhouse.runtime.launching import normalised
+from kvhouse.host.option_names import normalised
 from kvhouse.upkeep.removal import is_removed
 from kvnode.client import Client
 from kvnode.client.points import visible

@@ -325,7 +325,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "kvnode.testing.house.trust": ("kvhouse.testing.trust",),
     "kvnode.testing.house.wallbox": ("kvhouse.testing.wallbox",),
     "kvnode.testing.house.wiring": ("kvhouse.testing.wiring",),
-    "kvnode.testing.proxy": ("kvnode.cli.proxy",),
+    "kvnode.testing.proxy": ("kvnode.cli.processes.proxy",),
     "kvnode.transport.chores": ("kvnode.transport.callbacks",),
     "kvnode.transport.signals": ("kvnode.transport.wakeups",),
     "kvnode.cli.about": ("kvnode.cli.commands.help", "kvnode.cli.commands.version"),
@@ -333,9 +333,9 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
         "kvnode.cli.commands.get",
         "kvnode.cli.commands.set",
         "kvnode.cli.commands.delete",
-        "kvnode.cli.writing",
+        "kvnode.cli.entries.writing",
     ),
-    "kvnode.cli.listing": ("kvnode.cli.commands.list", "kvnode.cli.commands.tree", "kvnode.cli.readings"),
+    "kvnode.cli.listing": ("kvnode.cli.commands.list", "kvnode.cli.commands.tree", "kvnode.cli.entries.readings"),
     "kvnode.cli.status": ("kvnode.cli.commands.status", "kvnode.cli.commands.gc"),
 }
 """Old name of a module: where what it held is now."""

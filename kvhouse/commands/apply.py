@@ -8,12 +8,13 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvhouse.commands.shared import ask_first, folder_argument, planning, show_plan, yes_option
+from kvhouse.commands.shared import folder_argument, planning, show_plan, yes_option
+from kvhouse.prompts import ask_first
+from kvnode.cli.arguments.durations import DURATION
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import Exit, complain, usage
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
 from kvnode.service.installation import Installation
 
 MAX_SINCE_S: Final = 3660 * 86_400
@@ -71,8 +72,8 @@ async def apply(
     from kvhouse.planning.changes import summary
     from kvhouse.runtime import readiness
     from kvhouse.trial.ending import turn_off_automations
-    from kvnode.cli.admin import administering
-    from kvnode.cli.admission import invite_host
+    from kvnode.cli.trust.admin import administering
+    from kvnode.cli.trust.admission import invite_host
 
     if broker is not None:
         async with console.client() as client:

@@ -18,8 +18,8 @@ from kvnode.cli.command import command
 from kvnode.cli.commands.store import fetch_backup, size_text, store_errors
 from kvnode.cli.console import Console
 from kvnode.cli.errors import complain, reported, usage
-from kvnode.cli.progress import Progress
-from kvnode.cli.text import printable
+from kvnode.cli.output.progress import Progress
+from kvnode.cli.output.text import printable
 
 if TYPE_CHECKING:
     from kvhouse.host.hosts import Layout
@@ -51,7 +51,7 @@ async def backup(
     keep it as safe as the keys themselves. The files of the house are not in it.
     """
     from kvhouse.upkeep import archive
-    from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
+    from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
 
     data = data or _configured_data()
     left_out = [admin_folder() / RECOVERY_FILE] if no_recovery_code else []
@@ -116,7 +116,7 @@ def _check_target(file: FilePath, *, force: bool) -> None:
 def _layout_of(name: str, data: FilePath | None) -> Layout:
     """Find out whether the node is the user's or the system's. Raises CliError if it is neither."""
     from kvhouse.host.hosts import Layout
-    from kvnode.cli.address import is_served
+    from kvnode.cli.connecting.address import is_served
     from kvnode.store.sqlite import FILE_NAME
 
     layouts = [Layout.of(name, os.environ, user=user) for user in (True, False)]
@@ -151,7 +151,7 @@ async def restore(console: Console, file: FilePath, user: bool | None, data: Fil
 def _report_access(data: FilePath) -> None:
     from kvnode.building.access.access_list import SUBTREES, access_list
     from kvnode.building.access.device_index import unpacked
-    from kvnode.cli.access import restored_access
+    from kvnode.cli.trust.access import restored_access
     from kvnode.security.identity import TRUST, set_of
     from kvnode.security.statements import decode_all
     from kvnode.store.peek import newest_values

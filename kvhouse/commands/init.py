@@ -12,11 +12,11 @@ from zoneinfo import available_timezones
 import asyncclick as click
 
 from kvhouse.commands.shared import folder_argument
+from kvnode.cli.arguments.idle_options import only_with, overridden_by
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.idle_options import only_with, overridden_by
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
 from kvnode.data.system.local_zone import local_zone
 from kvnode.data.text.yamlout import to_yaml
 from kvnode.service.installation import Installation, typed

@@ -6,12 +6,13 @@ from pathlib import Path as FilePath
 
 import asyncclick as click
 
-from kvhouse.commands.shared import ask_first, folder_option, warn, yes_option
+from kvhouse.commands.shared import folder_option, yes_option
+from kvhouse.prompts import ask_first, warn
+from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.rows import PATH
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
 from kvnode.core.path import Path
 
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Final
 import asyncclick as click
 
 from kvhouse.commands.shared import folder_option, yes_option
+from kvnode.cli.arguments.idle_options import overridden_by
 from kvnode.cli.command import KvGroup
 from kvnode.cli.console import Console
-from kvnode.cli.idle_options import overridden_by
 
 if TYPE_CHECKING:
     from kvnode.model.trial import HandOver

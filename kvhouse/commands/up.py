@@ -8,11 +8,12 @@ from pathlib import Path as FilePath
 
 import asyncclick as click
 
-from kvhouse.commands.shared import FOLDER, folder_argument, warn
+from kvhouse.commands.shared import FOLDER, folder_argument
+from kvhouse.prompts import warn
+from kvnode.cli.arguments.idle_options import no_effect
 from kvnode.cli.command import AfterLoop, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.idle_options import no_effect
 
 
 @command(
@@ -64,15 +65,15 @@ async def up(
     """
     from kvhouse.host.lineup import Request
     from kvhouse.runtime import foreground
-    from kvnode.cli.address import node_variable
+    from kvnode.cli.connecting.address import node_variable
     from kvnode.service.install import Places, refuse_in_sandbox
 
     node_variable()  # jobs would inherit one that leads out of the sandbox
     if install or stop or uninstall:
         refuse_in_sandbox()
     if stop or uninstall:
-        from kvhouse.address.last_holder import uninstall_warnings
         from kvhouse.runtime import units
+        from kvhouse.runtime.last_holder import uninstall_warnings
 
         if install or simulate or dry_run or not start:
             raise usage("--stop and --uninstall cannot be combined with --install, --simulate, --no-start or --dry-run")

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import warn_if_no_point
+from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit
-from kvnode.cli.hints import warn_if_no_point
-from kvnode.cli.rows import PATH
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
@@ -45,14 +45,14 @@ async def uses(console: Console, path: Path) -> Exit:
 
 
 async def configuration_warnings(client: Client, top: Path) -> list[str]:
-    """Return a line for each likely mistake in the entries around `top`. :mod:`kvnode.cli.entry_checks` calls this."""
+    """Return a line for each likely mistake in the entries around `top`. ``kv`` calls this after a write."""
     from kvagents.framework.running.lint_tree import lint_tree
 
     return [str(warning) for warning in await lint_tree(client, top)]
 
 
 async def affected_entries(client: Client, written: Mapping[Path, Any], deleted: Collection[Path]) -> list[str]:
-    """Return a line for each entry that an edit would affect. :mod:`kvnode.cli.dependents` calls this."""
+    """Return a line for each entry that an edit would affect. :mod:`kvnode.cli.checks.dependents` calls this."""
     from kvagents.framework.running.consequences import affected_by
     from kvagents.framework.running.edits import Edit
 

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kvagents.framework.running.survey import Survey
-from kvagents.rules.engine.renames import notes_of
+from kvagents.rules.model.renames import notes_of
 from kvhouse.editing.renaming import Rename
 from kvhouse.planning.tree import rows_below
-from kvnode.cli.session import CommandSession
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.client import Del, Put, Reading
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM

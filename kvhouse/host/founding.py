@@ -17,11 +17,11 @@ from kvhouse.files.folder import SECRETS, read_text
 from kvhouse.host.hosts import SERVER_USERS, SOCKETS, Layout, Settings, user_of_program
 from kvhouse.host.joining import keep_enclosures, refuse_second_house
 from kvhouse.host.lineup import Description, Lineup
-from kvnode.cli.admin import Admin, is_admin, load_admin, now_us, refuse_second_admin
-from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.key_files import RECOVERY_FILE as RECOVERY_FILE
-from kvnode.cli.key_files import admin_folder
+from kvnode.cli.trust.admin import Admin, is_admin, load_admin, now_us, refuse_second_admin
+from kvnode.cli.trust.admission import issue_key, new_cluster
+from kvnode.cli.trust.key_files import RECOVERY_FILE as RECOVERY_FILE
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.core.path import Path
 from kvnode.data.system.private_files import make_private_folder, write_private
 from kvnode.data.text.scalars import secret_scalar

@@ -13,9 +13,9 @@ import msgspec
 from kvhouse.files.compiling import Host, House
 from kvhouse.host.inheritance import LISTENERS, WILDCARDS, Inheritance, inheritances
 from kvhouse.host.lineup import ADDRESS, BROKER, NODE, Description, Lineup
+from kvhouse.host.option_names import FILES, normalised
 from kvhouse.host.view import view_of
-from kvhouse.runtime.launching import FILES, normalised
-from kvnode.cli.address import SERVICE_DIR
+from kvnode.cli.connecting.address import SERVICE_DIR
 from kvnode.cli.errors import usage
 from kvnode.client import Address, parse_address
 from kvnode.core.path import ROOT, Path

@@ -19,7 +19,7 @@ import msgspec
 from kvagents.mqtt.ports import PORT, TLS_PORT, WEBSOCKET_PORT
 from kvhouse.files.model import House
 from kvhouse.host.lineup import BROKER
-from kvhouse.runtime.launching import normalised
+from kvhouse.host.option_names import normalised
 from kvnode.client import Address, AddressError, parse_address
 
 WILDCARDS: Final = ("0.0.0.0", "::")  # noqa: S104  # only compared

@@ -10,7 +10,7 @@ from kvhouse.files.compiling import DEFAULT_NAME
 from kvhouse.files.folder import SECRETS
 from kvhouse.host.hosts import Layout
 from kvhouse.host.lineup import BROKER, NODE
-from kvhouse.runtime.launching import MANAGED
+from kvhouse.host.option_names import MANAGED
 from kvnode.cli.commands.node import SETTINGS
 from kvnode.cli.errors import CliError, Exit
 from kvnode.client import parse_address

@@ -27,7 +27,7 @@ from kvhouse.files.placing import hosts_of
 from kvhouse.planning.device_checks import device_warnings, index_of, unit_problems
 from kvhouse.planning.options import check_options
 from kvhouse.planning.view_checks import outside_views
-from kvnode.cli.entry_checks import star_mistakes
+from kvnode.cli.checks.entry_checks import star_mistakes
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
 from kvnode.model.about import ABOUT

@@ -20,8 +20,8 @@ from kvhouse.host.agreeing import is_as_applied
 from kvhouse.host.hosts import Layout
 from kvhouse.planning.roster import hosts_record
 from kvhouse.planning.tree import READ_S, Tree
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import complain
-from kvnode.cli.session import CommandSession
 from kvnode.client import ABSENT, Del, KvError, NotFound, Put, Reading, Refused
 from kvnode.client.points import visible
 from kvnode.codec.values import pack

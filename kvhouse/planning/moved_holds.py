@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from kvagents.framework.running.edits import STATES
 from kvhouse.planning.checks import RULES
 from kvhouse.planning.tree import rows_below
-from kvnode.cli.session import CommandSession
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.model.holds import HOLDS
@@ -52,7 +52,7 @@ def _moved_rules(writes: Sequence[Put | Del]) -> dict[Path, Path]:
 
 
 def _handover(moves: Mapping[Path, Path], holds: Mapping[Path, Any], states: Mapping[Path, Any]) -> Handover:
-    from kvagents.rules.engine.state import state_of  # needs the extra of the rules
+    from kvagents.rules.model.state import state_of  # needs the extra of the rules
     from kvagents.rules.parsing.rule import author_of
 
     handover = Handover([], set())

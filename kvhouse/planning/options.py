@@ -20,7 +20,8 @@ from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import Item
 from kvhouse.host.hosts import PORTS, Layout, Settings, lineup, local, name_of, user_of_program
 from kvhouse.host.lineup import ADDRESS, NODE, Description, Lineup
-from kvhouse.runtime.launching import FILES, MANAGED, BadOption, launch_of, node_settings, normalised
+from kvhouse.host.option_names import FILES, MANAGED, normalised
+from kvhouse.programs.launching import BadOption, launch_of, node_settings
 from kvnode.cli.errors import complain
 from kvnode.client import AddressError
 from kvnode.data.system.extras import install_command

@@ -14,8 +14,8 @@ from kvagents.rules.simulation.replay import Replay, ReplayLine
 from kvagents.rules.simulation.replay_feed import feed_past
 from kvhouse.planning.applying import ApplyPlan
 from kvhouse.planning.checks import RULES
-from kvnode.cli.progress import Progress
-from kvnode.cli.session import CommandSession
+from kvnode.cli.connecting.session import CommandSession
+from kvnode.cli.output.progress import Progress
 from kvnode.client.house import house_zone
 from kvnode.core.path import Path
 from kvnode.data.text.plural import counted

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kvhouse.planning import grants
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.session import CommandSession
-from kvnode.cli.sight import require
+from kvnode.cli.trust.sight import require
 from kvnode.client import ABSENT, NotFound, Reading, Refused
 from kvnode.core.path import Path
 from kvnode.model.applied import RECORD, hashes_in

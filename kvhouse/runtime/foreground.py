@@ -26,9 +26,9 @@ import msgspec
 from kvhouse.host.lineup import BROKER, NODE, SHARED, WATCHER, Description, Lineup, Request, decoded
 from kvhouse.runtime.supervisor import Program, Supervisor, reporting
 from kvhouse.upkeep import processes
-from kvnode.cli.address import is_served
+from kvnode.cli.connecting.address import is_served
+from kvnode.cli.connecting.house_sockets import simulation_link
 from kvnode.cli.errors import Exit
-from kvnode.cli.house_sockets import simulation_link
 from kvnode.data.system.user_folders import SANDBOX, sandbox
 from kvnode.data.system.versions import installed_version
 from kvnode.service.manager import PIPE_VARIABLE
@@ -47,7 +47,7 @@ _SHARED: Final = (
     "cryptography.hazmat.primitives.asymmetric.ec",
     "kvagents.framework.driving.drive",
     "kvagents.framework.running.run",
-    "kvhouse.runtime.launching",
+    "kvhouse.programs.launching",
     "kvnode.client.follow",
     "kvnode.client.trust",
     "sqlite3",
@@ -57,14 +57,14 @@ _SHARED: Final = (
 
 
 def _run_alone(program: Description) -> int:
-    from kvhouse.runtime import launching
+    from kvhouse.programs import launching
 
     return launching.run(program)
 
 
 def _run_shared(file: str) -> None:
     signal.signal(signal.SIGHUP, signal.SIG_IGN)  # also during the import
-    from kvhouse import compact
+    from kvhouse.runtime import compact
 
     compact.main(FilePath(file))
 

@@ -29,9 +29,9 @@ from kvhouse.host.hosts import (
 )
 from kvhouse.host.lineup import NODE, Description, Lineup, decoded
 from kvhouse.planning import applying, roster
-from kvhouse.runtime.launching import BadOption, node_settings, option_texts
+from kvhouse.programs.launching import BadOption, node_settings, option_texts
 from kvhouse.runtime.units import STEWARD, unit_of
-from kvnode.cli.address import is_served
+from kvnode.cli.connecting.address import is_served
 from kvnode.cli.errors import CliError
 from kvnode.client import Client
 from kvnode.core.path import Path

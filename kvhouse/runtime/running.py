@@ -21,9 +21,9 @@ from kvhouse.planning.options import listens, taken_port
 from kvhouse.runtime import units
 from kvhouse.runtime.steward import PATIENCE_S, Start, Steward
 from kvhouse.runtime.takeover import Takeover, find_takeover
-from kvnode.cli.address import is_served
+from kvnode.cli.connecting.address import is_served
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.key_files import admin_folder
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.client import Unavailable
 from kvnode.data.system.private_files import write_private
 from kvnode.data.system.user_folders import SANDBOX, sandbox

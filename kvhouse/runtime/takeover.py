@@ -31,16 +31,16 @@ from kvhouse.host import agreeing, founding
 from kvhouse.host.hosts import BROKER_LISTENERS, LOOPBACK, PORTS, Layout
 from kvhouse.host.installed_options import InstalledProgram, installed_programs
 from kvhouse.host.lineup import BROKER, NODE, Request
+from kvhouse.host.option_names import normalised
 from kvhouse.planning import applying
 from kvhouse.planning.changes import DRIFT
 from kvhouse.planning.checks import check
 from kvhouse.planning.tree import read_tree
-from kvhouse.runtime.launching import normalised
 from kvhouse.runtime.steward import session_on
 from kvhouse.trial.starting import start_if_asked
-from kvnode.cli.address import is_served
-from kvnode.cli.admin import Admin, is_admin, load_admin, without_key_advice
+from kvnode.cli.connecting.address import is_served
 from kvnode.cli.errors import CliError, Exit, complain
+from kvnode.cli.trust.admin import Admin, is_admin, load_admin, without_key_advice
 from kvnode.data.system.private_files import write_private
 from kvnode.security.statements import SETTING
 from kvnode.service import install as service

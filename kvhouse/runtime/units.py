@@ -13,9 +13,9 @@ import msgspec
 from kvagents.framework.running import registry
 from kvhouse.host.hosts import MOUNTED, Layout, folder_kind, user_of_program
 from kvhouse.host.lineup import ADDRESS, NODE, WATCHER, Description, Lineup, Request
-from kvhouse.runtime.launching import command_line
+from kvhouse.programs.launching import command_line
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.key_files import admin_folder
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.data.system.versions import installed_at, version_on_disk
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home

@@ -27,7 +27,7 @@ from kvhouse.editing.moving import batch_of, clear_old_paths, plan_move
 from kvhouse.editing.renaming import Rename
 from kvhouse.planning.applying import RELEASE_S, release_holds
 from kvhouse.planning.tree import read_tree, rows_below
-from kvnode.cli.session import CommandSession
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.client import ABSENT, CasFailed, Client, Del, Put, connect
 from kvnode.client.errors import unavailable
 from kvnode.core.path import Path

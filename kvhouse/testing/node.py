@@ -10,7 +10,7 @@ import anyio
 
 from kvagents.framework.kind import AgentKind
 from kvagents.framework.tree.reads import values_below
-from kvnode.cli.address import is_served
+from kvnode.cli.connecting.address import is_served
 from kvnode.client import connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import START_TIMEOUT_S, NodeProcess

@@ -6,9 +6,9 @@ import io
 from contextlib import redirect_stderr
 from typing import Final
 
+from kvhouse.planning.trial_records import clearing_writes
 from kvhouse.trial.handing import RunningTrial
-from kvhouse.trial.planning import clearing_writes
-from kvnode.cli.session import CommandSession
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.client import Del, Put
 from kvnode.model.trial import TRIAL
 

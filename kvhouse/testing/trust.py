@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path as FilePath
 from typing import Any, Final
 
-from kvnode.cli.admission import issue_key, new_cluster
+from kvnode.cli.trust.admission import issue_key, new_cluster
 from kvnode.security.identity import Identity
 from kvnode.security.keys import PrivateKey
 from kvnode.security.statements import GRANT, NODE, USER

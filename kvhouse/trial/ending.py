@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path as FilePath
 
 from kvagents.framework import Failed
-from kvhouse.commands.shared import ask_first
 from kvhouse.planning.applying import ApplyPlan
 from kvhouse.planning.checks import RULES
+from kvhouse.prompts import ask_first
 from kvhouse.trial import automations
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError, complain
-from kvnode.cli.session import CommandSession
 from kvnode.client import Put
 from kvnode.model.trial import TRIAL, HandOver, HouseTrial, hand_overs_in
 

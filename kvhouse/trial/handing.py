@@ -19,14 +19,14 @@ from kvagents.rules.checking.checks import read_plan
 from kvagents.rules.parsing.catalogue import surroundings
 from kvagents.rules.parsing.rule import Rule
 from kvagents.rules.trial.report import NO_TRIAL, RuleResult, read_report
-from kvhouse.commands.shared import ask_first, warn
 from kvhouse.planning.checks import RULES
 from kvhouse.planning.tree import READ_S, read_tree, require_configuration, rows_below
+from kvhouse.prompts import ask_first, warn
 from kvhouse.trial import automations
 from kvhouse.trial.planning import by_reason, not_started
 from kvhouse.trial.subjects import Subjects, name_of
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.session import CommandSession
 from kvnode.client import Del, Put
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM

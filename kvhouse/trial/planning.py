@@ -8,12 +8,9 @@ from typing import Any
 from kvagents.framework.running.survey import Survey
 from kvagents.framework.running.trial import split_for_trial
 from kvhouse.planning.checks import Checked
-from kvhouse.planning.tree import rows_below
 from kvhouse.trial.subjects import name_of
-from kvnode.cli.session import CommandSession
-from kvnode.client import Del, Put
 from kvnode.core.path import Path
-from kvnode.model.trial import NOTICE, TRIAL, TRIED, HandOver, HouseTrial, hand_overs_in
+from kvnode.model.trial import NOTICE, HouseTrial, hand_overs_in
 
 
 def not_started(survey: Survey, trial: HouseTrial) -> dict[Path, str]:
@@ -58,16 +55,3 @@ def left_without_owner(present: Mapping[Path, Any]) -> list[str]:
         if hand_over.automation is not None:
             lines.append(f"{hand_over.automation} is off too; kv trial take-back {name_of(hand_over.of)} turns it on")
     return lines
-
-
-async def clearing_writes(link: CommandSession, changed: set[Path], kept: Mapping[Path, Any]) -> list[Put | Del]:
-    """Return the writes that clear the hand-overs and results, if the `changed` entries start or end a trial."""
-    if TRIAL not in changed:
-        return []
-    writes: list[Put | Del] = []
-    for path, row in (await rows_below(link, TRIAL) | await rows_below(link, TRIED)).items():
-        if path not in changed and path not in kept:
-            hand_over = HandOver.from_value(row.value)
-            record = hand_over and hand_over.ended()
-            writes.append(Del(path) if record is None else Put(path, record.value()))
-    return writes

@@ -9,9 +9,10 @@ from kvagents.framework.running.edits import Edit
 from kvhouse.files.folder import files_in
 from kvhouse.files.model import House
 from kvhouse.planning.tree import read_tree
-from kvhouse.trial.planning import clearing_writes, left_without_owner
+from kvhouse.planning.trial_records import clearing_writes
+from kvhouse.trial.planning import left_without_owner
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import complain
-from kvnode.cli.session import CommandSession
 from kvnode.client import Put
 from kvnode.client.points import visible
 from kvnode.model.applied import RECORD, digest, hashes_in, record_with

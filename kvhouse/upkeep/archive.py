@@ -35,7 +35,7 @@ import msgspec
 from kvhouse.files import folder_note
 from kvhouse.host.hosts import SOCKETS, Layout
 from kvnode.cli.errors import CliError, complain, usage
-from kvnode.cli.key_files import admin_folder
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.data.system.private_files import make_private_folder, new_file, sync_directory
 from kvnode.service.installation import Installation
 from kvnode.store.backup import restore

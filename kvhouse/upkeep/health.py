@@ -18,7 +18,7 @@ from kvhouse.upkeep.nightly import Backups
 from kvhouse.upkeep.processes import GUESTS, SETTLED_S, SUPERVISED, Process
 from kvhouse.upkeep.services import Services
 from kvhouse.upkeep.shared_logins import share_logins
-from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
+from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
 from kvnode.client import Client, Del, KvError, Put
 from kvnode.client.metering import METERED_REPORT_S, Metering
 from kvnode.core.path import Path

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, overload
 import asyncclick as click
 from asyncclick.parser import _OptionParser, _ParsingState
 
-from kvnode.cli.durations import Seconds
+from kvnode.cli.arguments.durations import Seconds
+from kvnode.cli.arguments.elsewhere import NAMES
 from kvnode.data.system.after_loop import AfterLoop as AfterLoop
 
 from .console import console_of
-from .elsewhere import NAMES
 from .settings import DEFAULT_TIMEOUT_S, FORMATS, GlobalOptions, settings_of
 
 if TYPE_CHECKING:

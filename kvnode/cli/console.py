@@ -13,12 +13,11 @@ from .settings import GlobalOptions
 if TYPE_CHECKING:
     from pathlib import Path as FilePath
 
+    from kvnode.cli.connecting.session import CommandSession
+    from kvnode.cli.output.progress import Progress
+    from kvnode.cli.output.render import Output
     from kvnode.client import Client
     from kvnode.core.path import Path
-
-    from .progress import Progress
-    from .render import Output
-    from .session import CommandSession
 
 Columns = Mapping[str, str | Callable[[Any], object]] | Sequence[str]
 """The headings of a table. As a map, it also has the key of each column in a row, or a function of the row."""
@@ -31,7 +30,7 @@ class Console(GlobalOptions):
 
     def session(self) -> AbstractAsyncContextManager[CommandSession]:
         """Connect to the selected node. The session provides ``client``, and ``limit()`` for the timeout."""
-        from .session import open_session
+        from kvnode.cli.connecting.session import open_session
 
         return open_session(self)
 
@@ -44,14 +43,14 @@ class Console(GlobalOptions):
 
     def output(self) -> Output:
         """Return a printer for the selected format."""
-        from .render import Output
+        from kvnode.cli.output.render import Output
 
         return Output(self.format)
 
     async def enrol(self, kind: str, name: str, folder: FilePath, *, operator: bool = False) -> str | None:
         """Give an agent a user and a key in `folder`. Returns the name for its grants; None without an admin key."""
-        from .admin import administering, is_admin
-        from .agent_keys import enrol_agent
+        from kvnode.cli.trust.admin import administering, is_admin
+        from kvnode.cli.trust.agent_keys import enrol_agent
 
         if not is_admin():
             return None
@@ -60,8 +59,8 @@ class Console(GlobalOptions):
 
     async def entries(self, file: str) -> AsyncIterator[tuple[Path, Any]]:
         """Yield the paths and values of a file as ``kv load`` reads it (``-``: standard input). Raises CliError."""
-        from .file_rows import rows_of
-        from .lines import item_of, opened
+        from kvnode.cli.inputs.file_rows import rows_of
+        from kvnode.cli.inputs.lines import item_of, opened
 
         with opened(file) as (fd, name):
             async for where, row in rows_of(fd, name):
@@ -75,10 +74,9 @@ class Console(GlobalOptions):
         If `columns` is a map, it picks the cells from each row. If it has only headings, a row is a pair of its cells
         and its value for machine formats.
         """
+        from kvnode.cli.output.table import print_rows
+        from kvnode.cli.output.text import cell_text
         from kvnode.data.text.value_text import to_data
-
-        from .table import print_rows
-        from .text import cell_text
 
         def shown(row: Any) -> tuple[list[str], Any]:
             if isinstance(columns, Mapping):
@@ -91,9 +89,8 @@ class Console(GlobalOptions):
 
     def answer(self, value: Any, text: str) -> None:
         """Print a single result: `text`, which may have several lines, or `value` in a machine format."""
+        from kvnode.cli.output.text import printable
         from kvnode.data.text.value_text import to_data
-
-        from .text import printable
 
         self.output().one(to_data(value), lambda: printable(text, multiline=True))
 
@@ -106,7 +103,7 @@ class Console(GlobalOptions):
 
     def progress(self, total: int | None = None) -> Progress:
         """Show progress on a terminal. The result's ``show(text, done)`` can be called at any rate."""
-        from .progress import Progress
+        from kvnode.cli.output.progress import Progress
 
         return Progress(total)
 

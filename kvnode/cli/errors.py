@@ -11,10 +11,9 @@ from enum import IntEnum
 from types import ModuleType
 from typing import TYPE_CHECKING, Final
 
+from kvnode.cli.output.text import printable
 from kvnode.data.system.journal import WARNING, for_stream
 from kvnode.service.errors import ServiceError
-
-from .text import printable
 
 if TYPE_CHECKING:
     import asyncclick as click

@@ -14,6 +14,10 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
+from kvnode.cli.connecting.address import node_address
+from kvnode.cli.output.render import Output, full_value, json_line
+from kvnode.cli.output.text import printable
+from kvnode.cli.trust.key_files import own_folder
 from kvnode.client.items import Reading, Undecodable, reading_of
 from kvnode.codec.client_messages import (
     PROTOCOL_MAX,
@@ -35,11 +39,7 @@ from kvnode.model.quality import AgentStatus, judge
 from kvnode.model.sources import SOURCES, STATUS, Source, agent_path, declaration_in
 from kvnode.transport.address import parse_address
 
-from .address import node_address
 from .errors import CliError
-from .key_files import own_folder
-from .render import Output, full_value, json_line
-from .text import printable
 
 PATIENCE_S: Final = 0.5
 """A node that is slower is left to the full command, with its own timeout."""

@@ -184,7 +184,7 @@ class Discard(Message, frozen=True, array_like=True, tag=94):
 class Diagnose(Message, frozen=True, array_like=True, tag=95):
     """Examine the node and its machine. Answer: a map with "findings".
 
-    `bundle` adds further data; see :mod:`kvnode.cli.bundle`.
+    `bundle` adds further data; see :mod:`kvnode.cli.commands.doctor_bundle`.
     """
 
     id: int

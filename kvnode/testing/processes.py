@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, Self
 
 import kvnode
-from kvnode.cli.ports import free_port as free_port  # re-exported for tests
+from kvnode.cli.processes.ports import free_port as free_port  # re-exported for tests
 from kvnode.data.system.user_folders import COMPOSE_DIR
 
 START_TIMEOUT_S: Final = 60.0

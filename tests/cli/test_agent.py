@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.cli import session
+from kvnode.cli.connecting import session
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorRecord, Severity
 from kvnode.model.sources import Source

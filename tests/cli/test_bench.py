@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from kvnode.cli import session
 from kvnode.cli.benchmark.measures import BULK, FAST
+from kvnode.cli.connecting import session
 from kvnode.cli.main import main
 from kvnode.client import Client, connect
 from kvnode.testing.inprocess import running_node

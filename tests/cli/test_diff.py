@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.cli import session
+from kvnode.cli.connecting import session
 from kvnode.client import ABSENT, diff, errors
 from kvnode.client.diff import Comparison, Difference
 from kvnode.core.path import Path

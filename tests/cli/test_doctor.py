@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.cli import session
+from kvnode.cli.connecting import session
 from kvnode.client import errors
 from kvnode.core.path import Path as TreePath
 from kvnode.data.errors import ErrorBook

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kvnode.cli.secret_entries import holds_secret
+from kvnode.cli.trust.secret_entries import holds_secret
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess
 

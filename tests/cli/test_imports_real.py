@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from tests.support.nodes import wait_for
 
 pytestmark = [pytest.mark.proof, pytest.mark.integration]

@@ -8,7 +8,7 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from kvnode.cli import file_rows
+from kvnode.cli.inputs import file_rows
 from kvnode.client import errors
 from kvnode.core.path import Path
 from tests.cli.conftest import Result

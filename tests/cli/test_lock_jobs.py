@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.cli.job_guard import descendants
+from kvnode.cli.processes.job_guard import descendants
 from kvnode.client import sync
 from kvnode.testing.processes import NodeProcess, environment, run_kv
 from tests.cli.test_scripts import kv

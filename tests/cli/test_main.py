@@ -15,8 +15,8 @@ from pathlib import Path
 import asyncclick as click
 import pytest
 
+from kvnode.cli.arguments.elsewhere import NAMES
 from kvnode.cli.command import AfterLoop
-from kvnode.cli.elsewhere import NAMES
 from kvnode.cli.errors import EXIT_MEANING, CliError, Exit, explain, unwrap
 from kvnode.cli.main import COMMANDS, FIRST_WEEK, main, root
 from kvnode.client import errors

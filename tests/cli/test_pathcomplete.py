@@ -18,9 +18,9 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from kvnode.cli import pathcomplete
-from kvnode.cli.pathcomplete import split
-from kvnode.cli.shells import quoted, typed
+from kvnode.cli.arguments import pathcomplete
+from kvnode.cli.arguments.pathcomplete import split
+from kvnode.cli.arguments.shells import quoted, typed
 from kvnode.client import Put
 from kvnode.core.path import ROOT
 from kvnode.core.path import Path as KvPath

@@ -47,7 +47,7 @@ def test_it_prints_the_same(node: NodeProcess, kv_here: Callable[..., Result], p
 
 
 def test_a_terminal_gets_no_control_characters(node: NodeProcess, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kvnode.cli.render.is_terminal", lambda stream: True)
+    monkeypatch.setattr("kvnode.cli.output.render.is_terminal", lambda stream: True)
     text = quick_get(["a.text", "--node", node.address])
     assert "é" in text
     assert "\x1b" not in text

@@ -20,9 +20,9 @@ from trio.testing import MockClock
 from kvnode.cli.commands import move
 from kvnode.cli.commands.add import add_to
 from kvnode.cli.commands.load import Counts, write_items
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import CliError
-from kvnode.cli.lines import Item
-from kvnode.cli.session import CommandSession
+from kvnode.cli.inputs.lines import Item
 from kvnode.client import Change, Put, connect, sync
 from kvnode.client.sync import SyncClient
 from kvnode.core.path import Path

@@ -4,7 +4,7 @@ import os
 import sys
 
 from kvnode import __main__ as main
-from kvnode.cli import address
+from kvnode.cli.connecting import address
 
 if __name__ == "__main__":
     address.SERVICE_DIR = "/nonexistent"

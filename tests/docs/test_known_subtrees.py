@@ -2,7 +2,7 @@
 
 import re
 
-from kvnode.cli.entry_checks import system_mistakes
+from kvnode.cli.checks.entry_checks import system_mistakes
 from kvnode.core.path import Path
 from tests.docs.sources import ROOT
 

@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from kvagents.rules.engine.running import UNKNOWN_FOR
+from kvagents.rules.model.running import UNKNOWN_FOR
 from tests.failover.hall import BROKER, hall_with
 from tests.failover.lan import ADDRESS, Machine, expect_content_doctor, ip, until
 from tests.failover.tour import say, standing_of

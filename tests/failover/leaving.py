@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from kvnode.cli.key_files import RECOVERY_FILE
+from kvnode.cli.trust.key_files import RECOVERY_FILE
 from tests.failover.advice import said, until_said
 from tests.failover.hall import BROKER, Hall, hall_with
 from tests.failover.lan import ADDRESS, Host, expect_content_doctor

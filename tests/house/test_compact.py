@@ -11,7 +11,7 @@ import pytest
 import trio.testing
 
 from kvagents.framework.running.server import Launch
-from kvhouse.compact import Guests, log_apart
+from kvhouse.runtime.compact import Guests, log_apart
 from kvnode.data.system.logs import set_up_logging
 
 log = logging.getLogger("kvagents.guest")

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kvhouse.files.folder import SECTIONS, SETTINGS
-from kvnode.cli.entry_checks import system_mistakes
+from kvnode.cli.checks.entry_checks import system_mistakes
 from kvnode.core.path import Path as TreePath
 from tests.failover.advice import is_served
 from tests.failover.lan import ADDRESS, ROUTER, Host, Machine, make_switch, until

@@ -9,7 +9,7 @@ from kvagents.framework.running.consequences import consequences
 from kvagents.framework.running.edits import Edit
 from kvagents.knx.datapoints import address_number
 from kvagents.knx.simulated import Installation
-from kvagents.rules.engine.state import state_of
+from kvagents.rules.model.state import state_of
 from kvhouse.planning.checks import check
 from kvnode.core.path import Path
 from kvnode.model.trial import TRIAL

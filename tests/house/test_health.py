@@ -18,7 +18,7 @@ from kvhouse.host.lineup import Watched
 from kvhouse.upkeep.health import HealthReporter, Relapses, judge
 from kvhouse.upkeep.processes import SETTLED_S, Process
 from kvhouse.upkeep.services import Services
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.client import connect, sync
 from kvnode.data.clock import Clock, running_on
 from kvnode.model.health import HEALTH, REPORT_EVERY_S, ProgramHealth

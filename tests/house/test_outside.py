@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from kvhouse.planning.options import listens
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
 

@@ -10,7 +10,7 @@ import pytest
 from kvhouse.editing.samples import starter_text, without_samples
 from kvhouse.files.compiling import compile_house
 from kvhouse.files.folder import merge
-from kvnode.cli import address
+from kvnode.cli.connecting import address
 from tests.docs.console import Session, Step, steps_of
 from tests.docs.sources import ROOT
 from tests.docs.test_examples import home

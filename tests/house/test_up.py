@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.cli.address import local_sockets
-from kvnode.cli.house_sockets import house_socket_dirs
-from kvnode.cli.ports import free_port
+from kvnode.cli.connecting.address import local_sockets
+from kvnode.cli.connecting.house_sockets import house_socket_dirs
+from kvnode.cli.processes.ports import free_port
 from kvnode.client import KvError, sync
 from kvnode.security.identity import enclosures_of
 from tests.support.nodes import wait_for

@@ -21,8 +21,8 @@ from kvhouse.planning import applying
 from kvhouse.planning.options import listens
 from kvhouse.upkeep.nightly import KEEP, Backups, is_due
 from kvnode.building.health.findings import of_installation
-from kvnode.cli.ports import free_port
-from kvnode.cli.sight import sees_all, sees_some
+from kvnode.cli.processes.ports import free_port
+from kvnode.cli.trust.sight import sees_all, sees_some
 from kvnode.core.path import Path as TreePath
 from kvnode.data.system.logs import set_up_logging
 from kvnode.model.health import HostHealth

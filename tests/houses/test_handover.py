@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kvagents.rules.engine.running import Running
+from kvagents.rules.model.running import Running
 from kvhouse.testing import play, twin
 
 HOUSE = """

@@ -15,7 +15,7 @@ from aiohttp.test_utils import RawTestServer
 from kvhouse.testing import House, run_house
 from kvhouse.testing.house import NOON
 from kvhouse.testing.observe import look_at
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from tests.support.clocks import DAY_S
 
 

@@ -23,7 +23,7 @@ BUGS = [
     ("timetable", "device-lost", "kvagents.rules.arbitration.debts._is_owed", False),
     ("timetable", "device-lost-long", "kvagents.rules.arbitration.debts.Debts.trouble", None),
     ("airing", "renamed", "kvagents.rules.engine.left_on.successors", {}),
-    ("evening", "rooms-renamed", "kvagents.rules.engine.renames.Renamed.is_followed_by", False),
+    ("evening", "rooms-renamed", "kvagents.rules.model.renames.Renamed.is_followed_by", False),
     ("evening", "plugs-replaced", "kvagents.framework.driving.addresses.Addresses.start", False),
     ("people", "view-line-lost-and-cut", "kvagents.notify.missed.MissedMessages.take", ()),
     ("zones", "upgrade", "kvagents.rules.engine.steps.Steps.note_undoing", None),

@@ -17,7 +17,7 @@ from kvagents.framework.link import Link
 from kvagents.framework.planning.config import Config, Plan
 from kvagents.framework.running.agent import Agent, AgentKind
 from kvagents.framework.testing.contract import until
-from kvnode.cli.proxy import proxy
+from kvnode.cli.processes.proxy import proxy
 from kvnode.client import connect
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess

@@ -10,7 +10,7 @@ import anyio
 import pytest
 
 from kvnode.building.service import run_node
-from kvnode.cli.bundle import write_bundle
+from kvnode.cli.commands.doctor_bundle import write_bundle
 from kvnode.client import connect
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.diagnosis import doctor

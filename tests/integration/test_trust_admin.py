@@ -14,10 +14,10 @@ import anyio
 import asyncclick as click
 import pytest
 
-from kvnode.cli.admin import admin_folder, administering, create_admin, load_admin
-from kvnode.cli.admission import new_cluster
 from kvnode.cli.errors import CliError
 from kvnode.cli.settings import GlobalOptions
+from kvnode.cli.trust.admin import admin_folder, administering, create_admin, load_admin
+from kvnode.cli.trust.admission import new_cluster
 from kvnode.client import KvError, connect
 from kvnode.security.identity import Identity
 from kvnode.security.statements import LOGIN

@@ -9,7 +9,7 @@ from pathlib import Path
 import paho.mqtt.client as paho
 import pytest
 
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from tests.support.nodes import wait_for
 from tests.support.zigbee2mqtt import BLIND, BUTTON, CONTACT, LAMP, NEEDS, PLUG, THERMOMETER, Zigbee2Mqtt
 

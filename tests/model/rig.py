@@ -19,8 +19,8 @@ from kvagents.framework.errors import Failed
 from kvagents.framework.planning.habits import PATIENCE_S, Habits
 from kvagents.framework.planning.output_rules import NOTHING, OutputRules
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.engine.facts import Fact
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.state import State
 from kvnode.core.path import Path
 from kvnode.model.holds import Intent, Mark, SafetyHold, is_automatic
 from kvnode.model.outcomes import COMMANDS

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.cli.proxy import proxy_thread
+from kvnode.cli.processes.proxy import proxy_thread
 from kvnode.security.identity import Identity
 from kvnode.security.keys import PrivateKey
 from kvnode.security.statements import NODE

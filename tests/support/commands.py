@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.cli import session
+from kvnode.cli.connecting import session
 from kvnode.cli.main import main
 from tests.cli.fake import FakeClient
 

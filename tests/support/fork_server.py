@@ -51,7 +51,7 @@ PRELOADED = (
     "ruamel.yaml",
     "yaml",
     "cryptography.hazmat.backends.openssl.backend",
-    "kvnode.cli.session",
+    "kvnode.cli.connecting.session",
     "kvnode.client.changes",
     "kvnode.client.counters",
     "kvnode.client.holds",

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.client import KvError, sync
 from tests.support.nodes import wait_for
 

@@ -15,8 +15,8 @@ from typing import Any, TypeVar
 import anyio
 
 from kvnode.cli.commands.dump import dump_row
-from kvnode.cli.proxy import ProxyThread, proxy_thread
-from kvnode.cli.render import canonical_json
+from kvnode.cli.output.render import canonical_json
+from kvnode.cli.processes.proxy import ProxyThread, proxy_thread
 from kvnode.client import Client, Del, KvError, connect, sync
 from kvnode.testing.processes import NodeProcess
 

@@ -31,9 +31,9 @@ from kvagents.notify.access import Access
 from kvagents.notify.agent import Notify
 from kvagents.notify.config import Webhook
 from kvagents.notify.outbox import Outbox
-from kvagents.rules.engine.state import Debt, PendingSteps, Stage, State, Want
+from kvagents.rules.model.state import Debt, PendingSteps, Stage, State, Want
 from kvagents.web.remembered import Remembered
-from kvnode.cli.agent_keys import waiting_keys
+from kvnode.cli.trust.agent_keys import waiting_keys
 from kvnode.client import Reading, connect
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot

@@ -25,7 +25,7 @@ from kvagents.job.record import Record
 from kvagents.mqtt.io.session_file import SessionFile
 from kvagents.notify.agent import Notify
 from kvagents.notify.outbox import Outbox
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.state import State
 from kvagents.satellite.simulated import THERMOMETER_PIN, SimulatedBoard
 from kvagents.series.remote import Sample
 from kvagents.series.store import Store

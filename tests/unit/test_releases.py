@@ -14,7 +14,7 @@ import msgpack
 import pytest
 
 from kvnode.cli.commands.dump import dump_row, known_row
-from kvnode.cli.render import canonical_json
+from kvnode.cli.output.render import canonical_json
 from kvnode.codec import client, peer
 from kvnode.codec import client_messages as p
 from kvnode.core import messages as m

@@ -14,9 +14,9 @@ from kvagents.framework import Failed, ask, reading_at
 from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
 from kvagents.framework.cli.listing import Rows, listing
 from kvagents.rules.cli.importing import import_
-from kvagents.rules.cli.overview import RuleView, find, read_rules
 from kvagents.rules.cli.replay_command import test
-from kvagents.rules.engine.state import TracedRun
+from kvagents.rules.model.state import TracedRun
+from kvagents.rules.overview import RuleView, find, read_rules
 from kvnode.client import Client
 from kvnode.client.house import house_zone
 from kvnode.data.text.times import age

@@ -8,8 +8,8 @@ from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, urlsplit
 
+from kvnode.cli.arguments.rows import checked_user_name
 from kvnode.cli.errors import usage
-from kvnode.cli.rows import checked_user_name
 from kvnode.client.points import load_subtree
 from kvnode.data.clock import SYSTEM
 from kvnode.data.text.spelling import did_you_mean
@@ -24,7 +24,7 @@ from kvnode.security.rights import FAMILY as FAMILY
 from kvnode.security.statements import GRANT, LOGIN, USER
 
 if TYPE_CHECKING:
-    from kvnode.cli.admin import Admin
+    from kvnode.cli.trust.admin import Admin
     from kvnode.client import Client
 
 FAMILY_RULES: Final = ([["home.#", "web.rooms", "web.energy"], [], "read", DEVICES], [["home.#"], [], "write", DEVICES])

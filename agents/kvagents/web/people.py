@@ -21,7 +21,7 @@ from kvnode.security.logins import logins_of
 from kvnode.security.rights import rights_of
 
 if TYPE_CHECKING:
-    from kvnode.cli.admin import Admin
+    from kvnode.cli.trust.admin import Admin
 
 MAX_CODE_CHARACTERS: Final = 400
 MAX_URL_CHARACTERS: Final = 250
@@ -41,7 +41,7 @@ class _Role(msgspec.Struct):
 
 async def users(request: web.Request, visitor: Visitor) -> web.Response:
     """``GET users``: the data behind ``kv user list``."""
-    from kvnode.cli.access import read_access
+    from kvnode.cli.trust.access import read_access
 
     await check_operator(visitor)
     trust = await visitor.kv.trust.get()
@@ -96,7 +96,7 @@ async def change_role(request: web.Request, visitor: Visitor) -> web.Response:
 
 async def remove(request: web.Request, visitor: Visitor) -> web.Response:
     """``DELETE users/NAME``: remove a person, or with ``?login=`` one of their logins."""
-    from kvnode.cli.access import remains_of
+    from kvnode.cli.trust.access import remains_of
 
     user = request.match_info["path"]
     login = request.query.get("login")
@@ -125,9 +125,9 @@ async def _membership(visitor: Visitor, given: dict[str, Any]) -> dict[str, Any]
 @asynccontextmanager
 async def administering(request: web.Request, visitor: Visitor, command: str) -> AsyncIterator[Admin]:
     """Provide the admin key to an operator. `command` does the same in a terminal. Raises Problem."""
-    from kvnode.cli.admin import Admin
+    from kvnode.cli.connecting.session import CommandSession
     from kvnode.cli.errors import CliError, Exit
-    from kvnode.cli.session import CommandSession
+    from kvnode.cli.trust.admin import Admin
     from kvnode.security.identity import Identity, IdentityError
 
     await check_operator(visitor)

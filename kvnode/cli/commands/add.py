@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import NUMBER, ack_option, path_argument
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
-from kvnode.cli.counter_hints import is_counter
-from kvnode.cli.rows import NUMBER, ack_option, path_argument
-from kvnode.cli.session import CommandSession
-from kvnode.cli.writing import write_limit
+from kvnode.cli.entries.counter_hints import is_counter
+from kvnode.cli.entries.writing import write_limit
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:

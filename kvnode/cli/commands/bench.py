@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
-from kvnode.cli import session as sessions
-from kvnode.cli.address import node_address
+from kvnode.cli.arguments.rows import ack_option
 from kvnode.cli.command import AfterLoop, command
+from kvnode.cli.connecting import session as sessions
+from kvnode.cli.connecting.address import node_address
 from kvnode.cli.console import Console
-from kvnode.cli.progress import Progress
-from kvnode.cli.render import Output
-from kvnode.cli.rows import ack_option
+from kvnode.cli.output.progress import Progress
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.table import print_rows
 from kvnode.cli.settings import GlobalOptions
-from kvnode.cli.table import print_rows
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:

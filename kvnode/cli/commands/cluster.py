@@ -8,14 +8,14 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvnode.cli.admin import Admin, administering, create_admin, discard_admin, held_by
+from kvnode.cli.arguments.rows import check_names
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.key_files import admin_folder
-from kvnode.cli.rows import check_names
-from kvnode.cli.session import CommandSession
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
+from kvnode.cli.trust.admin import Admin, administering, create_admin, discard_admin, held_by
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.core.path import Path as TreePath
 from kvnode.service.installation import Installation
 
@@ -87,7 +87,7 @@ async def secure(console: Console, sure: bool, new: bool) -> None:
     The command then prints a join code and waits for the other hosts; run kv node join CODE on each. Hosts that have
     not joined, and agents without a key, can still connect until you run kv cluster lock.
     """
-    from kvnode.cli.admission import found_cluster, wait_for
+    from kvnode.cli.trust.admission import found_cluster, wait_for
     from kvnode.client import Refused
 
     async with console.session() as link:
@@ -135,7 +135,7 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
     --file writes an invitation instead of waiting. Put it in the host's data folder under the name invitation, and the
     node joins when it starts. Keep the file safe: anyone who has it can join as that host.
     """
-    from kvnode.cli.admission import invite_host, wait_for
+    from kvnode.cli.trust.admission import invite_host, wait_for
 
     check_names(names)
     if file is not None and len(names) != 1:
@@ -154,7 +154,7 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
 
 async def _how_to_join(link: CommandSession, names: Sequence[str]) -> str:
     """Return the command for invited hosts, and an alternative. Most likely, they are set up as this one is."""
-    from kvnode.cli.admission import install_line
+    from kvnode.cli.trust.admission import install_line
     from kvnode.client.points import visible
 
     with link.limit():
@@ -204,9 +204,9 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
 
     --stolen lists the secrets that a thief may have learned from it, and how to replace them.
     """
-    from kvnode.cli.access import unaware_hosts
-    from kvnode.cli.removed_host import forget_host
-    from kvnode.cli.stolen_host import exposed_secrets, passwords_in
+    from kvnode.cli.trust.access import unaware_hosts
+    from kvnode.cli.trust.removed_host import forget_host
+    from kvnode.cli.trust.stolen_host import exposed_secrets, passwords_in
     from kvnode.client import KvError
     from kvnode.security.statements import NODE, USER
 

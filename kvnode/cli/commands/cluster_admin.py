@@ -8,7 +8,12 @@ from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
-from kvnode.cli.admin import (
+from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.console import Console
+from kvnode.cli.errors import CliError, Exit, reported, usage
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.table import print_rows
+from kvnode.cli.trust.admin import (
     administering,
     create_admin,
     discard_admin,
@@ -19,12 +24,7 @@ from kvnode.cli.admin import (
     owner_of,
     read_secret,
 )
-from kvnode.cli.command import KvGroup, Lazy, command
-from kvnode.cli.console import Console
-from kvnode.cli.errors import CliError, Exit, reported, usage
-from kvnode.cli.key_files import admin_folder
-from kvnode.cli.render import Output
-from kvnode.cli.table import print_rows
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.data.text.value_text import to_data
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ async def add(console: Console) -> None:
 
 
 async def _become_admin(console: Console, *, check: bool, members: str | None = None) -> None:
-    from kvnode.cli.admission import issue_key
+    from kvnode.cli.trust.admission import issue_key
     from kvnode.client import Refused
     from kvnode.security.keys import PrivateKey
     from kvnode.security.statements import NODE

@@ -7,9 +7,9 @@ from typing import Final
 import anyio
 import asyncclick as click
 
+from kvnode.cli.arguments.durations import DURATION
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.durations import DURATION
 from kvnode.cli.errors import CliError, Exit
 from kvnode.client import Change, Client
 from kvnode.data.text.spelling import did_you_mean

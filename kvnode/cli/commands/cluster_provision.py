@@ -13,14 +13,14 @@ import anyio
 import asyncclick as click
 
 from kvnode.building.access.agent_rights import agent_rules
-from kvnode.cli.admin import catch_up, load_admin, now_us
-from kvnode.cli.admission import issue_key, new_cluster
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession, open_session
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported
-from kvnode.cli.key_files import admin_folder
-from kvnode.cli.session import CommandSession, open_session
 from kvnode.cli.settings import GlobalOptions
+from kvnode.cli.trust.admin import catch_up, load_admin, now_us
+from kvnode.cli.trust.admission import issue_key, new_cluster
+from kvnode.cli.trust.key_files import admin_folder
 from kvnode.core.path import Pattern, typed
 from kvnode.core.ticks import check_name
 from kvnode.data.system.folder_lock import FolderLock

@@ -11,12 +11,12 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
-from kvnode.cli.admin import own_label
+from kvnode.cli.arguments.durations import Seconds
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
-from kvnode.cli.durations import Seconds
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.session import CommandSession
+from kvnode.cli.trust.admin import own_label
 from kvnode.client import ABSENT, CasFailed, Del, KvError, NotFound, Unavailable
 from kvnode.client.leases import keep_renewing
 from kvnode.data.system.wakeup import Wakeup

@@ -86,7 +86,7 @@ complete --no-files --command %(prog_name)s --arguments "(%(complete_func)s)"
 """
 SCRIPTS: Final = {"bash": _BASH, "zsh": _ZSH, "fish": _FISH}
 """Replacements for click's scripts. They add no space after a path that ends with a dot, and they handle names with
-commas or shell metacharacters (see :mod:`kvnode.cli.shells`).
+commas or shell metacharacters (see :mod:`kvnode.cli.arguments.shells`).
 """
 
 

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.idle_options import only_with
+from kvnode.cli.arguments.rows import ack_option, path_argument, string_option, value_of
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
+from kvnode.cli.entries.writing import write_limit
 from kvnode.cli.errors import CliError, Exit, usage
-from kvnode.cli.idle_options import only_with
-from kvnode.cli.render import Output, short_value
-from kvnode.cli.rows import ack_option, path_argument, string_option, value_of
-from kvnode.cli.session import CommandSession
-from kvnode.cli.table import Table
-from kvnode.cli.writing import write_limit
+from kvnode.cli.output.render import Output, short_value
+from kvnode.cli.output.table import Table
 from kvnode.core.path import Path
 from kvnode.data.text.times import age
 

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import existing
+from kvnode.cli.arguments.rows import ack_option, path_argument
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
-from kvnode.cli.counter_hints import is_counter, warn_of_partial_reset
+from kvnode.cli.entries.counter_hints import is_counter, warn_of_partial_reset
+from kvnode.cli.entries.recursive import can_ask, delete_below
+from kvnode.cli.entries.writing import expect_option, expected, write_and_print
 from kvnode.cli.errors import CliError, Exit, usage
-from kvnode.cli.hints import existing
-from kvnode.cli.recursive import can_ask, delete_below
-from kvnode.cli.rows import ack_option, path_argument
-from kvnode.cli.session import CommandSession
-from kvnode.cli.writing import expect_option, expected, write_and_print
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 from kvnode.data.system.prompts import confirm
@@ -46,7 +46,7 @@ async def delete(console: Console, path: Path, ack: str, expect: tuple[Dot, ...]
     meantime may remain. It asks for confirmation unless --yes is given. Deleting the root keeps the system tree below
     @.
     """
-    from kvnode.cli.dependents import warn_of_deletion
+    from kvnode.cli.checks.dependents import warn_of_deletion
 
     if recursive:
         if expect:

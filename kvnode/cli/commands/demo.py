@@ -16,12 +16,12 @@ from typing import Final
 import anyio
 import asyncclick as click
 
+from kvnode.cli.arguments.durations import Seconds
+from kvnode.cli.arguments.idle_options import no_effect
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.durations import Seconds
-from kvnode.cli.ending import in_order
 from kvnode.cli.errors import CliError
-from kvnode.cli.idle_options import no_effect
+from kvnode.cli.processes.ending import in_order
 from kvnode.data.system.entry_points import DEMOS, installed
 from kvnode.data.system.extras import install_command
 

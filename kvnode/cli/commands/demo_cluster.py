@@ -18,13 +18,13 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import canonical_json, short_value
+from kvnode.cli.output.render import canonical_json, short_value
 from kvnode.core.path import Path
 
 from .demo_stage import LIMIT_S, Stage, StageNode
 
 if TYPE_CHECKING:
-    from kvnode.cli.proxy import Proxy
+    from kvnode.cli.processes.proxy import Proxy
     from kvnode.client import Change, Client
 
     from .demo_parts import Child
@@ -86,7 +86,7 @@ class Story(Stage):
     # -- the steps -------------------------------------------------------------------------------------------
 
     async def _start_nodes(self) -> Proxy:
-        from kvnode.cli.proxy import proxy
+        from kvnode.cli.processes.proxy import proxy
 
         self.step("Three nodes in a row: a - b - c. Writes on a reach c through b.")
         b = self._nodes["b"] = await self.node("b")

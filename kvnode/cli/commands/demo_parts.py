@@ -23,7 +23,7 @@ from anyio.abc import Process
 from anyio.streams.text import TextReceiveStream
 
 from kvnode.cli.errors import CliError
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.data.system.user_folders import COMPOSE_DIR
 
 HOST: Final = "127.0.0.1"

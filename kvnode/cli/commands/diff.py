@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
-from kvnode.cli import session as sessions
+from kvnode.cli.arguments.rows import below_argument
 from kvnode.cli.command import command
+from kvnode.cli.connecting import session as sessions
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, explain, unwrap
-from kvnode.cli.render import Output, short_value
-from kvnode.cli.rows import below_argument
-from kvnode.cli.table import Table
+from kvnode.cli.output.render import Output, short_value
+from kvnode.cli.output.table import Table
 from kvnode.core.path import Path
 from kvnode.data.text.times import age
 

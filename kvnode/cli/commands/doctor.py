@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvnode.cli import session as sessions
-from kvnode.cli.address import is_served, node_address, node_variable
 from kvnode.cli.command import command
+from kvnode.cli.connecting import session as sessions
+from kvnode.cli.connecting.address import is_served, node_address, node_variable
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, unwrap
-from kvnode.cli.render import Output
-from kvnode.cli.text import printable
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.text import printable
 
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
@@ -75,7 +75,7 @@ async def doctor(console: Console, config: FilePath | None, bundle: FilePath | N
         if finding not in found:
             found.append(finding)
     if bundle is not None:
-        from kvnode.cli.bundle import write_bundle
+        from kvnode.cli.commands.doctor_bundle import write_bundle
 
         write_bundle(bundle, answer | {"findings": found})
     _show(out, found, bundle)

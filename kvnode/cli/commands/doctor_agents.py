@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator, Collection
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
+from kvnode.cli.checks.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
 from kvnode.cli.commands.doctor_grants import grant_findings
-from kvnode.cli.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
 from kvnode.client import Refused
 from kvnode.client.house import how_to_update_files
 from kvnode.client.points import visible

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from kvnode.cli.commands.doctor_agents import ADVICE, Finding, hosts_of_house
-from kvnode.cli.key_files import RECOVERY_FILE, admin_folder
+from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
 from kvnode.core.path import Path
 from kvnode.model.dialling import BROKERS, DIALLED, UNCERTIFIED, house_address
 from kvnode.model.health import HEALTH, HostHealth

@@ -23,15 +23,15 @@ from typing import IO, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import warn_if_unknown
+from kvnode.cli.arguments.rows import below_argument
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import complain, usage
-from kvnode.cli.hints import warn_if_unknown
-from kvnode.cli.progress import Progress
-from kvnode.cli.render import Output, canonical_json
-from kvnode.cli.rows import below_argument
-from kvnode.cli.secret_entries import holds_secret
-from kvnode.cli.session import CommandSession
+from kvnode.cli.output.progress import Progress
+from kvnode.cli.output.render import Output, canonical_json
+from kvnode.cli.trust.secret_entries import holds_secret
 from kvnode.codec.values import ValueCodecError, unpack
 from kvnode.core.entry import Siblings, Version, decode_record, ordered
 from kvnode.core.path import Path

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import warn_if_unknown
+from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.connecting.session import AUTHOR, WRITE_GRACE_S, CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.hints import warn_if_unknown
-from kvnode.cli.rows import PATH
-from kvnode.cli.session import AUTHOR, WRITE_GRACE_S, CommandSession
-from kvnode.cli.sight import require
-from kvnode.cli.table import Table, print_rows
+from kvnode.cli.output.table import Table, print_rows
+from kvnode.cli.trust.sight import require
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
 from kvnode.data.text.times import age, rfc3339

@@ -9,14 +9,14 @@ from typing import Any, Final
 import anyio
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output
-from kvnode.cli.rows import PATH
-from kvnode.cli.session import CommandSession
-from kvnode.cli.sight import require, tell_unseen
-from kvnode.cli.stdout import while_read
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.stdout import while_read
+from kvnode.cli.trust.sight import require, tell_unseen
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Severity
 

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import how_written, warn_if_outside
+from kvnode.cli.arguments.rows import below_argument, path_argument, pattern_option, string_option, value_of
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.hints import how_written, warn_if_outside
-from kvnode.cli.render import short_value
-from kvnode.cli.rows import below_argument, path_argument, pattern_option, string_option, value_of
-from kvnode.cli.stdout import while_read
+from kvnode.cli.output.render import short_value
+from kvnode.cli.output.stdout import while_read
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.value_text import to_data
 

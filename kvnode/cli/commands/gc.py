@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.rows import PATH
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
 from kvnode.core.path import Path
 
 

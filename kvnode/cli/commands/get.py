@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import existing
+from kvnode.cli.arguments.idle_options import overridden_by
+from kvnode.cli.arguments.rows import PATH, lease_text
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
-from kvnode.cli.described import may_be_point
+from kvnode.cli.entries.described import may_be_point
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.hints import existing
-from kvnode.cli.idle_options import overridden_by
-from kvnode.cli.render import Output, full_value, short_value
-from kvnode.cli.rows import PATH, lease_text
-from kvnode.cli.session import CommandSession
-from kvnode.cli.template import FIELDS, template_option, values_output
-from kvnode.cli.value_files import write_value
+from kvnode.cli.inputs.value_files import write_value
+from kvnode.cli.output.render import Output, full_value, short_value
+from kvnode.cli.output.template import FIELDS, template_option, values_output
 from kvnode.core.path import Path
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data

@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvnode.cli.admin import administering
+from kvnode.cli.arguments.rows import checked_group_name, checked_user_name
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.rows import checked_group_name, checked_user_name
+from kvnode.cli.trust.admin import administering
 from kvnode.core.path import PathError, Pattern, typed
 from kvnode.data.text.plural import counted
 from kvnode.data.text.wildcards import star_advice
 
 if TYPE_CHECKING:
-    from kvnode.cli.session import CommandSession
+    from kvnode.cli.connecting.session import CommandSession
     from kvnode.security.trustset import TrustSet
 
 _MODE = click.Choice(["read", "write", "as"])
@@ -49,8 +49,8 @@ async def grant(console: Console, name: str, mode: str, patterns: tuple[str, ...
     The mode "as" takes users or groups instead of patterns. NAME, typically a gateway, can then log in as any of them
     without their password, and has all their rights in that session.
     """
-    from kvnode.cli.access import read_access, read_household
-    from kvnode.cli.grant_effects import GrantEffects
+    from kvnode.cli.trust.access import read_access, read_household
+    from kvnode.cli.trust.grant_effects import GrantEffects
 
     if mode == "as":
         if left_out:
@@ -170,7 +170,7 @@ def _warn_of_idle_exceptions(patterns: tuple[str, ...], left_out: tuple[str, ...
 
 
 async def _warn_of_misspelt_exceptions(link: CommandSession, left_out: tuple[str, ...]) -> None:
-    from kvnode.cli.hints import similar
+    from kvnode.cli.arguments.hints import similar
     from kvnode.client import Refused
 
     for pattern in map(Pattern, left_out):

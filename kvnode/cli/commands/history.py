@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import warn_if_no_point
+from kvnode.cli.arguments.parsed import ParsedParam
+from kvnode.cli.arguments.rows import path_argument
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.hints import warn_if_no_point
-from kvnode.cli.parsed import ParsedParam
-from kvnode.cli.render import Output, short_value
-from kvnode.cli.rows import path_argument
-from kvnode.cli.table import Table
+from kvnode.cli.output.render import Output, short_value
+from kvnode.cli.output.table import Table
 from kvnode.core.path import Path
 from kvnode.data.text.times import age
 from kvnode.data.text.typed_times import typed_time

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.durations import DURATION
+from kvnode.cli.arguments.hints import warn_if_no_point
+from kvnode.cli.arguments.rows import PATH, path_argument, string_option, value_of
 from kvnode.cli.command import command
-from kvnode.cli.commanding import not_carried_out
 from kvnode.cli.console import Console
-from kvnode.cli.durations import DURATION
+from kvnode.cli.entries.commanding import not_carried_out
 from kvnode.cli.errors import Exit
-from kvnode.cli.hints import warn_if_no_point
-from kvnode.cli.render import short_value
-from kvnode.cli.rows import PATH, path_argument, string_option, value_of
-from kvnode.cli.table import print_rows
+from kvnode.cli.output.render import short_value
+from kvnode.cli.output.table import print_rows
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:

@@ -7,10 +7,10 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import ack_option
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.rows import ack_option
 from kvnode.core.path import Path, PathError
 from kvnode.data.importing.moat import MoatError, MoatState, Skipped, read_state
 from kvnode.data.text.plural import counted

@@ -7,14 +7,14 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.idle_options import overridden_by
+from kvnode.cli.arguments.rows import ack_option
 from kvnode.cli.command import KvCommand, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.idle_options import overridden_by
-from kvnode.cli.lines import opened
-from kvnode.cli.render import short_value
-from kvnode.cli.rows import ack_option
-from kvnode.cli.stdin import read_chunk
+from kvnode.cli.inputs.lines import opened
+from kvnode.cli.inputs.stdin import read_chunk
+from kvnode.cli.output.render import short_value
 from kvnode.data.importing import stores, table, trees
 from kvnode.data.importing.mosquitto import read_mosquitto
 from kvnode.data.importing.result import Imported, Options

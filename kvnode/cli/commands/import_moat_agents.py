@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
 from kvnode.core.path import Path
 from kvnode.data.importing.moat_agents import convert
 from kvnode.data.importing.moat_conversion import Conversion

@@ -7,12 +7,12 @@ from typing import Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import PATH
+from kvnode.cli.checks.loaded_entries import LoadedEntries
 from kvnode.cli.console import Console
-from kvnode.cli.lines import Item
-from kvnode.cli.loaded_entries import LoadedEntries
-from kvnode.cli.progress import Progress
-from kvnode.cli.rows import PATH
-from kvnode.cli.text import printable
+from kvnode.cli.inputs.lines import Item
+from kvnode.cli.output.progress import Progress
+from kvnode.cli.output.text import printable
 from kvnode.codec.values import pack
 from kvnode.core.path import ROOT, Path
 from kvnode.data.importing.moat import Skipped

@@ -6,13 +6,13 @@ from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from kvnode.cli.arguments.rows import below_argument, depth_option, keys_option, pattern_option
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.readings import advise, judged_readings, marked
-from kvnode.cli.render import Output
-from kvnode.cli.rows import below_argument, depth_option, keys_option, pattern_option
-from kvnode.cli.table import Table
-from kvnode.cli.template import FIELDS, KEY_FIELDS, template_option, values_output
+from kvnode.cli.entries.readings import advise, judged_readings, marked
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.table import Table
+from kvnode.cli.output.template import FIELDS, KEY_FIELDS, template_option, values_output
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.times import age
 

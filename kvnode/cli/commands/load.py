@@ -16,17 +16,17 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import DOTS, has_slash
+from kvnode.cli.arguments.rows import ack_option
+from kvnode.cli.checks.loaded_entries import LoadedEntries
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import WRITE_GRACE_S, CommandSession
 from kvnode.cli.console import Console
+from kvnode.cli.entries.loaded_counters import LoadedCounters
 from kvnode.cli.errors import CliError, Exit, complain
-from kvnode.cli.file_rows import rows_of
-from kvnode.cli.hints import DOTS, has_slash
-from kvnode.cli.lines import Item, item_of, opened, record_of
-from kvnode.cli.loaded_counters import LoadedCounters
-from kvnode.cli.loaded_entries import LoadedEntries
-from kvnode.cli.progress import Progress
-from kvnode.cli.rows import ack_option
-from kvnode.cli.session import WRITE_GRACE_S, CommandSession
+from kvnode.cli.inputs.file_rows import rows_of
+from kvnode.cli.inputs.lines import Item, item_of, opened, record_of
+from kvnode.cli.output.progress import Progress
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path
 from kvnode.data.counters import counter_of_run_share, is_number

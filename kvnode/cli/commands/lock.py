@@ -6,13 +6,13 @@ from typing import Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.durations import DURATION
+from kvnode.cli.arguments.rows import path_argument
 from kvnode.cli.command import AFTER_DASHES, command
 from kvnode.cli.console import Console
-from kvnode.cli.durations import DURATION
-from kvnode.cli.ending import in_order
 from kvnode.cli.errors import usage
-from kvnode.cli.handler import STOP_GRACE_S, check_program
-from kvnode.cli.rows import path_argument
+from kvnode.cli.processes.ending import in_order
+from kvnode.cli.processes.handler import STOP_GRACE_S, check_program
 from kvnode.core.path import Path
 
 _SIGNALLED: Final = 128
@@ -35,7 +35,7 @@ async def lock(console: Console, path: Path, program: tuple[str, ...], ttl: floa
     they are stopped, and the exit code is 4. The code is also 4 if the lock is still held after --timeout. Without that
     option, there is no time limit.
     """
-    from kvnode.cli.locked_job import LockedJob
+    from kvnode.cli.processes.locked_job import LockedJob
     from kvnode.client.locks import STOP_SHARE, locked
 
     if not program or program != click.get_current_context().meta[AFTER_DASHES]:

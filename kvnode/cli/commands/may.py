@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 import asyncclick as click
 
-from kvnode.cli.admin import held_by
+from kvnode.cli.arguments.rows import PATH
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.rows import PATH
-from kvnode.cli.text import printable
+from kvnode.cli.output.text import printable
+from kvnode.cli.trust.admin import held_by
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ async def may(console: Console, name: str, mode: str, path: Path) -> int:
     The exit code is 1 if access is denied.
     """
     from kvnode.building.access.detours import Reach, paths_used
-    from kvnode.cli.access import read_household
+    from kvnode.cli.trust.access import read_household
     from kvnode.security.statements import USER
 
     async with console.session() as link:

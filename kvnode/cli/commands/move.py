@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import PATH, ack_option
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import WRITE_GRACE_S
 from kvnode.cli.console import Console
-from kvnode.cli.counter_hints import warn_of_partial_reset
+from kvnode.cli.entries.counter_hints import warn_of_partial_reset
+from kvnode.cli.entries.readings import readings
+from kvnode.cli.entries.writing import print_unacked
 from kvnode.cli.errors import CliError, Exit, reported, usage
-from kvnode.cli.readings import readings
-from kvnode.cli.rows import PATH, ack_option
-from kvnode.cli.session import WRITE_GRACE_S
-from kvnode.cli.writing import print_unacked
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, PathError
 from kvnode.data.text.plural import counted
@@ -45,8 +45,8 @@ MAX_MIB: Final = 2
 @ack_option
 async def move(console: Console, source: Path, dest: Path, force: bool, ack: str) -> None:
     """Move a subtree in one batch."""
-    from kvnode.cli.access import warn_of_move
-    from kvnode.cli.dependents import known_to_agents, warn_of_edit
+    from kvnode.cli.checks.dependents import known_to_agents, warn_of_edit
+    from kvnode.cli.trust.access import warn_of_move
     from kvnode.client import AckTimeout, CasFailed, KvError, Put
 
     if not source or source == dest:

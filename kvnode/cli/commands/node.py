@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import check_names
 from kvnode.cli.command import AfterLoop, KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.render import Output
-from kvnode.cli.rows import check_names
+from kvnode.cli.output.render import Output
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -163,8 +163,8 @@ def settings_from(options: Mapping[str, Any]) -> Settings:
 
 
 def _show(out: Output, settings: Settings) -> None:
-    from kvnode.cli.render import short_value
-    from kvnode.cli.table import print_rows
+    from kvnode.cli.output.render import short_value
+    from kvnode.cli.output.table import print_rows
 
     rows = []
     for key, value, origin in settings.rows():

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncclick as click
 
+from kvnode.cli.arguments.durations import Seconds
 from kvnode.cli.command import command
 from kvnode.cli.console import Columns, Console
-from kvnode.cli.durations import Seconds
 from kvnode.cli.errors import Exit, reported
 
 

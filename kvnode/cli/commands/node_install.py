@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
-from kvnode.cli.address import DEFAULT_ADDRESS, SERVICE_DIR
+from kvnode.cli.arguments.idle_options import only_with
+from kvnode.cli.arguments.rows import check_names
 from kvnode.cli.command import command
 from kvnode.cli.commands.node_install_secure import Securing
+from kvnode.cli.connecting.address import DEFAULT_ADDRESS, SERVICE_DIR
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.idle_options import only_with
-from kvnode.cli.rows import check_names
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places
 from kvnode.service.installation import installer_for

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from kvnode.cli.admin import administering, create_admin, is_admin, load_admin
+from kvnode.cli.arguments.rows import check_names
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.key_files import admin_folder
-from kvnode.cli.rows import check_names
+from kvnode.cli.trust.admin import administering, create_admin, is_admin, load_admin
+from kvnode.cli.trust.key_files import admin_folder
 
 if TYPE_CHECKING:
     from kvnode.node.config.model import NodeConfig
@@ -81,7 +81,7 @@ class Securing(NamedTuple):
 
     async def make_keys(self, config: NodeConfig) -> bool:
         """Create or join the cluster, and save the node's key in its data folder. Returns False if it keeps its key."""
-        from kvnode.cli.admission import found_cluster, issue_key, knock, read_code
+        from kvnode.cli.trust.admission import found_cluster, issue_key, knock, read_code
         from kvnode.security.identity import Identity, IdentityError
 
         assert config.data_dir is not None
@@ -118,7 +118,7 @@ class Securing(NamedTuple):
 
     async def wait_for_hosts(self, console: Console, config: NodeConfig) -> None:
         """Print the line to type on the invited hosts, and admit them."""
-        from kvnode.cli.admission import install_line, wait_for
+        from kvnode.cli.trust.admission import install_line, wait_for
 
         async with administering(console) as (link, admin):
             if names := [name for name in self.invite if admin.trust.value("node", name) is None]:

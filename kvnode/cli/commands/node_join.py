@@ -9,9 +9,9 @@ from pathlib import Path
 import asyncclick as click
 
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.session import CommandSession
 
 
 @command("join", examples=("kv node join 7QW2KM-4HXT9B-3M8ZRC", "sudo kv node join --peer attic.lan:27590"))
@@ -29,7 +29,7 @@ async def join(
     prompted for it, which keeps it out of the process list. If the node cannot start because its key is damaged, use
     --name, --data and --peer.
     """
-    from kvnode.cli.admission import knock, read_code
+    from kvnode.cli.trust.admission import knock, read_code
     from kvnode.security.identity import Identity
 
     if (name or data) and not (name and data and peers):

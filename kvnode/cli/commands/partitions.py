@@ -12,7 +12,7 @@ import msgspec
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.table import print_rows
+from kvnode.cli.output.table import print_rows
 from kvnode.core.path import Path
 from kvnode.data.text.times import age, rfc3339
 

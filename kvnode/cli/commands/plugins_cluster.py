@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kvnode.cli.console import Console
 from kvnode.cli.errors import Exit, complain
-from kvnode.cli.table import print_rows
+from kvnode.cli.output.table import print_rows
 from kvnode.core.path import Path
 from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.model.sources import STATUS, is_device_status, state_of

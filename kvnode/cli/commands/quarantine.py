@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import ack_option
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.connecting.session import WRITE_GRACE_S
 from kvnode.cli.console import Console
 from kvnode.cli.errors import usage
-from kvnode.cli.render import full_value, short_value
-from kvnode.cli.rows import ack_option
-from kvnode.cli.session import WRITE_GRACE_S
-from kvnode.cli.table import print_rows
-from kvnode.cli.text import printable
+from kvnode.cli.output.render import full_value, short_value
+from kvnode.cli.output.table import print_rows
+from kvnode.cli.output.text import printable
 from kvnode.data.text.times import age, rfc3339
 
 if TYPE_CHECKING:

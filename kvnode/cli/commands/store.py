@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.idle_options import no_effect
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, usage
-from kvnode.cli.idle_options import no_effect
-from kvnode.cli.progress import Progress
-from kvnode.cli.render import Output
-from kvnode.cli.table import Table
-from kvnode.cli.text import printable
+from kvnode.cli.output.progress import Progress
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.table import Table
+from kvnode.cli.output.text import printable
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:

@@ -7,12 +7,12 @@ from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from kvnode.cli.arguments.rows import below_argument, depth_option, pattern_option
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.readings import advise, marked, readings
-from kvnode.cli.render import Output
-from kvnode.cli.rows import below_argument, depth_option, pattern_option
-from kvnode.cli.table import Outline
+from kvnode.cli.entries.readings import advise, marked, readings
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.table import Outline
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
 from kvnode.data.text.times import age

@@ -7,20 +7,20 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import DOTS
+from kvnode.cli.arguments.rows import NUMBER, PATH, PATTERN, ack_option, below_argument, value_of
 from kvnode.cli.command import KvGroup, Lazy, command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
+from kvnode.cli.entries.readings import readings
+from kvnode.cli.entries.writing import write_one
 from kvnode.cli.errors import CliError, Exit, complain, reported
-from kvnode.cli.hints import DOTS
-from kvnode.cli.lines import opened
-from kvnode.cli.progress import Progress
-from kvnode.cli.readings import readings
-from kvnode.cli.render import short_value
-from kvnode.cli.rows import NUMBER, PATH, PATTERN, ack_option, below_argument, value_of
-from kvnode.cli.session import CommandSession
-from kvnode.cli.stdin import read_text
-from kvnode.cli.table import print_rows
-from kvnode.cli.text import printable
-from kvnode.cli.writing import write_one
+from kvnode.cli.inputs.lines import opened
+from kvnode.cli.inputs.stdin import read_text
+from kvnode.cli.output.progress import Progress
+from kvnode.cli.output.render import short_value
+from kvnode.cli.output.table import print_rows
+from kvnode.cli.output.text import printable
 from kvnode.codec.values import ValueCodecError, pack
 from kvnode.core.path import Path, Pattern
 from kvnode.data.checking.budget import Budget

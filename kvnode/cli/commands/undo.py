@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncclick as click
 
+from kvnode.cli.arguments.rows import DOT, ack_option, path_argument
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
-from kvnode.cli.render import short_value
-from kvnode.cli.rows import DOT, ack_option, path_argument
-from kvnode.cli.session import CommandSession
-from kvnode.cli.writing import warn_of_dependents, write_limit
+from kvnode.cli.entries.writing import warn_of_dependents, write_limit
+from kvnode.cli.output.render import short_value
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 
@@ -39,7 +39,7 @@ async def undo(console: Console, path: Path, to: Dot | None, ack: str) -> None:
 
 
 async def _warn_first(link: CommandSession, path: Path, to: Dot | None) -> None:
-    from kvnode.cli.dependents import warn_of_deletion
+    from kvnode.cli.checks.dependents import warn_of_deletion
     from kvnode.client.api import MOST_RECALLED
 
     with link.limit():

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import asyncclick as click
 
-from kvnode.cli.admin import administering, read_secret
+from kvnode.cli.arguments.rows import check_names, checked_group_name, checked_user_name
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, reported, usage
-from kvnode.cli.rows import check_names, checked_group_name, checked_user_name
+from kvnode.cli.trust.admin import administering, read_secret
 from kvnode.data.text.spelling import did_you_mean
 
 if TYPE_CHECKING:
@@ -63,8 +63,8 @@ async def add(
     --host names the node on whose machine the user's key is kept. kv cluster remove then removes the user too.
     """
     from kvnode.building.access.agent_rights import agent_rules
-    from kvnode.cli.access import read_household
-    from kvnode.cli.grant_effects import GrantEffects
+    from kvnode.cli.trust.access import read_household
+    from kvnode.cli.trust.grant_effects import GrantEffects
     from kvnode.security.statements import GRANT, NODE, USER
 
     name = checked_user_name(name)
@@ -193,7 +193,7 @@ async def invite(console: Console, name: str, file: Path | None) -> None:
     --file writes the key to an invitation file instead. For an agent, put it in the data folder under the name
     invitation. In both cases, the new key replaces the user's old one.
     """
-    from kvnode.cli.admission import wait_for, write_invitation
+    from kvnode.cli.trust.admission import wait_for, write_invitation
     from kvnode.security.statements import USER
 
     async with administering(console) as (link, admin):
@@ -214,7 +214,7 @@ async def remove(console: Console, name: str, login: str | None) -> None:
 
     The command names what remains, such as their channels, holds and schedules, and the hosts that it could not reach.
     """
-    from kvnode.cli.access import remains_of
+    from kvnode.cli.trust.access import remains_of
 
     async with administering(console) as (link, admin):
         await admin.remove_user(name, login)

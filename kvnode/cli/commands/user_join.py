@@ -8,11 +8,11 @@ from pathlib import Path
 
 import asyncclick as click
 
-from kvnode.cli.address import DEFAULT_ADDRESS
 from kvnode.cli.command import command
+from kvnode.cli.connecting.address import DEFAULT_ADDRESS
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.key_files import own_folder
+from kvnode.cli.trust.key_files import own_folder
 
 
 @command("join", examples=("kv user join 7QW2KM-4HXT9B-3M8ZRC --node attic.lan:27590 --name eva",))
@@ -24,7 +24,7 @@ async def join(console: Console, code: str | None, name: str | None, folder: str
 
     The key is saved in your configuration folder. Use --folder to save it elsewhere, such as in an agent's data folder.
     """
-    from kvnode.cli.admission import knock, read_code
+    from kvnode.cli.trust.admission import knock, read_code
     from kvnode.security.identity import Identity
 
     secret = await read_code(code)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
-from kvnode.cli.admin import held_by
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
-from kvnode.cli.table import print_rows
+from kvnode.cli.output.table import print_rows
+from kvnode.cli.trust.admin import held_by
 
 if TYPE_CHECKING:
     from kvnode.building.access.access_list import AccessList, User
@@ -26,7 +26,7 @@ async def list_(console: Console) -> None:
 
     --format json adds the rights of agents.
     """
-    from kvnode.cli.access import read_access
+    from kvnode.cli.trust.access import read_access
 
     async with console.session() as link:
         trust = await held_by(link)

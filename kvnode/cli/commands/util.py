@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
+from kvnode.cli.arguments.idle_options import overridden_by
 from kvnode.cli.command import KvGroup, Lazy, command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import reported, usage
-from kvnode.cli.idle_options import overridden_by
-from kvnode.cli.lines import opened
-from kvnode.cli.render import is_terminal
-from kvnode.cli.stdin import read_bytes
+from kvnode.cli.inputs.lines import opened
+from kvnode.cli.inputs.stdin import read_bytes
+from kvnode.cli.output.render import is_terminal
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -8,14 +8,14 @@ import anyio
 import asyncclick as click
 import msgspec
 
+from kvnode.cli.arguments.durations import Seconds
+from kvnode.cli.arguments.rows import below_argument
 from kvnode.cli.command import command
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Console
-from kvnode.cli.durations import Seconds
 from kvnode.cli.errors import Exit
-from kvnode.cli.render import Output
-from kvnode.cli.rows import below_argument
-from kvnode.cli.session import CommandSession
-from kvnode.cli.table import Table
+from kvnode.cli.output.render import Output
+from kvnode.cli.output.table import Table
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:

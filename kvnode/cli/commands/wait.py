@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Any, Final
 import anyio
 import asyncclick as click
 
+from kvnode.cli.arguments.idle_options import only_with
+from kvnode.cli.arguments.rows import PATH, string_option, value_of
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit, complain, usage
-from kvnode.cli.idle_options import only_with
-from kvnode.cli.progress import Progress
-from kvnode.cli.render import full_value, short_value
-from kvnode.cli.rows import PATH, string_option, value_of
+from kvnode.cli.output.progress import Progress
+from kvnode.cli.output.render import full_value, short_value
 from kvnode.core.path import Path
 from kvnode.data.catching_up import catching_up
 from kvnode.data.text.value_text import to_data

@@ -10,24 +10,24 @@ from typing import TYPE_CHECKING, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.hints import nothing_below, warn_if_outside
+from kvnode.cli.arguments.idle_options import no_effect, overridden_by
+from kvnode.cli.arguments.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
 from kvnode.cli.command import AFTER_DASHES, command
 from kvnode.cli.console import Console
-from kvnode.cli.described import may_be_group
-from kvnode.cli.ending import in_order
+from kvnode.cli.entries.described import may_be_group
 from kvnode.cli.errors import CliError, Exit, complain, unwrap, usage
-from kvnode.cli.handler import Handler
-from kvnode.cli.hints import nothing_below, warn_if_outside
-from kvnode.cli.idle_options import no_effect, overridden_by
-from kvnode.cli.render import Output, short_value
-from kvnode.cli.rows import below_argument, depth_option, keys_option, lease_text, pattern_option
-from kvnode.cli.sight import tell_unseen
-from kvnode.cli.stdout import while_read
-from kvnode.cli.template import template_option, values_output
+from kvnode.cli.output.render import Output, short_value
+from kvnode.cli.output.stdout import while_read
+from kvnode.cli.output.template import template_option, values_output
+from kvnode.cli.processes.ending import in_order
+from kvnode.cli.processes.handler import Handler
+from kvnode.cli.trust.sight import tell_unseen
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
-    from kvnode.cli.session import CommandSession
+    from kvnode.cli.connecting.session import CommandSession
     from kvnode.client import Change, Client, Gap, SavedWatch, Uptodate, WatchStream
 
 if not TYPE_CHECKING:

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 import asyncclick as click
 
+from kvnode.cli.arguments.parsed import ParsedParam
+from kvnode.cli.arguments.rows import lease_text, path_argument
 from kvnode.cli.command import command
 from kvnode.cli.console import Console
 from kvnode.cli.errors import CliError, Exit
-from kvnode.cli.parsed import ParsedParam
-from kvnode.cli.render import short_value
-from kvnode.cli.rows import lease_text, path_argument
+from kvnode.cli.output.render import short_value
 from kvnode.core.path import Path
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data

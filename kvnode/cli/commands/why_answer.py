@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING
 
-from kvnode.cli.render import short_value
+from kvnode.cli.output.render import short_value
 from kvnode.model.holds import DEVICE
 from kvnode.model.outcomes import Outcome, unmarked
 

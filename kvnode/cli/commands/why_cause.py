@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from kvnode.cli.commands.hold import time_left
-from kvnode.cli.render import short_value
+from kvnode.cli.output.render import short_value
 from kvnode.core.path import Path, PathError, Pattern
 from kvnode.data.text.times import age, rfc3339
 from kvnode.data.text.value_text import to_data

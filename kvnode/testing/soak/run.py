@@ -15,7 +15,7 @@ from typing import Final
 import anyio
 import anyio.to_thread
 
-from kvnode.cli.proxy import Proxy, proxy
+from kvnode.cli.processes.proxy import Proxy, proxy
 from kvnode.client import KvError, connect
 from kvnode.testing.console import Say
 from kvnode.testing.processes import NodeProcess, ProcessError

@@ -15,7 +15,7 @@ from typing import Final
 
 from anyio.from_thread import BlockingPortal, start_blocking_portal
 
-from kvnode.cli.proxy import Proxy, proxy
+from kvnode.cli.processes.proxy import Proxy, proxy
 from kvnode.testing.processes import free_port
 
 from .network import Cut, Place

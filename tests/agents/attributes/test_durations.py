@@ -7,7 +7,7 @@ import pytest
 
 from kvagents.framework import checker_for
 from kvagents.modbus.descriptions import describe
-from kvnode.cli.durations import Days, Seconds
+from kvnode.cli.arguments.durations import Days, Seconds
 from kvnode.node.config.load import load
 from tests.agents.attributes.sweep import settings_of
 

@@ -16,7 +16,7 @@ from aioesphomeapi.core import MESSAGE_TYPE_TO_PROTO
 from cryptography.exceptions import InvalidTag
 from noise.connection import NoiseConnection
 
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 
 NUMBERS = {sort: number for number, sort in MESSAGE_TYPE_TO_PROTO.items()}
 

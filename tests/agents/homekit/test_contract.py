@@ -12,7 +12,7 @@ from aiohomekit.exceptions import HomeKitException
 
 from kvagents.framework.testing import contract
 from kvagents.homekit.agent import HomeKit
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.client import sync
 from kvnode.core.path import Path
 from kvnode.testing.processes import NodeProcess

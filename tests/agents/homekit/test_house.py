@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from aiohomekit.exceptions import AuthenticationError
 
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.client import Refused, sync
 from tests.agents.homekit.phone import INVALID, NO_RESPONSE, READ_ONLY, Phone, pair_patiently, phone
 from tests.support.houses import RealHouse, real_house

@@ -12,7 +12,7 @@ import pytest
 
 from kvagents.framework.toolbox.tcp import DISCARD_AT_CLOSE
 from kvagents.homekit.bridge import Driver
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.core.path import Path
 
 pytestmark = pytest.mark.anyio

@@ -19,7 +19,7 @@ from kvagents.mqtt.io.client import ClientError, connected
 from kvagents.mqtt.io.migration import greeting
 from kvagents.mqtt.mosquitto_conf import read_conf
 from kvagents.mqtt.passwords import Hash, password_file
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.client import Address
 from tests.agents.mqtt.certificates import Authority
 from tests.support.nodes import wait_for

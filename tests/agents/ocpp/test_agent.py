@@ -18,7 +18,7 @@ from kvagents.ocpp.bus import serve
 from kvagents.ocpp.config import listen_address
 from kvagents.ocpp.messages import readings_of, timed_profile
 from kvagents.ocpp.simulated import Wallbox
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from tests.support.live_agent import live_agent
 
 HERE = Path(__file__).parent

@@ -11,7 +11,7 @@ from kvagents.framework.testing.freshness import DEVICE_CONTRACT, output_is_true
 from kvagents.ocpp import attendant
 from kvagents.ocpp.agent import Ocpp
 from kvagents.ocpp.simulated import Wallbox
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from tests.support.agents import AgentBench, AgentContract

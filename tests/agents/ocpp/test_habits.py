@@ -16,7 +16,7 @@ from kvagents.ocpp.rpc import NoAnswer
 from kvagents.ocpp.simulated import HABITS, Wallbox
 from kvhouse.testing import run_house
 from kvhouse.testing.observe import open_errors
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.data.clock import SYSTEM
 
 pytestmark = pytest.mark.slow

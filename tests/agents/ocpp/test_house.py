@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from tests.house.test_up import Machine
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(400)]

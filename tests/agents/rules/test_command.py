@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from kvagents.rules.engine.state import State, TracedRun
+from kvagents.rules.model.state import State, TracedRun
 from kvnode.core.path import Path
 from kvnode.data.errors import ErrorBook
 from kvnode.data.text.value_text import parse_json

@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.state import State
 from tests.agents.rules.house import House
 
 

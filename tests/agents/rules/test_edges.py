@@ -7,7 +7,7 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.state import State
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import parse_json

@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from kvagents.rules.engine.facts import Fact
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.state import State
 from kvnode.core.path import Path
 from tests.agents.rules.house import House, at, plan, problems
 

@@ -1,7 +1,7 @@
 """Stored states follow the notes of ``kv rename``."""
 
-from kvagents.rules.engine.renames import notes_in
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.renames import notes_in
+from kvagents.rules.model.state import State
 from kvnode.core.path import Path
 from tests.unit.test_house_entries import values_in
 

@@ -10,7 +10,7 @@ import pytest
 from kvagents.framework import Config
 from kvagents.rules.agent import Rules
 from kvagents.rules.engine.left_on import next_paths
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.state import State
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.data.text.value_text import parse_json

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kvagents.framework.past import PastChange
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.state import State
 from kvagents.rules.simulation.replay import Replay
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path

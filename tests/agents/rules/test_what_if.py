@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from kvagents.rules.engine.facts import Fact
 from kvagents.rules.engine.loop_guard import MAX_CHAIN, MAX_RUNS_A_MINUTE
-from kvagents.rules.engine.state import SUSPENSION
+from kvagents.rules.model.facts import Fact
+from kvagents.rules.model.state import SUSPENSION
 from kvagents.rules.simulation.virtual import VirtualHouse
 from kvnode.core.path import Path
 from kvnode.model.sources import Source

@@ -10,7 +10,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 from urllib.request import ProxyHandler, build_opener
 
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 
 
 class Database:

@@ -27,7 +27,7 @@ from kvagents.series.akumuli.agent import Akumuli
 from kvagents.series.akumuli.simulated import SimulatedAkumuli
 from kvagents.series.remote import Remote, Sample, load
 from kvagents.series.remote.outbox import Outbox
-from kvnode.cli.ports import free_port
+from kvnode.cli.processes.ports import free_port
 from kvnode.client import Client, Put
 from tests.agents.series.databases import Carbon, Database, InfluxDb, Victoria
 from tests.agents.series.support import FAST, T0, TEMP, running, served, until, values

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from kvagents.rules.engine.state import PendingSteps
+from kvagents.rules.model.state import PendingSteps
 from kvagents.rules.runtime.outline import timers_of
 from kvagents.web.descriptions import device_row
 from kvagents.web.icons import OFFERED, icon_names, icon_of, picture

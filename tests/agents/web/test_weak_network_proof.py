@@ -5,7 +5,7 @@ import re
 import pytest
 
 from kvagents.web.late_writes import MAX_AGE_S
-from kvnode.cli.proxy import proxy_thread
+from kvnode.cli.processes.proxy import proxy_thread
 from tests.agents.web.adopted import ADOPTED, device
 from tests.agents.web.house import button
 from tests.support.browser import WITHOUT_WEBSOCKETS, expect, new_tab

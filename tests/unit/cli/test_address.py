@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.cli import address
+from kvnode.cli.connecting import address
 from kvnode.cli.errors import CliError, Exit
 
 

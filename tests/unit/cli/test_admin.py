@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from kvnode.cli.admin import own_label
+from kvnode.cli.trust.admin import own_label
 
 
 def test_a_user_without_an_account_is_labelled_by_id(monkeypatch: pytest.MonkeyPatch):

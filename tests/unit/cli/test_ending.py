@@ -11,7 +11,7 @@ import anyio
 import asyncclick as click
 import pytest
 
-from kvnode.cli.ending import in_order, until_signal
+from kvnode.cli.processes.ending import in_order, until_signal
 from kvnode.testing.processes import environment
 
 SIGNALS = [signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT]
@@ -113,7 +113,7 @@ async def test_a_signal_that_is_ignored_stays_so() -> None:
 
 _PROGRAM = """
 import signal, sys, anyio
-from kvnode.cli.ending import in_order
+from kvnode.cli.processes.ending import in_order
 
 async def work():
     try:

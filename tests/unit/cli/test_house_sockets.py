@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.cli import address
-from kvnode.cli.house_sockets import simulation_link
+from kvnode.cli.connecting import address
+from kvnode.cli.connecting.house_sockets import simulation_link
 from kvnode.testing.processes import free_port
 
 

@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from kvnode.cli.progress import SHOWN_AFTER_S, Progress
+from kvnode.cli.output.progress import SHOWN_AFTER_S, Progress
 
 
 class Screen(io.TextIOWrapper):

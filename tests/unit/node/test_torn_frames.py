@@ -8,7 +8,7 @@ import random
 import anyio
 import pytest
 
-from kvnode.cli.proxy import proxy
+from kvnode.cli.processes.proxy import proxy
 from kvnode.core.entry import Siblings
 from kvnode.testing.inprocess import TestNode, eventually, running_node
 from kvnode.transport.tcp import TcpTransport

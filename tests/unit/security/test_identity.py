@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kvnode.cli.admin import owner_of
+from kvnode.cli.trust.admin import owner_of
 from kvnode.security import identity, keys
 from kvnode.security.identity import Identity
 from kvnode.security.keys import PrivateKey

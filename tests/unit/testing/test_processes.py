@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from kvnode.cli import ports
+from kvnode.cli.processes import ports
 from kvnode.testing.processes import free_port
 
 

@@ -9,7 +9,7 @@ import anyio
 import pytest
 from anyio.abc import SocketAttribute, SocketStream
 
-from kvnode.cli.proxy import Proxy, proxy
+from kvnode.cli.processes.proxy import Proxy, proxy
 from kvnode.testing.inprocess import WAIT_S, eventually
 
 pytestmark = pytest.mark.anyio

@@ -26,12 +26,12 @@ from kvagents.framework.running.rights import Rules, mode_of, rights_from, sampl
 from kvagents.framework.running.start_options import apply_options
 from kvagents.framework.tree.reads import reading_at
 from kvnode.building.access.agent_rights import agent_rules
-from kvnode.cli import agent_keys
-from kvnode.cli.address import answers, node_address, sockets_here
-from kvnode.cli.admin import Admin, administering, can_sign_unattended, held_by, is_admin, is_admin_of, load_admin
+from kvnode.cli.connecting.address import answers, node_address, sockets_here
+from kvnode.cli.connecting.members import own_port, way_in
+from kvnode.cli.connecting.session import CommandSession, open_client
 from kvnode.cli.errors import CliError, complain
-from kvnode.cli.members import own_port, way_in
-from kvnode.cli.session import CommandSession, open_client
+from kvnode.cli.trust import agent_keys
+from kvnode.cli.trust.admin import Admin, administering, can_sign_unattended, held_by, is_admin, is_admin_of, load_admin
 from kvnode.client import Client, Unavailable
 from kvnode.client.points import visible
 from kvnode.core.path import Pattern

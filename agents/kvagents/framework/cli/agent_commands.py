@@ -25,7 +25,7 @@ from kvagents.framework.cli.console import (
 from kvagents.framework.cli.host_needs import SERVERS
 from kvagents.framework.cli.install import install, uninstall
 from kvagents.framework.cli.listing import Rows, listing
-from kvagents.framework.cli.missing_step import see_to_agents as see_to_agents  # for kvnode.cli.follow_up
+from kvagents.framework.cli.missing_step import see_to_agents as see_to_agents  # for kvnode.cli.checks.follow_up
 from kvagents.framework.cli.new import new
 from kvagents.framework.cli.overview import read_status
 from kvagents.framework.cli.run_options import Kinds, params_of

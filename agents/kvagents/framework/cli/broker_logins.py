@@ -15,7 +15,7 @@ from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 from kvnode.service.compose import host_name
 
 if TYPE_CHECKING:
-    from kvnode.cli.admin import Admin
+    from kvnode.cli.trust.admin import Admin
 
 _PORT: Final = 1883
 LOOPBACK: Final = "127.0.0.1"

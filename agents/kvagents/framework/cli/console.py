@@ -24,25 +24,25 @@ import asyncclick as click
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.errors import Unreachable as Unreachable
-from kvnode.cli import address
+from kvnode.cli.arguments.durations import Days as Days
+from kvnode.cli.arguments.durations import Seconds as Seconds
+from kvnode.cli.arguments.hints import warn_if_no_point as warn_if_no_point
+from kvnode.cli.arguments.idle_options import is_given as is_given
+from kvnode.cli.arguments.idle_options import no_effect as no_effect
+from kvnode.cli.arguments.idle_options import only_with as only_with
+from kvnode.cli.arguments.idle_options import overridden_by as overridden_by
+from kvnode.cli.arguments.parsed import ParsedParam as ParsedParam
 from kvnode.cli.command import Callback, KvCommand, KvGroup
 from kvnode.cli.command import command as command
 from kvnode.cli.command import parameters as parameters
+from kvnode.cli.connecting import address
+from kvnode.cli.connecting.session import WRITE_GRACE_S as WRITE_GRACE_S
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.console import Columns as Columns
 from kvnode.cli.console import Console as Console
 from kvnode.cli.console import console_of as console_of
-from kvnode.cli.durations import Days as Days
-from kvnode.cli.durations import Seconds as Seconds
 from kvnode.cli.errors import complain, unwrap
-from kvnode.cli.hints import warn_if_no_point as warn_if_no_point
-from kvnode.cli.idle_options import is_given as is_given
-from kvnode.cli.idle_options import no_effect as no_effect
-from kvnode.cli.idle_options import only_with as only_with
-from kvnode.cli.idle_options import overridden_by as overridden_by
-from kvnode.cli.parsed import ParsedParam as ParsedParam
-from kvnode.cli.session import WRITE_GRACE_S as WRITE_GRACE_S
-from kvnode.cli.session import CommandSession
-from kvnode.cli.text import cell_text as cell_text
+from kvnode.cli.output.text import cell_text as cell_text
 from kvnode.client import Address, parse_address
 from kvnode.core.path import Path
 from kvnode.data.system.user_folders import sandbox

@@ -14,9 +14,9 @@ from kvagents.framework.running import registry
 from kvagents.framework.running.rights import mode_of, origin_among, rights_from, sample_of
 from kvagents.framework.tree.grants import shortened
 from kvagents.framework.tree.reads import values_below
-from kvnode.cli.admin import Admin, can_sign_unattended, is_admin_of, load_admin
+from kvnode.cli.connecting.session import CommandSession
 from kvnode.cli.errors import complain
-from kvnode.cli.session import CommandSession
+from kvnode.cli.trust.admin import Admin, can_sign_unattended, is_admin_of, load_admin
 from kvnode.core.path import Path, Pattern
 from kvnode.model.sources import STATUS, is_device_status, state_of
 from kvnode.security.rights import Rights, rights_of

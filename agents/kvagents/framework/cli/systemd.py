@@ -181,7 +181,7 @@ def remove_service(places: Places, kind: str, name: str) -> tuple[object, str]:
 
 async def report_remaining_access(console: Console, kind: str, name: str) -> None:
     """Name the users and pairings that outlast a service, if a node answers."""
-    from kvnode.cli.access import report_remains_of_agent
+    from kvnode.cli.trust.access import report_remains_of_agent
 
     with suppress(KvError, OSError, click.ClickException):
         async with console.client() as client:

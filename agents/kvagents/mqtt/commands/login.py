@@ -27,8 +27,8 @@ async def login(console: Console, program: str, user: str | None, topic: tuple[s
     the earlier ones stay valid.
     """
     from kvagents.mqtt.tree.paths import path_of
-    from kvnode.cli.admin import administering
-    from kvnode.cli.rows import check_names
+    from kvnode.cli.arguments.rows import check_names
+    from kvnode.cli.trust.admin import administering
 
     for text in topic:
         if "*" in text:

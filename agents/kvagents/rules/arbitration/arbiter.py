@@ -28,8 +28,8 @@ from datetime import datetime
 from typing import Any, Final
 
 from kvagents.framework.planning.habits import MAIN
-from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import Want
+from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import Want
 from kvagents.rules.parsing.rule import Rule, Write
 
 

@@ -30,10 +30,10 @@ from kvagents.framework import is_number, shown
 from kvagents.framework.planning.habits import TRAVEL_S
 from kvagents.rules.arbitration.arbiter import Arbiter, Bid
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.engine.facts import Facts, Unknown
-from kvagents.rules.engine.gaps import Gaps
-from kvagents.rules.engine.running import ON_TIME_S, Running, Trouble, UrgentTrouble
-from kvagents.rules.engine.state import Debt, Stage, Want
+from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.gaps import Gaps
+from kvagents.rules.model.running import ON_TIME_S, Running, Trouble, UrgentTrouble
+from kvagents.rules.model.state import Debt, Stage, Want
 from kvagents.rules.parsing.rule import ANSWER, AUTHOR, Write
 from kvnode.core.path import Path
 from kvnode.model.fencing import DEPOSED

@@ -23,7 +23,6 @@ from kvagents.framework.cli.console import (
 )
 from kvagents.framework.cli.into import INTO, write_into
 from kvagents.rules.checking.checks import IGNORED, read_plan
-from kvagents.rules.cli.overview import RULES
 from kvagents.rules.home_assistant import Entities, Translation, automations_in, has_automations, translate
 from kvagents.rules.home_assistant.checking import accepted, entries_for, new_problems
 from kvagents.rules.home_assistant.definitions import Definitions
@@ -36,6 +35,7 @@ from kvagents.rules.home_assistant.ownership import leave_shared_helpers, remain
 from kvagents.rules.home_assistant.syntax import Unsupported
 from kvagents.rules.parsing.catalogue import declarations
 from kvagents.rules.parsing.files import MAX_BYTES, entries_of, merged, read_document
+from kvagents.rules.parsing.rule import RULES
 from kvnode.client import ABSENT, Client, Put, Refused
 from kvnode.client.points import visible
 from kvnode.core.path import Path, PathError

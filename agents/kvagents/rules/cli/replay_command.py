@@ -25,12 +25,12 @@ from kvagents.framework.cli.console import (
 from kvagents.framework.tree.reads import entries_below
 from kvagents.rules.checking.checks import IGNORED, problems_of, read_plan
 from kvagents.rules.cli.importing import NAME, read_file
-from kvagents.rules.cli.overview import RULES, find, read_rules
 from kvagents.rules.home_assistant import automations_in
+from kvagents.rules.overview import find, read_rules
 from kvagents.rules.parsing.catalogue import surroundings
 from kvagents.rules.parsing.files import entries_of, merged
 from kvagents.rules.parsing.language import is_rule
-from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.parsing.rule import RULES, Rule
 from kvagents.rules.simulation.replay import Replay, ReplayLine, changes_per_day
 from kvagents.rules.simulation.replay_feed import feed_past
 from kvnode.client import Client

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from kvagents.rules.engine.running import Running
+from kvagents.rules.model.running import Running
 from kvagents.rules.parsing.rule import Rule
 from kvnode.core.path import Path
 

@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.toolbox.inbox import KEPT, Answer, Question, entry_of
-from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import answer_input
+from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import answer_input
 from kvagents.rules.parsing.rule import ANSWER, ANSWERED, UNANSWERED, Rule, Step
 from kvnode.core.path import Path
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
-from kvagents.rules.engine.facts import Facts, Unknown
+from kvagents.rules.model.facts import Facts, Unknown
 from kvagents.rules.parsing.rule import Rule, Step
 
 

@@ -12,11 +12,11 @@ from datetime import datetime, timedelta
 from kvagents.rules.arbitration.debts import MISSED
 from kvagents.rules.engine import places
 from kvagents.rules.engine.branches import choose_case
-from kvagents.rules.engine.facts import Facts, Unknown
-from kvagents.rules.engine.fingerprint import Fingerprint
-from kvagents.rules.engine.footprint import Setting, Undone, is_level
-from kvagents.rules.engine.running import UNKNOWN_AGE, Running, Trouble
-from kvagents.rules.engine.state import CONDITION, STEP, State
+from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.fingerprint import Fingerprint
+from kvagents.rules.model.footprint import Setting, Undone, is_level
+from kvagents.rules.model.running import UNKNOWN_AGE, Running, Trouble
+from kvagents.rules.model.state import CONDITION, STEP, State
 from kvagents.rules.parsing.rule import Rule, Step, Write, are_levels
 from kvnode.core.path import Path
 

@@ -6,9 +6,9 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.rules.arbitration.outputs import Outputs
-from kvagents.rules.engine.facts import Explained, Facts, Undecided, Unknown
-from kvagents.rules.engine.gaps import Gaps
-from kvagents.rules.engine.running import Running, Trouble
+from kvagents.rules.model.facts import Explained, Facts, Undecided, Unknown
+from kvagents.rules.model.gaps import Gaps
+from kvagents.rules.model.running import Running, Trouble
 from kvagents.rules.parsing.rule import AUTHOR
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

@@ -10,9 +10,9 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from kvagents.framework.planning.stored_times import ClockStep, StoredTimes
-from kvagents.rules.engine.running import Phase, Running
-from kvagents.rules.engine.state import FIELDS
-from kvagents.rules.engine.stored import Correction
+from kvagents.rules.model.running import Phase, Running
+from kvagents.rules.model.state import FIELDS
+from kvagents.rules.model.stored import Correction
 
 
 class _Recalled(NamedTuple):

@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
-from kvagents.rules.engine.running import Running
+from kvagents.rules.model.running import Running
 from kvagents.rules.parsing.rule import Step, only_closes
 
 _ON_TIME: Final = timedelta(seconds=DEFAULT_COMMAND_AGE_S)

@@ -25,12 +25,12 @@ from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.arbitration.reconciler import NOT_MOVED
 from kvagents.rules.engine import places
 from kvagents.rules.engine.executor import Executor
-from kvagents.rules.engine.facts import Facts, Unknown
-from kvagents.rules.engine.footprint import Setting, Undone, is_level, source_of
 from kvagents.rules.engine.meetings import question_of
-from kvagents.rules.engine.running import UNKNOWN_AGE, Running, Trouble
-from kvagents.rules.engine.state import PendingSteps, Want
 from kvagents.rules.engine.steps import Steps
+from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.footprint import Setting, Undone, is_level, source_of
+from kvagents.rules.model.running import UNKNOWN_AGE, Running, Trouble
+from kvagents.rules.model.state import PendingSteps, Want
 from kvagents.rules.parsing.rule import DEFAULT_LATE_S, Earlier, Send, Step, Write, are_levels
 from kvnode.core.path import Path
 from kvnode.model.literals import Misfit

@@ -20,8 +20,8 @@ from typing import NamedTuple
 from kvagents.framework.toolbox.inbox import asks
 from kvagents.rules.engine.asking import QUESTION
 from kvagents.rules.engine.places import writes_in_force
-from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import PendingSteps, State
+from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import PendingSteps, State
 from kvagents.rules.parsing.rule import Earlier, Rule, Send, Step, Write
 from kvnode.core.path import Path
 

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from kvagents.framework import Config
-from kvagents.rules.engine.fingerprint import Fingerprint, successors
-from kvagents.rules.engine.state import State, state_of
+from kvagents.rules.model.fingerprint import Fingerprint, successors
+from kvagents.rules.model.state import State, state_of
 from kvagents.rules.parsing.language import is_rule
 from kvagents.rules.parsing.rule import Rule
 from kvnode.core.path import Path

@@ -12,9 +12,9 @@ from datetime import datetime, timedelta
 from itertools import takewhile
 from typing import Final
 
-from kvagents.rules.engine.running import Running, Trouble
-from kvagents.rules.engine.state import SUSPENSION
 from kvagents.rules.engine.steps import Steps
+from kvagents.rules.model.running import Running, Trouble
+from kvagents.rules.model.state import SUSPENSION
 from kvnode.core.path import Path
 
 MAX_CHAIN: Final = 8

@@ -16,10 +16,10 @@ from typing import Any, Final
 from kvagents.framework.planning.stored_times import FIRST_DATE
 from kvagents.framework.toolbox.inbox import entry_of
 from kvagents.rules.engine.asking import QUESTION, TWIN
-from kvagents.rules.engine.footprint import is_level
-from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import FIELDS, State, Want
-from kvagents.rules.engine.stored import Merge
+from kvagents.rules.model.footprint import is_level
+from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import FIELDS, State, Want
+from kvagents.rules.model.stored import Merge
 from kvagents.rules.parsing.rule import ANSWER, Rule, Write
 from kvnode.core.path import Path
 

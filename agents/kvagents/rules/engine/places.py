@@ -11,9 +11,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from kvagents.rules.engine.footprint import is_level, source_of
-from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import PendingSteps
+from kvagents.rules.model.footprint import is_level, source_of
+from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import PendingSteps
 from kvagents.rules.parsing.rule import Send, Step, Write
 from kvnode.core.path import Path
 

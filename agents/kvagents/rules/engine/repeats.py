@@ -9,10 +9,10 @@ from typing import Any, Final
 
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import gestures
-from kvagents.rules.engine.facts import Facts, Unknown
-from kvagents.rules.engine.running import UNKNOWN_FOR, GestureStart, Running, Trouble
-from kvagents.rules.engine.state import PendingSteps
 from kvagents.rules.engine.steps import Steps
+from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.running import UNKNOWN_FOR, GestureStart, Running, Trouble
+from kvagents.rules.model.state import PendingSteps
 
 
 class Repeats:

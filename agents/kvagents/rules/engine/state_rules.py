@@ -23,13 +23,13 @@ from kvagents.rules.arbitration.debts import MISSED
 from kvagents.rules.arbitration.outputs import Outputs
 from kvagents.rules.engine import delays, lapses
 from kvagents.rules.engine.asking import QUESTION
-from kvagents.rules.engine.facts import INPUT_CODES, Facts, Undecided, Unknown
-from kvagents.rules.engine.gaps import Gaps
 from kvagents.rules.engine.loop_guard import LoopGuard
 from kvagents.rules.engine.repeats import Repeats
-from kvagents.rules.engine.running import UNKNOWN_AGE, UNKNOWN_FOR, Running, Trouble
-from kvagents.rules.engine.state import CONDITION
 from kvagents.rules.engine.steps import Steps
+from kvagents.rules.model.facts import INPUT_CODES, Facts, Undecided, Unknown
+from kvagents.rules.model.gaps import Gaps
+from kvagents.rules.model.running import UNKNOWN_AGE, UNKNOWN_FOR, Running, Trouble
+from kvagents.rules.model.state import CONDITION
 from kvagents.rules.parsing.rule import Rule, Step, Write
 from kvnode.core.path import Path
 

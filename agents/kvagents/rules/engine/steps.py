@@ -24,13 +24,13 @@ from kvagents.rules.engine import asking
 from kvagents.rules.engine.acts import Act, Acts
 from kvagents.rules.engine.branches import certain_steps, choose_case
 from kvagents.rules.engine.executor import Executor
-from kvagents.rules.engine.facts import Facts, Unknown
-from kvagents.rules.engine.footprint import Undone
-from kvagents.rules.engine.gaps import Gaps
 from kvagents.rules.engine.places import last_writes
-from kvagents.rules.engine.running import Running, Trouble
-from kvagents.rules.engine.state import MAX_RUNS, STEP, PendingSteps
 from kvagents.rules.engine.tracing import trace
+from kvagents.rules.model.facts import Facts, Unknown
+from kvagents.rules.model.footprint import Undone
+from kvagents.rules.model.gaps import Gaps
+from kvagents.rules.model.running import Running, Trouble
+from kvagents.rules.model.state import MAX_RUNS, STEP, PendingSteps
 from kvagents.rules.parsing.rule import ANSWER, Earlier, Step, Write, restored_by
 from kvnode.core.path import Path
 from kvnode.model.literals import MISFIT, Misfit

@@ -7,9 +7,9 @@ from datetime import datetime
 from typing import Any
 
 from kvagents.framework.toolbox.inbox import is_answer
-from kvagents.rules.engine.facts import Facts, time_values
-from kvagents.rules.engine.running import Running
-from kvagents.rules.engine.state import TracedRun, answer_input, input_of
+from kvagents.rules.model.facts import Facts, time_values
+from kvagents.rules.model.running import Running
+from kvagents.rules.model.state import TracedRun, answer_input, input_of
 from kvagents.rules.parsing.rule import ANSWER, SUN_NAMES
 
 

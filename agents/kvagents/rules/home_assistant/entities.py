@@ -13,9 +13,9 @@ from kvagents.framework import AttributeProblem, Config, read_path
 from kvagents.framework.planning.expression import FUNCTIONS
 from kvagents.framework.toolbox.moved_in import HOME as HOME
 from kvagents.framework.toolbox.moved_in import entity_path, part_of
-from kvagents.rules.engine import recent
 from kvagents.rules.home_assistant.definitions import Definitions
 from kvagents.rules.home_assistant.syntax import Unsupported, listed, literal, shown
+from kvagents.rules.parsing import recent
 from kvagents.rules.parsing.rule import CAUSE, OWN_NAMES, UNANSWERED
 from kvnode.core.path import Path
 from kvnode.model.about import About

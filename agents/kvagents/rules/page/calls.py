@@ -6,11 +6,11 @@ from datetime import timedelta
 from typing import Any, Final
 
 from kvagents.framework import AttributeProblem, Config, Failed
-from kvagents.rules.cli.overview import RULES
 from kvagents.rules.page.checking import check, form, read_draft
 from kvagents.rules.page.making import remote, scene, week
 from kvagents.rules.parsing.catalogue import declarations
 from kvagents.rules.parsing.names import Names
+from kvagents.rules.parsing.rule import RULES
 from kvagents.rules.simulation.replay import Replay
 from kvagents.rules.simulation.replay_feed import feed_past
 from kvnode.client import Client

@@ -10,7 +10,6 @@ import msgspec
 from kvagents.framework import AttributeProblem, Config, Failed, Plan, Problem
 from kvagents.framework.tree.reads import entries_below
 from kvagents.rules.checking.checks import problems_of, read_plan
-from kvagents.rules.cli.overview import RULES
 from kvagents.rules.page.reading import read_form
 from kvagents.rules.page.shapes import Form
 from kvagents.rules.page.writing import edited
@@ -18,7 +17,7 @@ from kvagents.rules.parsing.catalogue import surroundings
 from kvagents.rules.parsing.files import merged
 from kvagents.rules.parsing.language import CAUSES
 from kvagents.rules.parsing.names import Names
-from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.parsing.rule import RULES, Rule
 from kvnode.client import Client
 from kvnode.client.house import house_zone
 from kvnode.core.path import Path, PathError

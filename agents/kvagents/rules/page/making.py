@@ -10,8 +10,8 @@ from typing import Any, Final, NamedTuple
 
 from kvagents.framework import Failed, values_below
 from kvagents.framework.toolbox.undoing import write_undoably
-from kvagents.rules.cli.overview import RULES
 from kvagents.rules.parsing.catalogue import declarations
+from kvagents.rules.parsing.rule import RULES
 from kvnode.client import ABSENT, Client, Put
 from kvnode.client.house import house_zone
 from kvnode.client.points import PointState

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kvagents.framework import Failed, as_path
-from kvagents.rules.cli.overview import RULES
+from kvagents.rules.parsing.rule import RULES
 from kvnode.core.path import Path, PathError
 from kvnode.data.text.encodings import LONGEST_MARK, encoding_of
 from kvnode.data.text.yaml_text import load_all

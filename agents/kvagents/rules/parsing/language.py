@@ -15,9 +15,9 @@ from kvagents.framework import AttributeProblem, Config, attribute_errors
 from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.moments import Moment, Span, split_days
 from kvagents.framework.planning.time_attributes import read_place, read_seconds
-from kvagents.rules.engine.gestures import read_gesture
 from kvagents.rules.parsing.actions import Actions
 from kvagents.rules.parsing.every import Every, read_schedule
+from kvagents.rules.parsing.gestures import read_gesture
 from kvagents.rules.parsing.names import Names, as_list
 from kvagents.rules.parsing.rule import DEFAULT_LATE_S, SUN_NAMES, TIME_NAMES, Aggregate, Edge, Rule, Step, Write
 from kvagents.rules.parsing.rule import Send as Send

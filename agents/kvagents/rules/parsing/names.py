@@ -13,9 +13,9 @@ from kvagents.framework import AttributeProblem, Config, Problem, as_path, attri
 from kvagents.framework.planning.expression import Expression, names_in, with_names
 from kvagents.framework.planning.moments import DAYS
 from kvagents.framework.planning.time_attributes import read_seconds
-from kvagents.rules.checking.never_true import NEVER_TRUE, never_true
-from kvagents.rules.engine.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.parsing.catalogue import PARTS, Catalogue, Selection, pattern_of
+from kvagents.rules.parsing.never_true import NEVER_TRUE, never_true
+from kvagents.rules.parsing.recent import FUNCTIONS, MIN_PERIOD_S, SINCE, Recent
 from kvagents.rules.parsing.rooms import HOME, Match
 from kvagents.rules.parsing.rule import (
     AGGREGATES,

@@ -13,13 +13,14 @@ from kvagents.framework.planning.expression import Expression
 from kvagents.framework.planning.habits import MAIN, Habits
 from kvagents.framework.planning.moments import Moment, Place, Span
 from kvagents.framework.toolbox.inbox import asks
-from kvagents.rules.engine.recent import Recent
 from kvagents.rules.parsing.every import Every
+from kvagents.rules.parsing.recent import Recent
 from kvagents.rules.parsing.times import FromValue
 from kvagents.rules.parsing.values import expressions_in
 from kvnode.core.path import Path, Pattern
 from kvnode.model.literals import ANYTHING, Domain
 
+RULES: Final = Path(("agent", "rules"))
 AUTHOR: Final = "rules/"
 """The prefix of the author of a rule's writes. The names of the agent and the rule follow it."""
 DEFAULT_LATE_S: Final = 600.0

@@ -17,7 +17,7 @@ import msgspec
 
 from kvagents.framework import Link
 from kvagents.framework.planning.expression import Expression
-from kvagents.rules.engine.state import PendingSteps
+from kvagents.rules.model.state import PendingSteps
 from kvagents.rules.parsing.effects import effects_of
 from kvagents.rules.parsing.rule import Rule, Send, Write
 from kvagents.rules.parsing.weeks import followers

@@ -10,7 +10,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.engine.running import Trouble
+from kvagents.rules.model.running import Trouble
 from kvagents.rules.parsing.rule import Rule
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

@@ -22,8 +22,8 @@ from kvagents.framework.running.edits import is_still, stays_text
 from kvagents.framework.tree.reads import reading_at
 from kvagents.rules.engine.left_on import StoredStates, by_rule, left_on, next_paths
 from kvagents.rules.engine.meetings import question_of
-from kvagents.rules.engine.renames import Renamed, notes_in, notes_of
-from kvagents.rules.engine.state import State, state_of
+from kvagents.rules.model.renames import Renamed, notes_in, notes_of
+from kvagents.rules.model.state import State, state_of
 from kvagents.rules.parsing.rule import Rule, author_of
 from kvnode.client import ABSENT, KvError
 from kvnode.core.path import Path

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from kvagents.rules.engine.acts import Act
 from kvagents.rules.engine.engine import Engine
-from kvagents.rules.engine.facts import MISSING, Fact
-from kvagents.rules.engine.state import State
+from kvagents.rules.model.facts import MISSING, Fact
+from kvagents.rules.model.state import State
 from kvagents.rules.parsing.rule import Rule
 from kvnode.client import ABSENT
 from kvnode.core.path import Path

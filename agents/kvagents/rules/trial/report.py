@@ -8,7 +8,8 @@ from datetime import datetime, tzinfo
 from typing import Any, Final
 
 from kvagents.framework.tree.reads import values_below
-from kvagents.rules.cli.overview import RULES, RuleView, read_rules
+from kvagents.rules.overview import RuleView, read_rules
+from kvagents.rules.parsing.rule import RULES
 from kvagents.rules.trial.tally import Tally, tally_of
 from kvnode.client import Client
 from kvnode.core.path import Path

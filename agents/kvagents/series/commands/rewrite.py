@@ -50,7 +50,7 @@ async def rename_series(kv: Client, old: Path, new: Path, agent: str | None = No
 
 async def rename(console: Console, *, old: Path, new: Path, agent: str | None) -> None:
     """Move series to another path."""
-    from kvnode.cli.access import warn_of_move
+    from kvnode.cli.trust.access import warn_of_move
 
     async with console.session() as session:
         moved = await rename_series(session.client, old, new, agent)

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from kvnode.building.access.policy import HouseholdPolicy
-from kvnode.cli.admission import new_cluster
+from kvnode.cli.trust.admission import new_cluster
 from kvnode.codec import client_messages as p
 from kvnode.codec.values import pack
 from kvnode.core.effects import Change, Notify, Now

@@ -6,7 +6,7 @@ import pytest
 
 from kvnode.building.access.agent_rights import agent_rules
 from kvnode.building.access.authors import signed
-from kvnode.cli.admission import new_cluster
+from kvnode.cli.trust.admission import new_cluster
 from kvnode.model.holds import is_automatic
 from kvnode.security.rights import rights_of
 

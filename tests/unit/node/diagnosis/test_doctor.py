@@ -15,7 +15,7 @@ import anyio
 import pytest
 
 from kvnode.building.service import run_node
-from kvnode.cli.admission import issue_key, new_cluster
+from kvnode.cli.trust.admission import issue_key, new_cluster
 from kvnode.client import StoreUnavailable, connect
 from kvnode.core.effects import Now
 from kvnode.data.system.redact import Redactor

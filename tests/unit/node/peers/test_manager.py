@@ -9,7 +9,7 @@ from dataclasses import replace
 import anyio
 import pytest
 
-from kvnode.cli.proxy import proxy
+from kvnode.cli.processes.proxy import proxy
 from kvnode.codec.framing import frame
 from kvnode.codec.peer import encode
 from kvnode.core.messages import Hello, Ping

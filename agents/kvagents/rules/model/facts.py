@@ -1,0 +1,423 @@
+"""The inputs of rules: values from the tree, each marked as trustworthy or not. Pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from typing import Any, ClassVar, Final
+
+from kvagents.framework.planning.expression import Expression, ExpressionError, NoValue
+from kvagents.framework.planning.moments import DAYS, Place
+from kvagents.rules.model.own_writes import OwnWrites
+from kvagents.rules.model.recent import Record
+from kvagents.rules.parsing.catalogue import label_of
+from kvagents.rules.parsing.recent import Recent
+from kvagents.rules.parsing.rule import CAUSE, CONSTANTS, FIELD, TIME_NAMES, UNANSWERED, Aggregate, Rule
+from kvagents.rules.parsing.weeks import checked_week
+from kvnode.core.path import Path
+from kvnode.data.clock import AWAITS_SERVER, SET_SINCE_S
+from kvnode.model.kinds import weighted_mean
+from kvnode.model.literals import ANYTHING, Domain, Misfit, is_true
+from kvnode.model.sources import Quality
+from kvnode.model.weeks import InForce, in_force
+
+NOT_SET: Final = "the clock has not been set"
+UNRECORDED: Final = "not recorded for the whole period yet"
+_OF_CAUSE: Final = ("value", "old")
+_TIME_VALUES: Final[Mapping[str, Callable[[Place, datetime], Any]]] = {
+    "hour": Place.hour,
+    "day_of_week": lambda place, now: DAYS[place.local(now).weekday()],
+    "day_of_month": lambda place, now: place.local(now).day,
+    "month_of_year": lambda place, now: place.local(now).month,
+    "sun": Place.height,
+    "azimuth": Place.azimuth,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Fact:
+    """A current value. If it cannot be trusted, `trouble` is its quality and `reason` says why."""
+
+    value: Any = None
+    time: datetime | None = None
+    author: str = ""
+    trouble: str = ""
+    reason: str = ""
+    dot: str = ""
+    """The ID of the write."""
+    is_remote: bool = False
+    """True if the rules roam, and it was written on another host."""
+    is_explained: bool = False
+    """True if its trouble needs no error from the rules, because its agent has one or its device is new."""
+    at_rest: Any = None
+    """If the point has events rather than a state, its value between them: false, or an empty text."""
+    troubled_since: datetime | None = None
+    remembered_since: datetime | None = None
+    """If its device has not reported since an outage, when that has ended."""
+
+    @property
+    def is_live(self) -> bool:
+        """True if it can be trusted, and has been reported since the last outage."""
+        return not self.trouble and self.remembered_since is None
+
+    @property
+    def complaint(self) -> str:
+        """The trouble, with the reason if that adds anything."""
+        is_plain = self.trouble in (Quality.MISSING, Quality.STALE) or not self.reason
+        return self.trouble if is_plain else f"{self.trouble} ({self.reason})"
+
+
+MISSING: Final = Fact(trouble="missing")
+
+
+class Unknown(Exception):
+    """An expression has no result, because an input cannot be trusted or the evaluation failed."""
+
+    code: ClassVar[str] = "input"
+    """The code of the rule's trouble."""
+
+
+class Undecided(Unknown):
+    """The quality of the inputs or the time of day is not known yet, which is not an error."""
+
+    code = "undecided"
+
+
+class Explained(Unknown):
+    """The inputs are lacking for a cause that has its own error, or that needs none."""
+
+    code = "explained"
+
+
+INPUT_CODES: Final = (Unknown.code, Undecided.code, Explained.code)
+
+
+def _no_race(rule: Rule, path: Path) -> None:
+    """Stand in outside a trial. Unlike a lambda, this can be pickled with the engine."""
+
+
+class Facts:
+    """Holds the inputs of all rules, and evaluates expressions on them."""
+
+    def __init__(self) -> None:
+        self._held: dict[Path, Fact] = {}
+        self._events: Final[dict[Path, Fact]] = {}
+        """The last event of each point that has events. A release does not count."""
+        self._members: dict[Aggregate, dict[Path, None]] = {}
+        self._records: Final[dict[Path, dict[str, Record]]] = {}
+        """The recent past of each path that has been asked for, by the key of its period."""
+        self.own_writes: Final = OwnWrites()
+        self.before_race: Callable[[Rule, Path], Any] = _no_race
+        """Gives a rule on trial the value of its output from before the old controller's reaction, if any."""
+        self.explained: Final[set[Path]] = set()
+        """The computed values that have no result for an :class:`Explained` cause."""
+        self.first_date = datetime.fromtimestamp(SET_SINCE_S, UTC)
+        """A clock that shows an earlier time was never set, so the time of day is unknown."""
+        self.awaits_time_server = False
+        """True after a boot, while the clock may still show the time of the power cut."""
+        self.clock_wait: tuple[datetime, datetime] | None = None
+        """The beginning and the end of that wait, by the right time."""
+
+    def __contains__(self, path: Path) -> bool:
+        return path in self._held
+
+    def waited_for_clock(self, since: datetime) -> timedelta:
+        """Return how much of the time `since` has gone by in the wait for the time server."""
+        if self.clock_wait is None:
+            return timedelta()
+        began, ended = self.clock_wait
+        return max(ended - max(began, since), timedelta())
+
+    @contextmanager
+    def assuming(self, path: Path, fact: Fact) -> Iterator[None]:
+        """Within the block, evaluate expressions as if a known path had another value."""
+        present = self._held[path]
+        self._held[path] = fact
+        try:
+            yield
+        finally:
+            self._held[path] = present
+
+    def paths_of(self, source: Path | Aggregate) -> Iterable[Path]:
+        """Return the paths behind an input."""
+        return (source,) if isinstance(source, Path) else self._members.get(source, ())
+
+    def take(self, path: Path, fact: Fact, now: datetime) -> None:
+        """Record the current value of a path."""
+        if path not in self._held:
+            for aggregate, members in self._members.items():
+                if aggregate.matches(path):
+                    members[path] = None
+        for record in self._records.get(path, {}).values():
+            self._note(record, self[path], now)
+            self._note(record, fact, now)
+        self._held[path] = fact
+        if fact.at_rest is not None and fact.value not in (None, False):
+            self._events[path] = fact
+
+    def track(self, aggregate: Aggregate) -> None:
+        """Start tracking the paths that match an aggregate's pattern."""
+        if aggregate not in self._members:
+            self._members[aggregate] = {path: None for path in self._held if aggregate.matches(path)}
+
+    def record(self, recent: Recent, now: datetime, stored: Mapping[str, Any] | None = None) -> Record:
+        """Return the record of a value up to now. A new one goes on from what a rule has `stored`."""
+        records = self._records.setdefault(recent.path, {})
+        if recent.key not in records:
+            records[recent.key] = Record.from_entry(recent, stored)
+        self._note(records[recent.key], self[recent.path], now)
+        return records[recent.key]
+
+    def _note(self, record: Record, fact: Fact, now: datetime) -> None:
+        if not fact.trouble and now >= self.first_date:
+            record.note(fact.value, fact.time, now, is_event=fact.at_rest is not None)
+
+    def drop_records(self, path: Path) -> None:
+        """Forget the past of a value that no rule follows any longer."""
+        self._records.pop(path, None)
+
+    def last_event(self, path: Path) -> Fact:
+        """Return the last event of a point that has events."""
+        return self._events.get(path, MISSING)
+
+    def aggregates(self, path: Path) -> Iterator[Aggregate]:
+        """Yield the aggregates that include `path`."""
+        return (aggregate for aggregate, members in self._members.items() if path in members)
+
+    def __getitem__(self, what: Path | Aggregate) -> Fact:
+        if isinstance(what, Path):
+            return self._held.get(what, MISSING)
+        members = {path: self._held[path] for path in self._members.get(what, ())}
+        present = {path: fact for path, fact in members.items() if fact.trouble != MISSING.trouble}
+        combined = _combine(what, {path: _fitted(fact, what.domain) for path, fact in present.items()})
+        bad = [fact for fact in (present or members).values() if fact.trouble]
+        return replace(combined, is_explained=bool(bad) and all(fact.is_explained for fact in bad))
+
+    def of_names(self, rule: Rule, names: Iterable[str], now: datetime) -> dict[str, Fact]:
+        """The inputs of a rule that have these names."""
+        return {name: self._input(rule, name, now) for name in names if name in rule.inputs}
+
+    def _input(self, rule: Rule, name: str, now: datetime) -> Fact:
+        what = rule.inputs[name]
+        if (recent := rule.recent.get(name)) is not None:
+            fact = self[recent.path]
+            result = None if fact.trouble else self.record(recent, now).result(recent.how)
+            if result is None and not fact.trouble:  # a number only needs more time
+                fact = replace(fact, is_explained=isinstance(fact.value, (int, float)))
+            return replace(
+                fact, value=result, trouble=fact.trouble or (UNRECORDED if result is None else ""), at_rest=None
+            )
+        if isinstance(what, Path) and what in rule.weeks:
+            return self.week(rule, what, now)[0]
+        return _fitted(self._seen_by(rule, what), rule.domains.get(what, ANYTHING))
+
+    def is_recording(self, rule: Rule, now: datetime) -> bool:
+        """Return True while the rule's ``if`` waits for a period to be recorded."""
+        names = () if rule.only_if is None else rule.only_if.used
+        return any(fact.trouble == UNRECORDED for fact in self.of_names(rule, names, now).values())
+
+    def check_clock(self, rule: Rule, now: datetime) -> None:
+        """Raise Unknown unless the rule may go by the time of day. A lamp can be put right later, but a door cannot."""
+        if now < self.first_date:
+            raise Unknown(NOT_SET)
+        if self.awaits_time_server and rule.moves_doors and not rule.is_safety:
+            raise Undecided(AWAITS_SERVER)
+
+    def week(self, rule: Rule, path: Path, now: datetime) -> tuple[Fact, InForce | None]:
+        """Return what a week reads as, and its present slot if it has one."""
+        fact = self[path]
+        if fact.trouble:
+            return fact, None
+        try:
+            self.check_clock(rule, now)
+            slot = in_force(checked_week(rule, path, fact.value), now, rule.place.zone)
+        except Undecided as error:
+            return Fact(trouble=Quality.UNKNOWN, reason=str(error)), None
+        except Unknown as error:
+            return Fact(trouble=Quality.FAULT, reason=str(error)), None
+        except Misfit as error:
+            return replace(fact, trouble=Quality.FAULT, reason=str(error)), None
+        return replace(fact, value=slot.value, time=max(slot.since, fact.time or slot.since)), slot
+
+    def _seen_by(self, rule: Rule, what: Path | Aggregate) -> Fact:
+        """Prefer what rules have just written, except for the rule's cause, which only the node may change."""
+        if rule.is_on_trial and isinstance(what, Path) and (before := self.before_race(rule, what)) is not None:
+            return replace(self[what], value=before)
+        written = self.own_writes.get(rule, what) if isinstance(what, Path) else None
+        if written is None or what in rule.triggers:
+            return self[what]
+        return Fact(written.value, written.time, written.author)
+
+    def _since(self, what: Path | Aggregate, fact: Fact, since: datetime) -> Fact:
+        """Return the event that a point has had since then, or else its value at rest. A state stays as it is."""
+        if fact.at_rest is None or not isinstance(what, Path):
+            return fact
+        event = self._events.get(what)
+        if event is not None and event.time is not None and event.time >= since:
+            return replace(event, trouble="")
+        return fact if fact.trouble == Quality.LOST else Fact(fact.at_rest)
+
+    def evaluate(
+        self,
+        rule: Rule,
+        expression: Expression,
+        now: datetime,
+        given: Mapping[str, Any],
+        *,
+        is_action: bool = False,
+        events_since: Mapping[str, datetime] | None = None,
+        instead: Mapping[str, Fact] | None = None,
+    ) -> Any:
+        """Evaluate an expression. `given` has ``value`` and ``old`` of the trigger. Raises :class:`Unknown`.
+
+        In an action, a device that the rule sets and that has no value yet counts as having taken its last command.
+        The inputs that are named in `events_since` show only the events from that time on. `instead` replaces inputs.
+        """
+        facts = self.of_names(rule, sorted(expression.used), now)
+        if instead:
+            facts.update(instead)
+        for name, since in (events_since or {}).items():
+            facts[name] = self._since(rule.inputs[name], facts[name], since)
+        if is_action:
+            commands = {write.path: write.command for write in rule.writes if write.command != write.path}
+            for name, fact in facts.items():
+                if fact.trouble == MISSING.trouble and (path := rule.inputs[name]) in commands:
+                    facts[name] = Fact(self[commands[path]].value)
+        if doubt := self.doubt(rule, facts):
+            if expression.is_tolerant and any(fact.trouble == Quality.UNKNOWN for fact in facts.values()):
+                raise Undecided(str(doubt))  # an agent that is starting has not lost its devices
+            facts = {name: fact for name, fact in facts.items() if not fact.trouble}
+        if not TIME_NAMES.isdisjoint(expression.used - rule.inputs.keys()):
+            self.check_clock(rule, now)
+        values: dict[str, Any] = {**CONSTANTS, **UNANSWERED, **given}
+        if (source := rule.source(given)) is not None and source in rule.domains:
+            domain = rule.domains[source]
+            values |= {name: _fitted(Fact(value), domain).value for name, value in given.items() if name in _OF_CAUSE}
+        values |= time_values(rule.place, expression.used - rule.inputs.keys(), now)
+        if CAUSE in given and isinstance(given.get("value"), (dict, list, datetime)):
+            del values["value"], values["old"]  # an expression can only mean those of another cause
+        values.update(_fields(given.get("value"), expression.used))
+        values.update((name, fact.value) for name, fact in facts.items())
+        try:
+            known = (name for name in expression.used if name in facts or name not in rule.inputs)
+            return expression.of({name: values[name] for name in known if name in values})
+        except ExpressionError as error:
+            raise (doubt if doubt and isinstance(error, NoValue) else Unknown(str(error))) from None
+
+    def holds(self, rule: Rule, condition: Expression, now: datetime, given: Mapping[str, Any]) -> bool:
+        """Evaluate a condition. Raises :class:`Unknown`."""
+        return is_true(self.evaluate(rule, condition, now, given))
+
+    def is_reached(
+        self, rule: Rule, until: Expression, since: datetime, now: datetime, given: Mapping[str, Any]
+    ) -> bool:
+        """Evaluate an ``until``, which sees no event from before `since`, except the rule's cause. Raises Unknown."""
+        named = () if rule.condition is None else rule.condition.used
+        causes = {rule.source(given), *(rule.inputs[name] for name in named if name in rule.inputs)}
+        others = {name: since for name in until.used if name in rule.inputs and rule.inputs[name] not in causes}
+        return is_true(self.evaluate(rule, until, now, given, events_since=others))
+
+    def begins_again(self, rule: Rule, condition: Expression, since: datetime, now: datetime) -> bool:
+        """Evaluate a ``while`` whose ``until`` has ended the rule at `since`. An earlier press does not start it."""
+        presses = {
+            name: since for name, fact in self.of_names(rule, condition.used, now).items() if fact.at_rest is False
+        }
+        return is_true(self.evaluate(rule, condition, now, {}, events_since=presses))
+
+    def doubt(self, rule: Rule, facts: Mapping[str, Fact]) -> Unknown | None:
+        """Name those of a rule's inputs that cannot be trusted, if there are any."""
+        bad = {name: fact for name, fact in facts.items() if fact.trouble}
+        if not bad:
+            return None
+        message = "; ".join(f"{rule.inputs[name]} is {fact.complaint}" for name, fact in bad.items())
+        decided = {name: fact for name, fact in bad.items() if fact.trouble != Quality.UNKNOWN}
+        if not decided:
+            return Undecided(message)
+        if all(fact.is_explained or self.is_reported(rule, rule.inputs[name]) for name, fact in decided.items()):
+            return Explained(message)
+        return Unknown(message)
+
+    def is_reported(self, rule: Rule, source: Path | Aggregate) -> bool:
+        """Return True if another error already says why a rule's input has no value."""
+        if source in self.explained:
+            return True
+        return isinstance(source, Path) and source in rule.unprovided and self[source].trouble == MISSING.trouble
+
+
+def time_values(place: Place, names: Set[str], now: datetime) -> dict[str, Any]:
+    """Compute those of the names that depend on the time."""
+    return {name: _TIME_VALUES[name](place, now) for name in names & TIME_NAMES}
+
+
+def _fields(event: Any, names: Iterable[str]) -> Iterator[tuple[str, Any]]:
+    """Yield those of the names, such as ``value.args.level``, that are fields of the event. A list reads as JSON."""
+    if not isinstance(event, dict):
+        return
+    for name in names:
+        if not name.startswith(FIELD):
+            continue
+        content: Any = event
+        for key in name.split(".")[1:]:
+            content = content.get(key) if isinstance(content, dict) else None
+        if content is not None:
+            yield name, json.dumps(content, default=str) if isinstance(content, list) else content
+
+
+def _fitted(fact: Fact, domain: Domain) -> Fact:
+    """Read a text that a person has stored where a number, a boolean or an option belongs."""
+    if not isinstance(fact.value, str) or domain.type not in ("boolean", "number", "choice"):
+        return fact
+    try:
+        return replace(fact, value=domain.fit(fact.value))
+    except Misfit as error:
+        is_new_option = domain.type == "choice"
+        return fact if is_new_option or fact.trouble else replace(fact, trouble=Quality.FAULT, reason=str(error))
+
+
+def _combine(aggregate: Aggregate, facts: Mapping[Path, Fact]) -> Fact:
+    """Combine several values. Untrusted ones are ignored if the others are enough for a result."""
+    how = aggregate.how
+    time = max((fact.time for fact in facts.values() if fact.time is not None), default=None)
+    troubles = [fact.trouble for fact in facts.values() if fact.trouble]
+    no_result = Fact(None, time, "", troubles[0] if troubles else MISSING.trouble)
+    good = [fact.value for fact in facts.values() if not fact.trouble]
+    try:
+        if how == "names":
+            return Fact(_names(aggregate, facts), time)
+        if how in ("min", "max", "mean"):
+            numbers = [value for value in good if isinstance(value, (int, float))]
+            numbers = [value for value in numbers if aggregate.where is None or _counts(aggregate, value)]
+            return Fact(_number_of(aggregate, numbers), time) if numbers else no_result
+        truths = [_counts(aggregate, value) for value in good]
+    except ExpressionError as error:
+        return Fact(None, time, "", Quality.FAULT, str(error))
+    if how == "count":
+        return Fact(sum(truths), time, "", troubles[0] if troubles else "")
+    decisive = how == "any"
+    if decisive in truths:
+        return Fact(decisive, time)
+    return Fact(not decisive, time) if truths and not troubles else no_result
+
+
+def _counts(aggregate: Aggregate, value: Any) -> bool:
+    return is_true(value if aggregate.where is None or value is None else aggregate.where(value))
+
+
+def _names(aggregate: Aggregate, facts: Mapping[Path, Fact]) -> str:
+    """List the values that count. One that cannot be trusted counts by its last value, and is marked."""
+    names = []
+    for path, fact in facts.items():
+        if _counts(aggregate, fact.value):
+            label = aggregate.labels.get(path) or label_of(path)
+            names.append(f"{label} ({fact.trouble})" if fact.trouble else label)
+    return ", ".join(sorted(names, key=str.casefold))
+
+
+def _number_of(aggregate: Aggregate, numbers: list[float]) -> float:
+    if aggregate.how != "mean":
+        return min(numbers) if aggregate.how == "min" else max(numbers)
+    kind = aggregate.domain.kind
+    return weighted_mean(kind.name if kind else None, numbers, [1] * len(numbers))

@@ -1,0 +1,100 @@
+"""The record of what a rule has set, and of what it has yet to do there. Pure.
+
+A rule's *footprint* has one :class:`Setting` for each output that it has set, for as long as the rule is active or in
+the middle of a run. It is stored with the rule's state, and can be read without the rule's text. So it still says what
+to do with an output after that text has been edited, broken or deleted. Every interruption goes by it; see
+docs/internals/interruptions.md.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any, Final, NamedTuple, Self
+
+from kvagents.framework.planning.expression import Expression
+from kvagents.rules.checking.meaning import value_text
+from kvagents.rules.model.stored import Correction, as_time
+from kvagents.rules.parsing.rule import Rule, Write
+from kvnode.core.path import Path
+
+_FLAGS: Final = {"temporary": "is_temporary", "borrowed": "is_borrowed", "dropped": "is_dropped"}
+
+
+class Undone(NamedTuple):
+    """A value that an interruption has taken back, and when it did."""
+
+    value: Any
+    time: datetime
+
+
+@dataclass(slots=True)
+class Setting:
+    """The `value` that a rule has given to one output, and the `time` of the step that set the output."""
+
+    command: Path
+    device: Path
+    value: Any
+    time: datetime
+    source: str
+    """The action as it was written; see :func:`source_of`."""
+    is_temporary: bool = False
+    """True if a later step or ``else`` would set the output again."""
+    end: Any = None
+    """The value that ends it now. None if that is unknown, or would move a door."""
+    is_borrowed: bool = False
+    """True if that value comes from ``restore``, and so may change until then."""
+    undone: Undone | None = None
+    """The value to set again if the run goes on."""
+    is_dropped: bool = False
+    """True once the rule has given the output up, until the output has got its end."""
+
+    @classmethod
+    def of(cls, rule: Rule, write: Write, value: Any, time: datetime) -> Self:
+        """Record an action that has been carried out."""
+        return cls(write.command, write.device, value, time, source_of(rule, write))
+
+    def entry(self) -> dict[str, Any]:
+        """Return the form that is stored in the tree."""
+        paths = {"command": str(self.command), "device": str(self.device)}
+        optional: dict[str, Any] = {key: True for key, name in _FLAGS.items() if getattr(self, name)}
+        if self.end is not None:
+            optional["end"] = self.end
+        if self.undone is not None:
+            optional["undone"] = self.undone._asdict()
+        return {**paths, "value": self.value, "time": self.time, "source": self.source, **optional}
+
+    @classmethod
+    def from_entry(cls, entry: Any) -> Self:
+        """Read what :meth:`entry` wrote."""
+        optional: dict[str, Any] = {name: bool(entry.get(key)) for key, name in _FLAGS.items()}
+        if "undone" in entry:
+            optional["undone"] = Undone(entry["undone"]["value"], as_time(entry["undone"]["time"]))
+        return cls(
+            command=Path.parse(entry["command"]),
+            device=Path.parse(entry["device"]),
+            value=entry["value"],
+            time=as_time(entry["time"]),
+            source=str(entry["source"]),
+            end=entry.get("end"),
+            **optional,
+        )
+
+    def corrected(self, correction: Correction) -> Self:
+        """Return it with its times corrected."""
+        undone = self.undone and self.undone._replace(time=correction.past(self.undone.time))
+        return replace(self, time=correction.past(self.time), undone=undone)
+
+
+def source_of(rule: Rule, write: Write) -> str:
+    """Return a text that changes if an edit gives an action another value, or turns it into a safety hold."""
+    text = value_text(rule, write)
+    return f"hold {text}" if rule.as_written.is_safety else text
+
+
+def is_level(rule: Rule, write: Write) -> bool:
+    """Return True if an action may be carried out late or twice, unlike a press, a toggle or a door's value."""
+    if write.is_action or write.dimming is not None or write.habits.needs_cause(write.value):
+        return False
+    names = write.value.used if isinstance(write.value, Expression) else ()
+    return all(rule.inputs.get(name) != write.path for name in names)

@@ -1,0 +1,34 @@
+"""The functions of a value's recent past that a rule can call. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from kvnode.core.path import Path
+
+SINCE: Final = "since"
+FUNCTIONS: Final = (SINCE, "sum_over", "mean_over", "min_over", "max_over", "change_over")
+MIN_PERIOD_S: Final = 60.0
+
+
+@dataclass(frozen=True, slots=True)
+class Recent:
+    """A function of the past of the value at `path`. ``since`` has no period."""
+
+    how: str
+    path: Path
+    period_s: float = 0.0
+    is_counter: bool = False
+    text: str = ""
+    """The call, as the rule has it."""
+
+    @property
+    def key(self) -> str:
+        """Names the record that it needs."""
+        return f"{self.path} {self.period_s:.0f}"
+
+    def __str__(self) -> str:
+        if self.how == SINCE:
+            return f"(seconds since {self.path} changed)"
+        return f"({self.how.removesuffix('_over')} of {self.path} over {self.period_s / 3600:.4g} h)"

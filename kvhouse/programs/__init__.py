@@ -1,0 +1,1 @@
+"""Turns the description of a program into the call that runs it, also for the house's own programs."""

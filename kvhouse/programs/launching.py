@@ -1,0 +1,154 @@
+"""Turns the description of a program into the call that runs it. ``kv plan`` checks options by doing just that."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final
+
+import asyncclick as click
+
+from kvhouse.host.lineup import ADDRESS, NODE, WATCHER, Description
+from kvhouse.host.option_names import MANAGED
+from kvnode.cli.errors import CliError
+from kvnode.data.text.spelling import did_you_mean
+
+if TYPE_CHECKING:
+    from kvagents.framework.running.server import Launch
+    from kvnode.node.config.load import Settings
+
+_COMMANDS: Final = {
+    NODE: ("kvnode.cli.commands.node", "run", ("node", "run")),
+    "broker": ("kvagents.mqtt.commands.serve", "serve", ("mqtt", "serve")),
+    "web": ("kvagents.web.command", "web", ("web",)),
+}
+"""The command of each server: its module, its name there, and its words."""
+_LEVELS: Final = ("debug", "info", "warning", "error")
+
+
+class BadOption(Exception):
+    """A program cannot start with its options. `key` is the one at fault, if that is known."""
+
+    def __init__(self, message: str, key: str | None = None) -> None:
+        super().__init__(message)
+        self.key = key
+
+
+def command_line(program: Description) -> list[str]:
+    """Return the arguments to ``kv`` that run a program, for a service manager."""
+    words = ["agent", "run", program.kind, program.name] if program.name else list(_COMMANDS[program.kind][2])
+    for key, value in program.options.items():
+        for one in value if isinstance(value, list) else [value]:
+            if one is not None and one is not False:
+                words.append(f"--{key}" if one is True else f"--{key}={one}")
+    return words
+
+
+def node_settings(program: Description) -> Settings:
+    """Return the settings of a node. Raises BadOption."""
+    from kvnode.cli.commands.node import settings_from
+
+    try:
+        return settings_from(_arguments(program))
+    except CliError as error:
+        raise BadOption("; ".join(error.lines)) from None
+
+
+def launch_of(program: Description) -> Launch:
+    """Prepare any program but the node. Raises BadOption."""
+    try:
+        if program.name:
+            return _agent(program)
+        if program.kind == ADDRESS:
+            from kvhouse.address import keeper
+
+            return keeper.launch(program.options["address"], program.options["node"])
+        if program.kind == WATCHER:
+            from kvhouse.programs.watcher import launch
+
+            return launch(**program.options)
+        found: Launch = import_module(_COMMANDS[program.kind][0]).launch(**_arguments(program))
+        return found
+    except click.UsageError as error:
+        raise BadOption(error.message) from None
+
+
+def run(program: Description) -> int:
+    """Run a program in this process until a signal stops it, and return its exit code. Raises CliError."""
+    try:
+        if program.kind != NODE:
+            return launch_of(program).run()
+        from kvnode.building.service import main
+
+        return main(node_settings(program))
+    except BadOption as error:
+        raise click.UsageError(str(error)) from None
+
+
+def _arguments(program: Description) -> dict[str, Any]:
+    """Return a server's options as its command would have parsed them."""
+    module, attribute, _ = _COMMANDS[program.kind]
+    params = getattr(import_module(module), attribute).params
+    known = {flag[2:]: param for param in params for flag in (*param.opts, *param.secondary_opts)}
+    arguments = {}
+    for key, value in program.options.items():
+        if key not in known:
+            raise _unknown(key, sorted(known.keys() - MANAGED))
+        param = known[key]
+        if param.is_flag != isinstance(value, bool):
+            raise BadOption(f"expected {param.metavar or 'true or false'}", key)
+        if isinstance(value, dict) or (isinstance(value, list) and not param.multiple):
+            raise BadOption("expected a single value", key)
+        if not param.is_flag:
+            arguments[param.name] = _converted(param, key, value)
+        elif value:
+            arguments[param.name] = f"--{key}" in param.opts
+    return arguments
+
+
+def _converted(param: click.Option, key: str, value: Any) -> Any:
+    try:
+        values = [param.type.convert(str(one), param, None) for one in (value if isinstance(value, list) else [value])]
+    except click.BadParameter as error:
+        raise BadOption(error.message, key) from None
+    return tuple(values) if param.multiple else values[0]
+
+
+def _agent(program: Description) -> Launch:
+    from kvagents.framework.running import registry
+    from kvagents.framework.running.run import agent_launch
+
+    kind = registry.load(program.kind)
+    declared = {option.key: option for option in kind.options}
+    local = ["log-level", *(key for key, option in declared.items() if option.local)]
+    texts = option_texts(program)
+    for key, text in texts.items():
+        if key in declared and key not in local:
+            raise BadOption("this is the same on all hosts; put it under agents", key)
+        if key not in (*local, "node", "data"):
+            raise _unknown(key, local)
+        if key == "log-level" and text not in _LEVELS:
+            raise BadOption(f"expected one of {', '.join(_LEVELS)}", key)
+    if program.is_simulated:
+        from kvhouse.programs.standin import simulated
+
+        kind = simulated(kind)
+        kind.heeds_trial = False
+    try:
+        return agent_launch(kind, program.name, [texts["node"]], texts.get("log-level", "info"), texts)
+    except ValueError as error:
+        flag, _, why = str(error).partition(": ")
+        raise (BadOption(why, flag[2:]) if flag.startswith("--") else BadOption(str(error))) from None
+
+
+def option_texts(program: Description) -> dict[str, str]:
+    """Return an agent's options as they would be typed."""
+    return {key: _text(value) for key, value in program.options.items()}
+
+
+def _text(value: Any) -> str:
+    return ",".join(map(str, value)) if isinstance(value, list) else str(value)
+
+
+def _unknown(key: str, known: Sequence[str]) -> BadOption:
+    return BadOption(f"unknown option{did_you_mean(key, known) or '; known are ' + ', '.join(known)}", key)

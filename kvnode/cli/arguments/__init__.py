@@ -1,0 +1,1 @@
+"""Parses and completes the command line, and hints at what was meant."""

@@ -1,0 +1,1 @@
+"""Says what a write of configuration will affect, and what is wrong with it."""

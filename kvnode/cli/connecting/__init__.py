@@ -1,0 +1,1 @@
+"""Finds a node, and connects to it."""

@@ -1,0 +1,1 @@
+"""Reads values and rows from files and standard input."""

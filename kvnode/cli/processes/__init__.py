@@ -1,0 +1,1 @@
+"""Runs, connects and ends other processes."""
