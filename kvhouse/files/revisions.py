@@ -92,7 +92,7 @@ def hashes_of(texts: Mapping[str, str]) -> dict[str, str]:
 
 def subjects_of(record: Mapping[str, Any], texts: Mapping[str, str]) -> Subjects:
     """Return the subjects of some files, given the record that an apply of them writes."""
-    subjects = {}
+    subjects: Subjects = {}
     for parent, group in record.get("entries", {}).items():
         subjects |= {f"{parent}.{name}" if parent else name: found for name, found in group.items()}
     for host, options in record.get("options", {}).items():
