@@ -14,7 +14,7 @@ _LOG: Final = ("log", "--no-show-signature", "--format=", "--raw", "--no-abbrev"
 
 def has_committed(folder: FilePath, files: Mapping[str, str], after: Mapping[str, str]) -> bool:
     """Return True if each file whose hash differs from that in `after` has been committed since. Blocks."""
-    changed = {name: found for name, found in files.items() if after.get(name) != found}
+    changed = {name: hash_ for name, hash_ in files.items() if after.get(name) != hash_}
     return bool(changed) and all(_follows(_hashes(folder, name), new, after.get(name)) for name, new in changed.items())
 
 

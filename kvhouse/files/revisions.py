@@ -94,7 +94,7 @@ def subjects_of(record: Mapping[str, Any], texts: Mapping[str, str]) -> Subjects
     """Return the subjects of some files, given the record that an apply of them writes."""
     subjects: Subjects = {}
     for parent, group in record.get("entries", {}).items():
-        subjects |= {f"{parent}.{name}" if parent else name: found for name, found in group.items()}
+        subjects |= {f"{parent}.{name}" if parent else name: hash_ for name, hash_ in group.items()}
     for host, options in record.get("options", {}).items():
         subjects[f"the options of {host}"] = digest(ROOT, options)
     for host, agents in record.get("hosts", {}).items():
@@ -129,7 +129,7 @@ def revised(
     """Return the successor of concurrent versions."""
     earlier = []
     for former in history_of(versions)[1 - MAX_REVISIONS :]:
-        lasting = {name: found for name, found in former.changed.items() if name not in revision.changed}
+        lasting = {name: hash_ for name, hash_ in former.changed.items() if name not in revision.changed}
         earlier.append(msgspec.structs.replace(former, changed=lasting))
     stored: dict[str, Any] = dict(texts)
     if sum(len(text.encode()) for text in texts.values()) > PLAIN_BYTES:

@@ -21,7 +21,7 @@ from kvnode.model.trial import hand_overs_in
 
 
 class Fate(Enum):
-    """What becomes of a differing entry."""
+    """The outcome of an apply for one entry."""
 
     APPLIED = auto()
     """The files decide."""

@@ -36,7 +36,7 @@ class Missed(NamedTuple):
     subject: str
     host: str
     effect: str
-    """What an apply of the folder would do to the subject."""
+    """The verb for the effect of applying the folder, such as "delete"."""
 
 
 @dataclass(frozen=True)
@@ -49,7 +49,7 @@ class KeptFiles:
     row: Reading | None
     is_readable: bool
     versions: list[AppliedFiles]
-    """Several after concurrent applies. There are none if the last apply has not stored its files."""
+    """Several after concurrent applies. Empty if the last apply has not stored its files."""
     note: FolderNote | None
     """None unless a host runs from the folder."""
     is_reported_stale: bool = False
@@ -103,22 +103,25 @@ class KeptFiles:
         own = subjects_of(record_of(house.entries) | hosts_record(house), house.texts)
         missed = []
         for subject, (host, applied) in sorted(changes.items()):
-            if own.get(subject) != applied:
-                effect = "bring back" if applied is None else "overwrite" if subject in own else "delete"
-                missed.append(Missed(subject, host, effect))
+            if own.get(subject) == applied:
+                continue
+            if applied is None:
+                missed.append(Missed(subject, host, "bring back"))
+            else:
+                missed.append(Missed(subject, host, "overwrite" if subject in own else "delete"))
         return [] if missed and self._is_in_git(base) else missed
 
     def _changes_after(self, base: Revision | None) -> dict[str, tuple[str, str | None]]:
         """Return the host that has changed each subject, and its new hash. Without a base, any of them may be new."""
         if base is not None:
             later = revisions.revisions_after(base, self.versions)
-            return {name: (revision.host, found) for revision in later for name, found in revision.changed.items()}
+            return {name: (revision.host, hash_) for revision in later for name, hash_ in revision.changed.items()}
         if self.note is None or self.record is None:
             return {}
         if not self.versions and not (self.is_reported_stale and self.record.node != self.note.host):
             return {}
         host = self.versions[0].latest.host if self.versions else self.record.node
-        return {name: (host, found) for name, found in subjects_of(self.record.value, {}).items()}
+        return {name: (host, hash_) for name, hash_ in subjects_of(self.record.value, {}).items()}
 
     def _is_in_git(self, base: Revision | None) -> bool:
         unseen = [version.latest for version in self.versions if version.latest != base]

@@ -34,6 +34,12 @@ def test_the_last_host_stays_within_reach_unless_its_file_says_otherwise() -> No
     assert listener_after('cellar: {node: {listen: "[::]:27590"}}', "cellar: {}") == "127.0.0.1"
 
 
+def test_the_stored_settings_of_a_last_host_are_read() -> None:
+    saved = Settings.read(Path(__file__).parents[1] / "fixtures/hosts-3/cellar.host.json")
+    assert not saved.is_one_of_several
+    assert saved.in_force().listener("node").host == "::"
+
+
 def test_a_plan_names_the_next_step_and_the_options_that_leave_with_a_host() -> None:
     record = hosts_record(house_of(BOTH))
     assert not list(departure_warnings(house_of(BOTH), record))

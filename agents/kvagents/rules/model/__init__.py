@@ -1,1 +1,1 @@
-"""What the rules know and remember: their inputs, and the state of each rule. Pure."""
+"""Holds the inputs of the rules, and the state of each. Pure."""
