@@ -136,7 +136,7 @@ def test_a_standby_stays_quiet_and_takes_over_from_a_dead_lead(lines):
         expect cabin leads
         power on hub
         run 40 s
-        expect cabin leads
+        expect hub leads
         expect no errors but not_configured
     """)
     assert 10 < lines.monthly_mb < 50

@@ -13,19 +13,17 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Final, Self
+from typing import Final, Self
 
 import anyio
 import anyio.lowlevel
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
+from kvagents.framework.services import Services
 from kvagents.framework.supervision.connection import Lost
 from kvnode.client import EventItem
 from kvnode.core.path import Path
-
-if TYPE_CHECKING:
-    from kvagents.framework.link import Link
 
 MAX_WAITING: Final = 1000
 
@@ -60,8 +58,10 @@ class Call:
 class WaitingCalls:
     """The calls that a binding has yet to take. It iterates over them while it is connected."""
 
-    def __init__(self, link: Link) -> None:
-        self._link: Final = link
+    def __init__(self, services: Services, binding: Path) -> None:
+        self._follower: Final = services.follower
+        self._reporter: Final = services.reporter
+        self._binding: Final = binding
         self._waiting: Final[deque[Call]] = deque()
         self._arrived = anyio.Event()
 
@@ -71,7 +71,8 @@ class WaitingCalls:
         with ExitStack() as stack:
             stack.callback(self._drop_all)
             for source in sources:
-                stack.callback(self._link.subscribe(source.path, partial(self._add, source), below=True))
+                add = partial(self._add, source)
+                stack.callback(self._follower.subscribe(source.path, add, config=self._binding, below=True))
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(self._expire)
                 yield self
@@ -102,7 +103,7 @@ class WaitingCalls:
             return
         if len(self._waiting) >= MAX_WAITING:
             self._report(self._waiting.popleft(), "too_many", f"was dropped, because {MAX_WAITING} are waiting")
-        deadline = anyio.current_time() + source.max_age_s - self._link.age_s(item)
+        deadline = anyio.current_time() + source.max_age_s - self._follower.aged(item).age
         self._waiting.append(Call(item, name, deadline))
         self._arrived.set()
         self._arrived = anyio.Event()
@@ -119,7 +120,7 @@ class WaitingCalls:
         try:
             call.check_age()
         except Failed as error:
-            self._link.failed(self._link.path / (call.name,), error.code, error.message)
+            self._reporter.failed(self._binding / (call.name,), error.code, error.message)
             return True
         return False
 
@@ -128,5 +129,5 @@ class WaitingCalls:
             self._report(self._waiting.popleft(), "not_sent", "was dropped, because the agent stopped or was changed")
 
     def _report(self, call: Call, code: str, fate: str) -> None:
-        if self._link.reporter.points.is_planned(self._link.path):  # nothing would close the error of a deleted entry
-            self._link.failed(self._link.path / (call.name,), code, f"{call} {fate}")
+        if self._reporter.points.is_planned(self._binding):  # nothing would close the error of a deleted entry
+            self._reporter.failed(self._binding / (call.name,), code, f"{call} {fate}")
