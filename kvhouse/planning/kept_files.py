@@ -166,11 +166,11 @@ def _values(row: Reading | None) -> list[dict[str, Any]]:
 
 
 def claim_folder(layout: Layout, folder: FilePath) -> None:
-    """Note that a host runs from a folder."""
+    """Note that a host runs from a folder. If the owner has chosen another one, that inherits the revision."""
     note = FolderNote(layout.places.configs / f"{layout.name}{SUFFIX}", str(folder.resolve()))
     former = FolderNote.read(note.file)
     if former is None or former.folder != note.folder:
-        note.save("")
+        note.save("" if former is None else former.revision)
 
 
 async def note_base(link: CommandSession, tree: Tree, house: House) -> None:
