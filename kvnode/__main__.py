@@ -41,9 +41,7 @@ def run() -> None:
 
 def _find_containers(words: list[str]) -> None:
     """Lead this process to the machine's containers, unless its command runs a node of its own."""
-    from kvnode.data.system.user_folders import COMPOSE_DIR
-    from kvnode.service.containers import NODE_VARIABLE, linked_variables
-    from kvnode.service.errors import ServiceError
+    from kvnode.data.system.user_folders import COMPOSE_DIR, NODE_VARIABLE, containers_link
 
     while words and words[0].startswith("-"):  # the global options have values
         words = words[1:] if "=" in words[0] else words[2:]
@@ -53,6 +51,11 @@ def _find_containers(words: list[str]) -> None:
                 os.environ.pop(NODE_VARIABLE, None)
             os.environ[COMPOSE_DIR] = ""
             return
+    if containers_link(os.environ) is None:
+        return
+    from kvnode.service.containers import linked_variables
+    from kvnode.service.errors import ServiceError
+
     try:
         os.environ.update(linked_variables(os.environ))
     except ServiceError as error:

@@ -15,7 +15,6 @@ import asyncclick as click
 from asyncclick.parser import _OptionParser, _ParsingState
 
 from kvnode.cli.arguments.durations import Seconds
-from kvnode.cli.arguments.elsewhere import NAMES
 from kvnode.data.system.after_loop import AfterLoop as AfterLoop
 
 from .console import console_of
@@ -219,6 +218,8 @@ class KvGroup(KvCommand, click.Group):
         try:
             return await super().resolve_command(ctx, args)
         except click.NoSuchCommand as exc:
+            from kvnode.cli.arguments.elsewhere import NAMES
+
             if name := NAMES.get(f"{ctx.command_path} {exc.command_name}"):
                 raise click.UsageError(f"no such command {exc.command_name!r}; use {name}", ctx) from None
             raise click.NoSuchCommand(exc.command_name, possibilities=self.list_commands(ctx), ctx=ctx) from None

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kvnode.data.system.user_folders import SANDBOX, sandbox
-from kvnode.service.containers import linked_variables, node_socket
+from kvnode.data.system.user_folders import SANDBOX, node_socket, sandbox
+from kvnode.service.containers import linked_variables
 from kvnode.service.errors import ServiceError
 
 from .errors import refused

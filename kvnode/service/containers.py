@@ -1,6 +1,6 @@
 """Finds the containers of ``compose/host``, so that the machine's own ``kv`` acts on them as the service admin does.
 
-``make compose-kv`` leaves a link to their ``.env`` among the user's settings. Every start of ``kv`` imports this.
+``make compose-kv`` leaves a link to their ``.env`` among the user's settings.
 """
 
 from __future__ import annotations
@@ -8,18 +8,15 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Final
 
-from kvnode.data.system.user_folders import COMPOSE_DIR, config_home, sandbox
+from kvnode.data.system.user_folders import COMPOSE_DIR, NODE_VARIABLE, containers_link
 from kvnode.service.errors import USAGE, ServiceError
 
-NODE_VARIABLE: Final = "KV_COMPOSE_NODE"
-"""The name of the machine's node. Every container has this variable."""
 PROJECT_VARIABLE: Final = "KV_COMPOSE_PROJECT"
 """The folder of the Compose file. Only the machine's own ``kv`` knows it."""
 PROFILES_VARIABLE: Final = "KV_COMPOSE_PROFILES"
-LINK: Final = "kvnode/containers.env"
+
 
 _SETTING: Final = r"""(?x) \s* (?:export\s+)? (?P<key>\w+) \s* [=:] [ \t]*
     (?: '(?P<literal>[^']*)' | "(?P<quoted>[^"]*)" | (?P<plain>.*?) ) \s* (?: (?<=\s)\#.* )?"""
@@ -31,10 +28,8 @@ def linked_variables(environ: Mapping[str, str]) -> dict[str, str]:
 
     None of them means anything to other programs, since editors and handlers inherit them.
     """
-    if COMPOSE_DIR in environ or NODE_VARIABLE in environ or sandbox(environ):
-        return {}
-    link = config_home(environ) / LINK
-    if not os.path.islink(link):
+    link = containers_link(environ)
+    if link is None:
         return {}
     file = link.parent / link.readlink()
     try:
@@ -69,12 +64,3 @@ def read_settings(text: str, environ: Mapping[str, str]) -> dict[str, str]:
                 value = re.sub(_REFERENCE, expand, setting["quoted"] or setting["plain"] or "")
             settings[setting["key"]] = environ.get(setting["key"], value)
     return settings
-
-
-def node_socket(environ: Mapping[str, str]) -> Path | None:
-    """Return the socket of the node's container, if `environ` has the :func:`linked_variables`."""
-    folder = environ.get(COMPOSE_DIR)
-    node = environ.get(NODE_VARIABLE)
-    if not folder or not node or sandbox(environ):
-        return None
-    return Path(folder, "kvnode", f"{node}.sock")

@@ -28,7 +28,7 @@ from typing import Final
 import anyio
 from anyio.abc import TaskGroup
 
-from kvnode.service.containers import NODE_VARIABLE
+from kvnode.data.system.user_folders import NODE_VARIABLE
 from kvnode.service.stages import Stage
 
 log: Final = logging.getLogger(__name__)

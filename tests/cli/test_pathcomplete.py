@@ -107,7 +107,7 @@ def test_others_may_log_while_a_path_is_completed(monkeypatch: pytest.MonkeyPatc
 def test_what_is_logged_meanwhile_is_not_shown() -> None:
     program = """
 import logging
-from kvnode.cli import pathcomplete
+from kvnode.cli.arguments import pathcomplete
 
 async def children(address, path):
     logging.getLogger("kvnode.client").error("loud")
@@ -186,7 +186,9 @@ def test_bash_completes_paths_with_colons_and_sets_no_blank_where_they_lead_on(n
 SPECIAL = str(KvPath(("special", "x$HOME$(exit)`exit`;&|<>()'\"\\!*?[a]{b}~#,=%é")))
 ANSWERS = f"""\
 #!{sys.executable}
-from kvnode.cli import address, main, pathcomplete
+from kvnode.cli import main
+from kvnode.cli.arguments import pathcomplete
+from kvnode.cli.connecting import address
 
 address.SERVICE_DIR = "/nonexistent"
 pathcomplete._ask = lambda address, path: [{SPECIAL!r}, "special.Other"]

@@ -13,8 +13,9 @@ import pytest
 
 from kvagents.framework.claims.process import Process
 from kvnode.data.system.entry_points import AGENTS, installed
+from kvnode.data.system.user_folders import CONTAINERS_LINK
 from kvnode.service import compose
-from kvnode.service.containers import LINK, read_settings
+from kvnode.service.containers import read_settings
 from kvnode.service.install import Places
 from kvnode.service.installation import Installation
 from kvnode.service.stages import Stage
@@ -150,7 +151,7 @@ def test_the_machines_own_kv_and_python_find_the_containers(tmp_path_factory, sp
     home = tmp_path_factory.mktemp("h")
     shutil.copy(ROOT / "compose/host/env.example", home / ".env")
     (home / ".config/kvnode").mkdir(parents=True)
-    (home / ".config" / LINK).symlink_to(home / ".env")
+    (home / ".config" / CONTAINERS_LINK).symlink_to(home / ".env")
 
     def python(*words, **variables):
         env = {"HOME": str(home), **variables}

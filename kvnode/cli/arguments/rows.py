@@ -13,7 +13,6 @@ import asyncclick as click
 
 from kvnode.cli.arguments.parsed import ParsedParam
 from kvnode.cli.errors import complain, reported, usage
-from kvnode.cli.inputs.stdin import read_text
 from kvnode.cli.settings import settings_of
 from kvnode.codec.values import MAX_JSON_CHARS
 from kvnode.core.path import Path, PathError, Pattern, typed
@@ -158,6 +157,8 @@ def checked_group_name(typed: str) -> str:
 async def value_of(text: str, as_text: bool) -> Any:
     """Parse a value argument. ``-`` reads standard input; --string strips one trailing newline."""
     if text == "-":
+        from kvnode.cli.inputs.stdin import read_text
+
         text = await read_text(MAX_JSON_CHARS)
         if as_text:
             text = text.removesuffix("\n").removesuffix("\r")

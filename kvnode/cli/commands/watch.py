@@ -21,13 +21,13 @@ from kvnode.cli.output.render import Output, short_value
 from kvnode.cli.output.stdout import while_read
 from kvnode.cli.output.template import template_option, values_output
 from kvnode.cli.processes.ending import in_order
-from kvnode.cli.processes.handler import Handler
 from kvnode.cli.trust.sight import tell_unseen
 from kvnode.core.path import Path, Pattern
 from kvnode.data.text.plural import counted
 
 if TYPE_CHECKING:
     from kvnode.cli.connecting.session import CommandSession
+    from kvnode.cli.processes.handler import Handler
     from kvnode.client import Change, Client, Gap, SavedWatch, Uptodate, WatchStream
 
 if not TYPE_CHECKING:
@@ -104,7 +104,7 @@ async def watch(
         raise usage(f"unexpected argument {program[0]!r}; to run a command, write kv watch PATH -- COMMAND")
     if program and template is not None:
         raise usage("--template and COMMAND cannot be combined")
-    handler = Handler(program, keys=keys) if program else None
+    handler = _handler_for(program, keys=keys) if program else None
     console.endless = True
     out = values_output(console, template, _COLUMNS)
     end = _End(snapshot, count)
@@ -180,6 +180,12 @@ def _print(out: Output, item: Change | Uptodate | Gap, keys: bool) -> None:
         complain(f"changes may have been missed: {item.reason}")
     elif isinstance(item, Change):
         out.record(change_row(item, keys=keys) | {"deleted": item.deleted}, str)
+
+
+def _handler_for(program: tuple[str, ...], *, keys: bool) -> Handler:
+    from kvnode.cli.processes.handler import Handler
+
+    return Handler(program, keys=keys)
 
 
 async def _handle(handler: Handler, item: Change | Uptodate | Gap, address: str, saved: SavedWatch | None) -> None:

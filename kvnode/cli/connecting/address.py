@@ -8,11 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from kvnode.cli.connecting.house_sockets import house_socket_dirs
 from kvnode.cli.errors import CliError, Exit, usage
-from kvnode.data.system.user_folders import SANDBOX, sandbox, socket_folder
+from kvnode.data.system.user_folders import SANDBOX, node_socket, sandbox, socket_folder
 from kvnode.data.text.host_port import split_host
-from kvnode.service.containers import node_socket
 
 DEFAULT_ADDRESS: Final = "127.0.0.1:27590"
 SERVICE_DIR: Final = "/run/kvnode"
@@ -86,6 +84,8 @@ def node_address(given: str | None, environ: Mapping[str, str] = os.environ) -> 
     if served and not found and not answers(DEFAULT_ADDRESS):
         raise CliError(_other_user_hint(served[0]), Exit.UNREACHABLE)
     if not served:
+        from kvnode.cli.connecting.house_sockets import house_socket_dirs
+
         houses = local_sockets(house_socket_dirs(environ))
         if houses and not answers(DEFAULT_ADDRESS):
             found = houses

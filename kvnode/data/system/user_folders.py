@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
 SANDBOX: Final = "KV_SANDBOX"
+NODE_VARIABLE: Final = "KV_COMPOSE_NODE"
+"""The name of the machine's node. Every container has this variable."""
+CONTAINERS_LINK: Final = "kvnode/containers.env"
 COMPOSE_DIR: Final = "KV_COMPOSE_DIR"
 """The data folder of this machine's containers. If it is set but empty, ``kv`` does not look for them."""
 
@@ -33,6 +37,23 @@ def socket_folder(environ: Mapping[str, str]) -> Path | None:
     """Return the folder of the nodes' sockets, or None if the session has no runtime folder."""
     runtime = _chosen(environ, "XDG_RUNTIME_DIR")
     return None if runtime is None else runtime / "kvnode"
+
+
+def containers_link(environ: Mapping[str, str]) -> Path | None:
+    """Return the link to the ``.env`` of this user's containers, unless `environ` has chosen a place already."""
+    if COMPOSE_DIR in environ or NODE_VARIABLE in environ or sandbox(environ):
+        return None
+    link = config_home(environ) / CONTAINERS_LINK
+    return link if os.path.islink(link) else None
+
+
+def node_socket(environ: Mapping[str, str]) -> Path | None:
+    """Return the socket of the node's container, if `environ` leads to one."""
+    folder = environ.get(COMPOSE_DIR)
+    node = environ.get(NODE_VARIABLE)
+    if not folder or not node or sandbox(environ):
+        return None
+    return Path(folder, "kvnode", f"{node}.sock")
 
 
 def _chosen(environ: Mapping[str, str], variable: str) -> Path | None:
