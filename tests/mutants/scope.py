@@ -49,6 +49,7 @@ DECIDING = (
     "agents/kvagents/framework/driving/*.py",
     "agents/kvagents/framework/driving/part/*.py",
     "agents/kvagents/rules/engine/*.py",
+    "agents/kvagents/rules/model/*.py",
     # The trial's guard. Its outputs are in `driving`.
     "agents/kvagents/framework/running/trial.py",
     "kvnode/model/trial.py",

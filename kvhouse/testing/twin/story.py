@@ -231,6 +231,8 @@ class Story(NamedTuple):
                 case [_, path, "on", *_]:
                     lines.append(line)
                     view.add(path.partition(".")[0])
+                    if "serial" in site:  # until the lead has the declaration, a set there is no command
+                        lines.append("run 1 s")
                 case _:
                     lines.append(line)
         setting = site.format(lead=self.lead, view=" ".join(sorted(view)))
