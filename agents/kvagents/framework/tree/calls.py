@@ -20,8 +20,9 @@ import anyio.lowlevel
 
 from kvagents.framework.errors import Failed
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S
-from kvagents.framework.services import Services
 from kvagents.framework.supervision.connection import Lost
+from kvagents.framework.tree.follower import Follower
+from kvagents.framework.tree.reporter import Reporter
 from kvnode.client import EventItem
 from kvnode.core.path import Path
 
@@ -58,9 +59,9 @@ class Call:
 class WaitingCalls:
     """The calls that a binding has yet to take. It iterates over them while it is connected."""
 
-    def __init__(self, services: Services, binding: Path) -> None:
-        self._follower: Final = services.follower
-        self._reporter: Final = services.reporter
+    def __init__(self, follower: Follower, reporter: Reporter, binding: Path) -> None:
+        self._follower: Final = follower
+        self._reporter: Final = reporter
         self._binding: Final = binding
         self._waiting: Final[deque[Call]] = deque()
         self._arrived = anyio.Event()
