@@ -8,7 +8,7 @@ import anyio
 import pytest
 
 from kvagents.framework import Lost
-from kvagents.framework.supervision import calls
+from kvagents.framework.tree import calls
 from kvagents.knx import agent
 from tests.agents.knx.test_points import Wire, running, wire
 from tests.support.virtual_node import VirtualNode, anyio_backend
