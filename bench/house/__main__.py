@@ -17,6 +17,7 @@ import uvloop
 
 from bench.house.field import FieldBuses
 from bench.house.installation import RELEASE, install_commit, install_working_tree, python_build
+from bench.house.installed import Installed, InstalledCompact
 from bench.house.job import Job
 from bench.house.kv import Compact, Kv, TwoHosts
 from bench.house.measure import Figures, measure
@@ -26,7 +27,14 @@ from bench.report import number, table
 from bench.server import Missing
 
 REFERENCE: Final = "home-assistant"
-OURS: Final[dict[str, type[Kv]]] = {"kvnode": Kv, "compact": Compact, "two-hosts": TwoHosts, "field-buses": FieldBuses}
+OURS: Final[dict[str, type[Kv]]] = {
+    "installed": Installed,
+    "installed-compact": InstalledCompact,
+    "kvnode": Kv,
+    "compact": Compact,
+    "two-hosts": TwoHosts,
+    "field-buses": FieldBuses,
+}
 OTHERS: Final[dict[str, Callable[[Job, Path], System]]] = {REFERENCE: HomeAssistant, "node-red": NodeRed}
 SYSTEMS: Final = (*OURS, *OTHERS)
 ROWS: Final[dict[str, Callable[[Figures], float | None]]] = {
@@ -34,7 +42,7 @@ ROWS: Final[dict[str, Callable[[Figures], float | None]]] = {
     "motion to command, median, ms": lambda one: 1000 * statistics.median(one.reactions_s),
     "motion to command, 99th percentile, ms": lambda one: 1000 * statistics.quantiles(one.reactions_s, n=100)[-1],
     "bytes to disk for each message": lambda one: one.load.disk_bytes / one.messages,
-    "written by a clean stop, kB": lambda one: (one.checkpointed_bytes - one.load.disk_bytes) / 1000,
+    "written by a clean stop, kB": lambda one: one.stop_kb,
     "CPU at rest, % of a core": lambda one: 100 * sum(one.rest.cpu_s.values()) / one.rest_s,
     "memory (PSS), MB": lambda one: one.memory_mb,
     "start to first reaction, s": lambda one: one.start_s,

@@ -31,8 +31,8 @@ class Figures:
     start_s: float = 0.0
     messages: int = 0
     load: Usage = field(default_factory=lambda: Usage({}, 0))
-    checkpointed_bytes: int = 0
-    """The bytes written to disk under that load, and by the clean stop that follows it."""
+    stop_kb: float | None = None
+    """What the clean stop after that load writes to disk."""
     reactions_s: list[float] = field(default_factory=list)
     memory_mb: float = 0.0
     rest: Usage = field(default_factory=lambda: Usage({}, 0))
@@ -48,7 +48,7 @@ async def measure(
     async with AsyncExitStack() as stack:
         for name, system in systems.items():
             say(f"setting up {name}")
-            stack.callback(system.stop)
+            stack.callback(system.close)
             await system.set_up()
             system.stop()
         fields = []
@@ -89,7 +89,8 @@ async def measure(
             figures[name].memory_mb = memory_mb(system.pids)
         for name, system in systems.items():
             figures[name].recorded = await system.recorded()
-            figures[name].checkpointed_bytes = _stop(system) - before[name].disk_bytes
+            if system.has_own_children:
+                figures[name].stop_kb = (_stop(system) - before[name].disk_bytes - figures[name].load.disk_bytes) / 1000
     return figures
 
 

@@ -26,6 +26,8 @@ class System(ABC):
     """A system that runs the house, with all its files in `folder`."""
 
     compiles_statistics: ClassVar[bool] = False
+    has_own_children: ClassVar[bool] = True
+    """Its programs are children of this process, which therefore learns what they write while they stop."""
 
     def __init__(self, job: Job, folder: Path) -> None:
         self.job = job
@@ -64,3 +66,7 @@ class System(ABC):
             process = self._processes.pop()
             process.terminate()
             process.wait()
+
+    def close(self) -> None:
+        """End the system for good."""
+        self.stop()

@@ -176,26 +176,31 @@ class HassHotel(Controller):
     hosts = ("hass",)
 
     def set_up(self) -> None:
-        """Answer the first questions, and add the KNX integration."""
-        hass = server.HomeAssistant(RELEASE, self.folder)
-        with hass.running():
-            hass.onboard()
-        automations = [automation for room in range(self.rooms) for automation in _automations(room)]
-        with (self.folder / "configuration.yaml").open("a") as configuration:
-            configuration.write(f"knx: {json.dumps(_entities(self.rooms))}\nautomation: {json.dumps(automations)}\n")
-        tunnel = {"connection_type": "tunneling", "host": DEVICES, "port": GATEWAY_PORT, "route_back": False}
-        data = {**tunnel, "individual_address": "0.0.240", "state_updater": True, "rate_limit": 0}
-        knx = {"domain": "knx", "entry_id": "knx", "data": data, "options": {}, "version": 1, "minor_version": 1}
-        file = self.folder / ".storage/core.config_entries"
-        stored = json.loads(file.read_text())
-        stored["data"]["entries"] = [stored["data"]["entries"][-1] | knx]  # without the weather and the radio
-        file.write_text(json.dumps(stored))
+        """Configure Home Assistant, and start it."""
+        configure_hass(self.folder, self.rooms)
         self.start()
 
     def start(self) -> None:
         """Start Home Assistant."""
         command = install.enter(RELEASE, ["hass", "--skip-pip", "--config", "/mnt"], self.folder)
         self._run("hass", command, install.environment())
+
+
+def configure_hass(folder: Path, rooms: int) -> None:
+    """Answer the first questions, and add the KNX integration."""
+    hass = server.HomeAssistant(RELEASE, folder)
+    with hass.running():
+        hass.onboard()
+    automations = [automation for room in range(rooms) for automation in _automations(room)]
+    with (folder / "configuration.yaml").open("a") as configuration:
+        configuration.write(f"knx: {json.dumps(_entities(rooms))}\nautomation: {json.dumps(automations)}\n")
+    tunnel = {"connection_type": "tunneling", "host": DEVICES, "port": GATEWAY_PORT, "route_back": False}
+    data = {**tunnel, "individual_address": "0.0.240", "state_updater": True, "rate_limit": 0}
+    knx = {"domain": "knx", "entry_id": "knx", "data": data, "options": {}, "version": 1, "minor_version": 1}
+    file = folder / ".storage/core.config_entries"
+    stored = json.loads(file.read_text())
+    stored["data"]["entries"] = [stored["data"]["entries"][-1] | knx]  # without the weather and the radio
+    file.write_text(json.dumps(stored))
 
 
 def _entities(rooms: int) -> dict[str, list[dict[str, str]]]:
