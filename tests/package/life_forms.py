@@ -112,6 +112,9 @@ class SeparateUnits(Form):
         self.sh("dpkg -i /mnt/later.deb; kv cluster upgrade")
         return "99.0.0"
 
+    def uninstall(self) -> None:
+        self.sh("dpkg --remove kvnode")
+
     def shut_down(self) -> None:
         self.sh(": > /etc/resolv.conf")
         self.host.power_off()

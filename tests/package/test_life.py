@@ -108,6 +108,9 @@ class Life:
 
     def shut_down(self) -> None:
         self.form.shut_down()
+        self.expect_all_off()
+
+    def expect_all_off(self) -> None:
         for device in ("heater", "valve", "pump"):
             self.expect(f"the {device} to be off", lambda name=device: self.state_of(name) == "false", 5)
 
@@ -124,6 +127,7 @@ class Life:
         self.expect("the new version", lambda: self.runs_only(version))
         for plug in PLUGS:
             self.expect(f"the {plug} to be off meanwhile", lambda name=plug: f"{name} false" in commands.read_text(), 5)
+        self.expect("the pump to be off with its valve", lambda: self.state_of("pump") == "false", 20)
         self.switch_all_on()
 
     def boot_without_the_adapter(self) -> None:
@@ -167,7 +171,12 @@ def test_a_machine_with_systemd(form, podman, new_host, later: Path, tmp_path: P
     enter = ("nsenter", f"--target={podman('inspect', '--format={{.State.Pid}}', lan)}", "--net")
     host = new_host("attic", image_with(podman, tmp_path, "avahi-daemon", "dbus", "libnss-mdns"), "--dns=none")
     with ExitStack() as stack:
-        Life(form(host, enter), stack, tmp_path).live()
+        life = Life(form(host, enter), stack, tmp_path)
+        life.live()
+        life.step = "uninstall"
+        life.form.uninstall()
+        life.expect_all_off()
+        assert life.faults == []
 
 
 @pytest.mark.needs(*test_machines.NEEDED)
