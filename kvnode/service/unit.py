@@ -2,7 +2,8 @@
 
 Agents write their last values when they stop, so they must stop before their node. Neither unit knows the name of the
 other. Instead, all agents run in one slice, and each node is ordered before that slice, which needs no unit file.
-In the same way, the rules have a slice inside that one, and stop before the other agents.
+In the same way, the rules have a slice inside that one, and stop before the other agents. As that also makes
+them start later, it does not include the page and the recorder, which no rule needs in order to act.
 Programs that systemd stops at the same time keep the order themselves; see :mod:`kvnode.service.stop_order`.
 """
 
@@ -28,6 +29,12 @@ SHARED_WATCHDOG_S: Final = 6
 PROGRAM_START_S: Final = 300
 _MQTT: Final = "mqtt"
 """The kind of the broker, and of the agents that reach their devices through it."""
+
+_PAGE: Final = "web"
+_RECORDER: Final = "series"
+_PAGE_WEIGHT: Final = "StartupCPUWeight=10"
+_STEWARD_WEIGHT: Final = "StartupCPUWeight=1"
+"""These yield to the others, whose weight is 100, until the boot ends. The steward competes with all agents as one."""
 
 _SANDBOX: Final = (
     "CapabilityBoundingSet=",
@@ -192,7 +199,7 @@ class AgentUnit:
         )
         is_first = Stage.of(self.kind, self.name) is Stage.RULES
         inner = _agent_slice(FIRST_TO_STOP, user=self.user)
-        order = [] if is_first else [f"Before={inner}"]
+        order = [] if is_first or self.kind in (_PAGE, _RECORDER) else [f"Before={inner}"]
         if self.kind == _MQTT and self.name:
             order.append(f"After=kvagent-{_MQTT}.service")
         lines = (
@@ -200,6 +207,7 @@ class AgentUnit:
             f"TimeoutStartSec={PROGRAM_START_S}",
             "TimeoutStopSec=30",
             f"Slice={inner if is_first else _agent_slice(user=self.user)}",
+            *([_PAGE_WEIGHT] if self.kind == _PAGE else []),
             *([f"Environment={quoted(f'KVNODE_LOG_FORMAT={self.log_format}')}"] if self.log_format else []),
         )
         return _text(self, f"kvnode agent {self.kind}/{self.name}".rstrip("/"), self.by, order, lines, own)
@@ -234,6 +242,7 @@ def steward_text(name: str, command: Sequence[str], environment: Mapping[str, ob
         *(f"Environment={quoted(f'{key}={value}')}" for key, value in environment.items()),
         f"SyslogIdentifier=kvhouse-{name}",
         "Type=exec",
+        _STEWARD_WEIGHT,
         "KillMode=mixed",
         "Restart=always",
         "RestartSec=10",

@@ -230,6 +230,14 @@ def test_agents_stop_before_the_node(user: bool) -> None:
     assert f"\nBefore={agents}\n" in Unit("a", (), user=user).text().partition("[Service]")[0]
 
 
+def test_the_rules_wait_for_the_way_to_their_devices_but_not_for_the_page_or_the_recorder() -> None:
+    (rules,) = re.findall(r"(?m)^Slice=(.+)", AgentUnit("rules", "house", ()).text())
+    units = [AgentUnit(*program, ()) for program in (("knx", "a"), ("mqtt", ""), ("web", ""), ("series", "a"))]
+    assert [unit.kind for unit in units if f"\nBefore={rules}\n" in unit.text()] == ["knx", "mqtt"]
+    weights = [(unit.kind, key) for unit in units for key in re.findall(r"\w*CPUWeight", unit.text())]
+    assert weights == [("web", "StartupCPUWeight")], "only the page yields, and only during the boot"
+
+
 @pytest.mark.parametrize("unit", [Unit("a", (), devices=["serial"]), AgentUnit("modbus", "a", (), devices=["serial"])])
 def test_serial_drivers_may_load_after_the_service_has_started(unit: Unit | AgentUnit) -> None:
     text = unit.text()
