@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import platform
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -12,7 +13,7 @@ import msgspec
 
 from kvhouse.files.compiling import Host, House
 from kvhouse.host.inheritance import LISTENERS, WILDCARDS, Inheritance, inheritances
-from kvhouse.host.lineup import ADDRESS, BROKER, NODE, Description, Lineup
+from kvhouse.host.lineup import ADDRESS, BROKER, NODE, Description, Lineup, Request
 from kvhouse.host.option_names import FILES, normalised
 from kvhouse.host.view import view_of
 from kvnode.cli.connecting.address import SERVICE_DIR
@@ -37,6 +38,18 @@ SOCKETS: Final = "sockets"
 SETTINGS_SUFFIX: Final = ".host.json"
 PROGRAMS: Final = "programs"
 BROKER_LISTENERS: Final = tuple(LISTENERS)
+
+
+def saved_settings(request: Request, name: str | None) -> Settings | None:
+    """Return the last usable settings of the named host, or else of the sole one, or else of this machine."""
+    found = {}
+    for file in Places.of(request.user, os.environ).configs.glob(f"*{SETTINGS_SUFFIX}"):
+        settings = Settings.read(file)
+        if settings is not None and settings.folder == str(request.folder.absolute()):
+            found[settings.name] = settings
+    if name is None and len(found) == 1:
+        return next(iter(found.values()))
+    return found.get(name or platform.node().partition(".")[0])
 
 
 def choose_host(house: House, name: str | None) -> Host:

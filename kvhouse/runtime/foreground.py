@@ -54,6 +54,22 @@ _SHARED: Final = (
     "uvloop",
 )
 """Most programs need these modules. Importing them before the fork saves memory and time."""
+_SHARED_KINDS: Final = frozenset({"knx", "modbus", "mqtt", "rules", "series"})
+"""The steward imports a kind to plan it, and its agent would do so again. These are safe to import before a fork."""
+
+
+def _import_shared(request: Request) -> None:
+    from kvagents.framework.running import registry
+    from kvhouse.host.hosts import saved_settings
+
+    for name in _SHARED:
+        with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
+            import_module(name)
+    if settings := saved_settings(request, request.host):
+        kinds = {agent.partition("/")[0] for agent in settings.agents}
+        for kind in sorted(kinds & _SHARED_KINDS):
+            with suppress(registry.RegistryError):  # the steward reports that
+                registry.load(kind)
 
 
 def _run_alone(program: Description) -> int:
@@ -144,9 +160,8 @@ def run(request: Request) -> int:
         os.environ.pop(name, None)
     if request.compact:
         os.environ[GROUP_VARIABLE] = os.urandom(8).hex()
-    for name in () if request.compact else _SHARED:
-        with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
-            import_module(name)
+    elif not request.install:
+        _import_shared(request)
     installed_version()  # cached now, because the programs run what was installed at this moment
     code: int = Exit.OK
     with ExitStack() as stack:

@@ -46,12 +46,13 @@ def in_foreground(request: Request, before: Lineup | None, start: Start) -> None
     if before is None:
         if not request.simulate:
             refuse_second_cluster(request, steward.layout, steward.lineup(()))
-            steward.warn_of_host()
         _refuse_if_taken(steward.lineup(()))
         steward.provide()
         start_programs(_only(steward.lineup(()), NODE))
     running = steward.settle(start_programs)
     if before is None:
+        if not request.simulate:
+            steward.warn_of_host()
         _wait_for_servers(running, pids, "the messages above")
         if request.simulate:
             complain("this is a simulation: no device is opened, no message is sent, and nothing is kept")

@@ -13,9 +13,13 @@ import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from kvagents.framework.running import survey
+from kvhouse.host.lineup import Request
+from kvhouse.runtime.steward import Steward
 from kvnode.cli.connecting.address import local_sockets
 from kvnode.cli.connecting.house_sockets import house_socket_dirs
 from kvnode.cli.processes.ports import free_port
@@ -105,6 +109,24 @@ def test_a_new_house_runs_secured_and_is_restored_on_an_empty_host(root: Path) -
         assert second.kv("plan", house) == "no changes"
         second.until("home.hall.ceiling", "true")
         wait_for(lambda: "home.hall.ceiling" in second.kv("series", "list", code=None), "the series")
+
+
+def test_a_start_plans_once_and_compares_the_files_when_its_agents_run(root: Path, monkeypatch, capsys) -> None:
+    machine, house = Machine(root / "a", "house"), root / "house"
+    machine.kv("init", house)
+    planning = Mock(wraps=survey.planned)
+
+    def start(programs):
+        assert sorted(call.args[0].kind for call in planning.call_args_list) == ["rules", "series"]
+        sys.stderr.write("the agents start\n")
+        return {}
+
+    with machine.up(house, "--free-ports"):
+        (house / "more.yaml").write_text("values: {home.hall.fan: {kind: switch}}\n")
+        monkeypatch.setattr(os, "environ", machine.env)
+        monkeypatch.setattr(survey, "planned", planning)
+        Steward(Request(house, free_ports=True)).settle(start)
+    assert "kv up applies no edits" in capsys.readouterr().err.partition("the agents start")[2]
 
 
 def test_a_compact_house_shares_one_process_but_not_with_hardware(root: Path) -> None:
