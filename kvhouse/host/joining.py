@@ -15,8 +15,7 @@ from kvhouse.host.hosts import PORTS, Layout, Settings, local
 from kvhouse.host.lineup import NODE, Lineup, Request
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.data.system.private_files import make_private_folder, write_private
-from kvnode.node.upkeep.removed import INVITED_BY
-from kvnode.security.identity import KEY, enclosures_of
+from kvnode.security.identity import INVITED_BY, KEY, enclosures_of
 from kvnode.service.installation import Installation, typed
 
 PEERS_FILE: Final = INVITED_BY

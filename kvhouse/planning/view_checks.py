@@ -10,7 +10,7 @@ from kvagents.framework.running.survey import Survey
 from kvhouse.files.model import House
 from kvhouse.host.view import view_of
 from kvnode.core.path import Path, PathError, Pattern
-from kvnode.node.clients.outside_view import reaches
+from kvnode.core.view import reaches
 from kvnode.node.config.view import expand_view
 
 

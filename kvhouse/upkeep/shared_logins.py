@@ -23,7 +23,6 @@ from collections.abc import Iterable
 from pathlib import Path as FilePath
 from typing import Final
 
-from kvagents.mqtt.mosquitto_acl import Acl
 from kvagents.mqtt.mosquitto_conf import text_of
 from kvagents.mqtt.passwords import parse_password_file
 from kvhouse.host.lineup import LoginFile
@@ -82,6 +81,8 @@ def _checked(login: LoginFile, text: object) -> str:
     if login.option == "users":
         parse_password_file(text.encode())
     else:
+        from kvagents.mqtt.mosquitto_acl import Acl  # it brings most of the broker, and few houses have such a file
+
         Acl(text)
     return text
 

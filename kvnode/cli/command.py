@@ -169,15 +169,16 @@ class KvCommand(click.Command):
 
 
 class Lazy(NamedTuple):
-    """Where a command is defined: ``module:attribute`` in :mod:`kvnode.cli.commands`, and its one-line help."""
+    """Where a command is defined, as ``module:attribute`` in `package`. With its `help`, a listing needs no import."""
 
     where: str
-    help: str
+    help: str = ""
+    package: str = "kvnode.cli.commands"
 
     def load(self) -> click.Command:
         """Import the command."""
         module, _, attribute = self.where.partition(":")
-        found: click.Command = getattr(import_module(f"kvnode.cli.commands.{module}"), attribute)
+        found: click.Command = getattr(import_module(f"{self.package}.{module}"), attribute)
         return found
 
 
@@ -250,7 +251,7 @@ class KvGroup(KvCommand, click.Group):
         return {"Commands": names} if names else {}
 
     def _short_help(self, ctx: click.Context, name: str) -> str:
-        if name in self.lazy:
+        if name in self.lazy and self.lazy[name].help:
             return self.lazy[name].help
         command = self.get_command(ctx, name)
         return command.get_short_help_str(limit=100) if command else ""

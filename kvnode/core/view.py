@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from .entry import plain
-from .path import Pattern
+from .path import Path, Pattern, Wildcard
 from .pattern_index import PatternIndex
 from .tree import Tree
 
@@ -52,3 +52,18 @@ def holds_only(view: tuple[Pattern, ...]) -> str:
     """Return the message for a path outside the view."""
     texts = [pattern.text for pattern in view]
     return "this node holds only " + ", ".join([text for text in texts if not text.startswith("@.")] or texts)
+
+
+def reaches(view: tuple[Pattern, ...], path: Path) -> bool:
+    """Return whether the view includes anything at or below `path`."""
+    return any(_reaches(pattern, path) for pattern in view)
+
+
+def _reaches(pattern: Pattern, path: Path) -> bool:
+    """Return whether the pattern matches anything at or below `path`."""
+    for wanted, element in zip(pattern.elements, path, strict=False):
+        if wanted is Wildcard.MANY:
+            return True
+        if wanted not in (Wildcard.ONE, element):
+            return False
+    return len(path) <= len(pattern.elements)

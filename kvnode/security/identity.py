@@ -27,6 +27,8 @@ from .trustset import Taken, TrustSet
 KEY: Final = "key.pem"
 TRUST: Final = "trust"
 MEMBERS: Final = "members"
+INVITED_BY: Final = "invited-by"
+"""The file in a node's folder with the addresses that its invitation has named."""
 INVITATION: Final = "invitation"
 _BEGIN: Final = b"-----BEGIN KVNODE TRUST-----"
 _END: Final = b"-----END KVNODE TRUST-----"

@@ -1,6 +1,7 @@
 """Ends a command that has written below ``agent``: the agent works with its new entries, or the user learns why not.
 
-Sessions note such writes, so no command has to remember this. The work is that of the plug-in ``kv agent``.
+Sessions note such writes, so no command has to remember this.
+The work is in a module beside the plug-in ``kv agent``.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ async def follow_up(console: Console, *, may_admit: bool) -> None:
                 return  # no rights can be missing, and agents are started by hand
             for entry in installed(COMMANDS):
                 if entry.name == "agent":
-                    see_to_agents = import_module(entry.module).see_to_agents
+                    see_to_agents = import_module("..missing_step", entry.module).see_to_agents
                     await see_to_agents(link, trust, frozenset(console.configured), may_admit=may_admit)
     except* (KvError, CliError, OSError) as errors:
         complain(f"warning: cannot tell whether the agent can use its new entries: {unwrap(errors)}")

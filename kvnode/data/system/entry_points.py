@@ -36,12 +36,17 @@ def _read(group: str, folders: tuple[tuple[str, int], ...]) -> EntryPoints:
     return entry_points(group=group)
 
 
+def is_bundled(entry: EntryPoint) -> bool:
+    """Return True if it belongs to one of kvnode's own agents."""
+    return entry.module.startswith(_OWN)
+
+
 def complaint(entry: EntryPoint, error: Exception) -> str:
     """Explain why an entry point fails to load. A bundled agent's dependencies are in the extra of the same name."""
     text = " ".join(str(error).split()) or type(error).__name__
     if sys.platform != "linux" and isinstance(error, ImportError) and error.name in sys.stdlib_module_names:
         return "it needs Linux"
-    if isinstance(error, ModuleNotFoundError) and entry.module.startswith(_OWN):
+    if isinstance(error, ModuleNotFoundError) and is_bundled(entry):
         return f"{text}; install it with {install_command(entry.name)}"
     return text
 

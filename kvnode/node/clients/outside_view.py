@@ -14,8 +14,8 @@ from kvnode.codec import admin_messages as a
 from kvnode.codec import client_messages as p
 from kvnode.codec.follow_messages import Follow
 from kvnode.core.effects import Report
-from kvnode.core.path import Path, PathError, Pattern, Wildcard
-from kvnode.core.view import holds_only
+from kvnode.core.path import Path, PathError, Pattern
+from kvnode.core.view import holds_only, reaches
 from kvnode.node.driver import Driver
 from kvnode.node.upkeep.error_records import OUTSIDE_VIEW
 
@@ -154,18 +154,3 @@ def _read_outside(view: tuple[Pattern, ...], request: p.Message) -> Path | None:
             return None
     # Commands and agents look up optional details below @, and manage without them.
     return None if inside or path[:1] == ("@",) else path
-
-
-def reaches(view: tuple[Pattern, ...], path: Path) -> bool:
-    """Return whether the view includes anything at or below `path`."""
-    return any(_reaches(pattern, path) for pattern in view)
-
-
-def _reaches(pattern: Pattern, path: Path) -> bool:
-    """Return whether the pattern matches anything at or below `path`."""
-    for wanted, element in zip(pattern.elements, path, strict=False):
-        if wanted is Wildcard.MANY:
-            return True
-        if wanted not in (Wildcard.ONE, element):
-            return False
-    return len(path) <= len(pattern.elements)

@@ -11,11 +11,10 @@ from kvnode.core.ticks import name_of
 from kvnode.node.driver import Driver
 from kvnode.node.membership import Membership
 from kvnode.node.status import PeerRow
+from kvnode.security.identity import INVITED_BY
 
 REMOVED: Final = "removed"
 """The kind of the report, and the code of the error."""
-INVITED_BY: Final = "invited-by"
-"""The file in a node's folder with the addresses that its invitation has named."""
 
 
 def report_removal(driver: Driver, membership: Membership) -> None:

@@ -10,10 +10,10 @@ from typing import Any, Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.admitting import Candidate, admit_everywhere, admit_servers, before_run
 from kvagents.framework.cli.console import (
     AgentGroup,
     Console,
+    Lazy,
     PathParam,
     command,
     console_of,
@@ -22,15 +22,8 @@ from kvagents.framework.cli.console import (
     usage_errors,
     warn,
 )
-from kvagents.framework.cli.host_needs import SERVERS
-from kvagents.framework.cli.install import install, uninstall
 from kvagents.framework.cli.listing import Rows, listing
-from kvagents.framework.cli.missing_step import see_to_agents as see_to_agents  # for kvnode.cli.checks.follow_up
-from kvagents.framework.cli.new import new
-from kvagents.framework.cli.overview import read_status
 from kvagents.framework.cli.run_options import Kinds, params_of
-from kvagents.framework.cli.simulate import simulate
-from kvagents.framework.cli.take import take
 from kvagents.framework.planning.config import Config, Problem
 from kvagents.framework.running import registry
 from kvagents.framework.running.agent import ROOT, AgentKind
@@ -49,6 +42,8 @@ def _run_command(kind: AgentKind[Any]) -> click.Command:
         with usage_errors():
             launch = agent_launch(kind, agent_name, addresses, log_level, given)
         if "NOTIFY_SOCKET" not in os.environ:  # a service is not started by an admin, even if it runs as one
+            from kvagents.framework.cli.admitting import Candidate, before_run
+
             candidate = Candidate(kind, agent_name, options_of(kind, given), machine_of(kind, agent_name, given).data)
             addresses = await before_run(console_of(ctx), candidate, addresses)
             launch = agent_launch(kind, agent_name, addresses, log_level, given)
@@ -68,6 +63,8 @@ def _run_command(kind: AgentKind[Any]) -> click.Command:
 
 
 _PATH: Final = PathParam()
+_MODULES: Final = {"install": "install", "uninstall": "install", "new": "new", "simulate": "simulate", "take": "take"}
+"""Each agent's service runs through this module, so it imports what the other commands need only on demand."""
 
 agent: Final = AgentGroup(
     "agent",
@@ -75,12 +72,8 @@ agent: Final = AgentGroup(
     examples=("kv agent run onewire house", "kv agent status"),
     commands=[
         Kinds("run", _run_command, help="Run an agent in the foreground.", examples=("kv agent run onewire house",)),
-        install,
-        uninstall,
-        new,
-        simulate,
-        take,
     ],
+    lazy={name: Lazy(f"{module}:{name}", package="kvagents.framework.cli") for name, module in _MODULES.items()},
 )
 
 
@@ -95,6 +88,9 @@ async def _admit(console: Console, kind: str, name: str | None) -> None:
 
     Without NAME, the kinds mqtt and web admit the brokers or web servers that wait. A broker gets all rights.
     """
+    from kvagents.framework.cli.admitting import Candidate, admit_everywhere, admit_servers
+    from kvagents.framework.cli.host_needs import SERVERS
+
     if name:
         admission = await admit_everywhere(console, Candidate(load_kind(kind), name))
     elif kind in SERVERS:
@@ -124,6 +120,8 @@ async def _status(console: Console, agent: Path, values: bool) -> None:
     The state is running or stopped, as last reported by the agent, or lost if its report is overdue. --values lists the
     values that the agents write, with their quality. The note names the nodes on which another instance stands by.
     """
+    from kvagents.framework.cli.overview import read_status
+
     async with console.client() as client:
         found = await read_status(client, agent)
     if agent and not found.agents:

@@ -33,6 +33,7 @@ from kvnode.cli.arguments.idle_options import only_with as only_with
 from kvnode.cli.arguments.idle_options import overridden_by as overridden_by
 from kvnode.cli.arguments.parsed import ParsedParam as ParsedParam
 from kvnode.cli.command import Callback, KvCommand, KvGroup
+from kvnode.cli.command import Lazy as Lazy
 from kvnode.cli.command import command as command
 from kvnode.cli.command import parameters as parameters
 from kvnode.cli.connecting import address

@@ -5,12 +5,11 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import timedelta
 from hashlib import sha256
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
 from kvagents.framework.errors import Failed
-from kvagents.framework.link import Link
 from kvagents.framework.toolbox.inbox import (
     KEPT,
     MAX_TEXT,
@@ -25,6 +24,9 @@ from kvagents.framework.toolbox.inbox import (
 from kvagents.framework.tree.reads import reading_at
 from kvnode.client import ABSENT, AckTimeout, CasFailed, Client
 from kvnode.core.path import Path
+
+if TYPE_CHECKING:
+    from kvagents.framework.link import Link
 
 ATTEMPTS: Final = 3
 UNSENT_FOR: Final = timedelta(days=1)
