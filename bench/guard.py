@@ -2,7 +2,7 @@
 
 Two linked nodes and their clients run in this process, on stores and a network in memory, and Python counts each call
 of a function, its own and those in C. Time is virtual, so the same timers fire in every run. :mod:`bench.reaction`
-adds a house with a broker and a rule.
+adds a house with a broker and a rule, and :mod:`bench.modules` the number of modules that each program loads.
 
 ``python -m bench.guard`` prints the counts beside those on record in
 guard.json, with ``--write`` they go on record. A test (tests/unit/bench/test_guard.py) fails where a count exceeds
@@ -26,7 +26,7 @@ from typing import Any, Final
 
 import anyio
 
-from bench import reaction
+from bench import modules, reaction
 from bench.calls import Calls, OwnCalls
 from bench.credentials import provision
 from bench.systems.kv import ROOT, RULES
@@ -49,12 +49,12 @@ from kvnode.transport.frame_reader import Frames
 from kvnode.transport.memory import MemoryTransport
 
 RECORD: Final = Path(__file__).with_name("guard.json")
-SLACK: Final = 1.2
+SLACK: Final = 1.05
 """Versions of Python and of libraries differ by a few calls."""
 USERS_GET: Final = "get by a user, 64 in flight: kvnode's own calls"
 CATCH_UP: Final = "value of a catch-up: kvnode's own calls"
-OWN_SLACK: Final = {USERS_GET: 1.02, CATCH_UP: 1.05}
-"""These counts do not depend on libraries, so one more call for each operation is too many."""
+OWN_SLACK: Final = {USERS_GET: 1.02}
+"""This count does not depend on libraries, so one more call for each operation is too many."""
 MISSED: Final = 6_000
 """The values of a catch-up. With a third of them overwritten, they exceed the limit `many_holes`."""
 COUNT: Final = 200
@@ -220,9 +220,9 @@ async def _counts() -> dict[str, float]:
 
 
 def counts() -> dict[str, float]:
-    """Calls for one operation, of all nodes, clients and agents together."""
+    """Calls for one operation, of all nodes, clients and agents together, and the modules of each program."""
     of_store = anyio.run(_counts, backend_options={"loop_factory": VirtualLoop})
-    return of_store | reaction.counts()
+    return of_store | reaction.counts() | modules.counts()
 
 
 def on_record() -> dict[str, float]:
@@ -234,7 +234,7 @@ def on_record() -> dict[str, float]:
 def too_many(found: dict[str, float], record: dict[str, float]) -> dict[str, str]:
     """List the operations that exceed their limit. Raises KeyError for one that is not on record."""
     return {
-        name: f"{count:.0f} calls, on record are {record[name]:.0f}"
+        name: f"{count:.0f}, on record are {record[name]:.0f}"
         for name, count in found.items()
         if count > record[name] * OWN_SLACK.get(name, SLACK)
     }
@@ -244,7 +244,7 @@ def main() -> int:
     """Print the counts; write them down with --write."""
     found, record = counts(), on_record() if RECORD.exists() else {}
     for name, count in found.items():
-        print(f"{name:58s} {count:8.1f} calls, on record {record.get(name, 0):8.1f}")
+        print(f"{name:58s} {count:8.1f}, on record {record.get(name, 0):8.1f}")
     if "--write" in sys.argv[1:]:
         RECORD.write_text(json.dumps({name: round(count, 1) for name, count in found.items()}, indent=1) + "\n")
         return 0

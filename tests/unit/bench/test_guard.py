@@ -1,4 +1,4 @@
-"""No operation takes noticeably more function calls than it did when it was last looked at."""
+"""No operation takes noticeably more calls than are on record, and no program loads noticeably more modules."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from bench import guard
 
 
 @pytest.mark.slow
-def test_calls_for_each_operation() -> None:
+def test_calls_for_each_operation_and_modules_of_each_program() -> None:
     found, record = guard.counts(), guard.on_record()
     assert found.keys() == record.keys()
     assert guard.too_many(found, record) == {}, "python -m bench.guard shows more; see bench/guard.py"
@@ -16,9 +16,7 @@ def test_calls_for_each_operation() -> None:
 
 def test_what_takes_more_is_told_beyond_the_slack_only() -> None:
     record = {"put": 100.0, "get": 50.0}
-    assert guard.too_many({"put": 100 * guard.SLACK, "get": 50 * guard.SLACK + 1}, record) == {
-        "get": "61 calls, on record are 50"
-    }
+    assert guard.too_many({"put": 105, "get": 53}, record) == {"get": "53, on record are 50"}
 
 
 def test_calls_are_counted_in_python_and_in_c_and_only_inside() -> None:
