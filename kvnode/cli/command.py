@@ -203,8 +203,9 @@ class KvGroup(KvCommand, click.Group):
         return decorate
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """List the commands in table order, most common first, and then the others by name."""
-        return [*self.lazy, *sorted(self.commands.keys() - self.lazy.keys())]
+        """List the commands that the table describes in its order, most common first, and then the others by name."""
+        described = [name for name, entry in self.lazy.items() if entry.help]
+        return [*described, *sorted({*self.lazy, *self.commands}.difference(described))]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the command, importing it if necessary."""
