@@ -35,11 +35,11 @@ class ServedMode(ServedPoint):
         points_on(self._bus, self.point.bus).mode_writes[room_of(self.point)] = write
 
 
-def is_set_back(setpoint: KnxPoint, bus: KnxConnection) -> bool:
-    """Return True if the thermostat of a setpoint is known to be in standby or night mode."""
+def may_be_set_back(setpoint: KnxPoint, bus: KnxConnection) -> bool:
+    """Return False if the thermostat of a setpoint is known to be in neither standby nor night mode."""
     modes = [runner for runner in points_on(bus, setpoint.bus) if runner.point.datapoint.number == "20.102"]
     own_modes = [mode for mode in modes if isinstance(mode, ServedPoint) and room_of(mode.point) == room_of(setpoint)]
-    return any(mode.reported_value in ("standby", "economy") for mode in own_modes)
+    return not any(mode.reported_value in ("comfort", "building_protection") for mode in own_modes)
 
 
 def room_of(point: KnxPoint) -> Path:

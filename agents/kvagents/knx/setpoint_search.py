@@ -15,7 +15,9 @@ position that should give the goal, and looks at the setpoint:
 * It has moved too far, or the wrong way. If an earlier answer has fitted, something else has done that, and the search
   ends. Otherwise its assumptions were wrong, and it starts once more without them. A single step is taken back.
 
-A temperature is first sent as it is. A search follows only if the answer shows that there is a base.
+A temperature is first sent as it is. A search follows only if the answer shows that there is a base. If nothing
+moves, the comfort setpoint may have been at that very temperature. A position just short of the goal reveals this,
+and cannot take a thermostat without a base further from the goal, or past it.
 
 For example, a thermostat at 21 °C has a count of 0, and 23 °C is wanted. A count of 1 gives 21.5 °C, so 4 is next.
 """
@@ -87,8 +89,8 @@ class Assumptions:
     """True if the thermostat is known to take the setpoint itself in the present mode."""
     former_setpoint: float | None = None
     """The setpoint before the last change that no command has caused."""
-    is_set_back: bool = False
-    """True if the mode is known to keep the setpoint away from the comfort setpoint."""
+    may_be_set_back: bool = False
+    """True if a mode may keep the setpoint away from the comfort setpoint."""
     min_shift_k: float = -math.inf
     max_shift_k: float = math.inf
 
@@ -163,12 +165,22 @@ class SetpointSearch:
         elif not await self._turn(goal) and abs(goal - self._start) > ROUNDING_K:
             if may_be_there:
                 return False  # the control was at the goal already, and a mode has moved the setpoint
-            has_unseen_base = known.is_set_back and known.last_position is None
-            if not await self._turn(goal) and not has_unseen_base:  # the telegram may have been lost
+            was_lost = bool(await self._turn(goal))
+            if not was_lost and not await self._reveals_base(goal):
                 raise Unreached("it is at its limit, or does not follow in its present mode")
         if known.is_plain and self._is_on_the_way(goal):
             return True
         return abs(goal - self._thermostat.setpoint) <= ROUNDING_K
+
+    async def _reveals_base(self, goal: float) -> bool:
+        """Write a position between the goal and the setpoint. Returns True if the setpoint moves away from both."""
+        known = self._assumptions
+        if not known.may_be_set_back or abs(goal - self._start) > LARGEST_REDUCTION_K:
+            return False
+        distance = _clamp(self._start - goal, -1.0, 1.0)
+        self._position = round(goal + distance, 2)
+        moved_k = await self._turn(self._position, expects_change=known.last_position is None)
+        return self._fits(distance, moved_k)
 
     def _is_known_to_stay(self, goal: float) -> bool:
         """Return True if a plain thermostat may round the goal away, or has stopped at its limit before."""

@@ -27,6 +27,8 @@ class Seeker:
         self._turns: Final = Turns(device)
         self._is_plain = False
         """True if the last search has shown that the thermostat takes the setpoint itself."""
+        self._unreached_goal: float | None = None
+        """The goal of the last search, if that has failed. A retry does not look for a base again."""
 
     async def reach(self, goal: float) -> None:
         """Bring the thermostat to a goal, unless it is there. Raises :class:`Failed` and :class:`Superseded`."""
@@ -75,7 +77,9 @@ class Seeker:
                 finally:
                     self._note_origin(search.origin)
         except Unreached as reason:
+            self._unreached_goal = goal
             raise self._failure(goal, str(reason), began_at) from None
+        self._unreached_goal = None
         self._is_plain = search.is_plain
         if search.follows and not device.is_overruled():
             device.last_goal = goal
@@ -138,10 +142,11 @@ class Seeker:
         assumptions = Assumptions(position=position, last_position=device.last_position, follows=follows)
         if shift is None:
             if device.unconfirmed is not None and not follows:
-                return Assumptions()
+                is_retry = device.unconfirmed == self._unreached_goal
+                return Assumptions(may_be_set_back=device.may_be_set_back and not is_retry)
             if device.shows_position() or (follows and self._is_plain):
                 return replace(assumptions, position=None, is_plain=True)
-            return replace(assumptions, former_setpoint=device.former_setpoint, is_set_back=device.is_set_back)
+            return replace(assumptions, former_setpoint=device.former_setpoint, may_be_set_back=device.may_be_set_back)
         if (reported := device.reported_position(control)) is not None:
             position = reported
         return replace(assumptions, position=position, gain=shift.step, min_shift_k=shift.min, max_shift_k=shift.max)

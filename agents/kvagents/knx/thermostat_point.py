@@ -19,7 +19,7 @@ from kvagents.framework.driving.driver_interface import DriverInterface, PartSta
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, address_text
-from kvagents.knx.operating_mode import is_set_back
+from kvagents.knx.operating_mode import may_be_set_back
 from kvagents.knx.point import ServedPoint
 from kvagents.knx.setpoint_origins import Origin, read_origins
 from kvagents.knx.setpoint_search import ROUNDING_K, Control, is_same
@@ -100,9 +100,9 @@ class ThermostatPoint(ServedPoint):
         return float(self.point.datapoint.decode(self._reported))
 
     @property
-    def is_set_back(self) -> bool:
-        """True if it is known to be in standby or night mode."""
-        return is_set_back(self.point, self._bus)
+    def may_be_set_back(self) -> bool:
+        """False if it is known to be in neither standby nor night mode."""
+        return may_be_set_back(self.point, self._bus)
 
     def _hear_position(self, heard: Heard) -> None:
         if not isinstance(heard.payload, DPTArray) or self.control is Control.STEPS:

@@ -168,6 +168,54 @@ async def test_a_comfort_temperature_that_was_never_seen_can_be_had_in_a_known_n
         assert room.kv.errors() == []
 
 
+@pytest.mark.parametrize(
+    "habits", [{}, {"sends_changes": False}, {"night_reduction_k": -3}, {"night_reduction_k": 1}], ids=str
+)
+@pytest.mark.parametrize(("author", "delay_s"), [(None, 0.05), (SCHEDULE, 0.05), (None, 8)])
+async def test_an_unseen_comfort_temperature_is_reached_in_an_unknown_mode(wire, habits, author, delay_s):
+    async with room_with(wire, "9.001", False, mode="night", **habits) as room:
+        room.delay_s = delay_s
+        night = room.thermostat.setpoint
+        assert await room.ask(21, author, wait_s=90) == (21, "done")
+        assert await room.ask(night, RESTORE) == (night, "done")
+        assert (room.thermostat.comfort, room.kv.errors()) == (21, [])
+
+
+@pytest.mark.parametrize("is_readable", [True, False])
+@pytest.mark.parametrize("after_s", [15, 40])
+async def test_an_unseen_comfort_temperature_can_be_asked_for_twice(wire, is_readable, after_s):
+    async with room_with(wire, "9.001", False, mode="night") as room:
+        room.is_readable = is_readable
+        await room.ask(21, wait_s=after_s)
+        assert await room.ask(21, wait_s=90) == (21, "done")
+
+
+async def test_a_comfort_temperature_that_was_set_at_the_dial_is_reached_at_night(wire):
+    async with room_with(wire, "9.001", False, sends_changes=False) as room:
+        await room.ask(23)
+        room.thermostat.comfort = 21
+        await room.change_mode("night")
+        assert await room.ask(21, wait_s=90) == (21, "done")
+
+
+@pytest.mark.parametrize(("limit", "wish", "probe"), [(24, 27, 26), (24, 24.8, 24), (18, 15, 16)])
+async def test_looking_for_a_base_does_not_move_a_plain_thermostat_at_its_limit(wire, limit, wish, probe):
+    async with room_with(wire, "9.001", False, comfort=limit, range_celsius=(18, 24)) as room:
+        assert await room.ask(wish, wait_s=120) == (limit, "failed")
+        assert (room.writes, set(room.setpoints)) == ([wish, wish, probe, wish], {limit})
+
+
+@pytest.mark.parametrize("period_s", [50, 300])
+async def test_a_plain_thermostat_that_rarely_reports_is_probed_once_and_ends_at_the_wish(wire, period_s):
+    async with room_with(wire, "9.001", False, sends_changes=False) as room, anyio.create_task_group() as tasks:
+        room.is_readable = False
+        tasks.start_soon(room.report_every, period_s)
+        await anyio.sleep(1)
+        assert await room.ask(24, SCHEDULE, wait_s=400) == (24, "done")
+        assert ([value for value in room.writes if value != 24], room.kv.errors()) == ([23], [])
+        tasks.cancel_scope.cancel()
+
+
 async def test_a_comfort_temperature_that_can_be_read_can_be_had_at_night(wire):
     class Readable(Thermostat):
         def states(self):

@@ -241,7 +241,7 @@ async def test_a_dead_thermostat_is_an_error(wire, dpt, has_status):
     async with room_with(wire, dpt, has_status) as room:
         room.lost = set(range(100))
         room.is_readable = False
-        assert await room.ask(23, wait_s=55) == (21, "failed")
+        assert await room.ask(23, wait_s=65) == (21, "failed")
         assert room.kv.at("@.errors.knx.t.x.command")["code"] == "no_answer"
 
 
