@@ -136,13 +136,13 @@ async def look_at(house: House, host: str, more: Iterable[str] = ()) -> Look:
 def _decider(source: Source | None, readings: Mapping[Path, Reading]) -> str | None:
     place = None if source is None else record_of(source)
     decision = Decision.from_record(readings[place].value) if place is not None and place in readings else None
-    if decision is None:
+    if source is None or decision is None:
         return None
     if decision.safety is not None:
         return "safety"
     if decision.hold is not None:
         return "hold"
-    return "rules" if decision.choice is None else "person"
+    return "person" if decision.is_chosen(source.set) else "rules"
 
 
 def _is_ended_rule(path: Path, state: Any) -> bool:

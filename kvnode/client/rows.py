@@ -152,7 +152,7 @@ def decision_row(state: PointState) -> dict[str, Any]:
     from kvnode.model.holds import SafetyHold
 
     decision, safety = state.decision, state.safety
-    if decision is None or (decision.safety is None and decision.choice is None):
+    if decision is None or (decision.safety is None and not decision.is_chosen(state.point.command)):
         return {}
     if decision.safety is not None:
         held = safety and SafetyHold.from_entry(safety.path, safety.value)

@@ -186,6 +186,8 @@ class Decision:
     """The agent's notes on how to undo the last commands, where sending the old value would not do that."""
     unexplained: bool = False
     """True if the value was `lost` while only the device was out of reach, so that a person may have changed it."""
+    replaced: list[Path] | None = None
+    """The command paths of the parts that a program's command has set since the choice. It still bars older wishes."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -203,6 +205,10 @@ class Decision:
         known: dict[str, Any] = {key: one for key, one in record.items() if isinstance(one, _TYPES.get(key, ()))}
         return cls(**known)
 
+    def is_chosen(self, src: Path | None) -> bool:
+        """Return True if a person has had the last word at the part with this command path."""
+        return self.choice is not None and src not in (self.replaced or ())
+
     def admits(self, after: Collection[str]) -> bool:
         """Return True if a wish that names these choices is to be carried out, safety holds aside."""
         return self.hold is None and (self.choice is None or self.choice in after)
@@ -218,7 +224,7 @@ _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(_FLAGS, bool),
     **dict.fromkeys(("hold", "command_age"), (int, float)),
     "via": Path,
-    "origins": list,
+    **dict.fromkeys(("origins", "replaced"), list),
 }
 
 

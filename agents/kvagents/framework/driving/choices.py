@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 import math
 from collections import deque
+from collections.abc import Iterable
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
@@ -61,6 +62,7 @@ class Choices:
                 if saved.until is not None and saved.until >= FIRST_DATE:
                     until = self._times.recall(saved.until, until)
                 self._hold_until(until, now, wall)
+        self.merge_replaced(saved)
 
     def make(self, by: str, unique: str, src: Path, hold_s: float, now: float, wall: datetime) -> None:
         """Record a choice, which replaces any hand hold. Its ID is derived from the text `unique`."""
@@ -68,6 +70,24 @@ class Choices:
         if choice != self.current.choice:
             until = wall + timedelta(seconds=hold_s) if hold_s else None
             self._set(Decision(choice, by, wall, hold_s or None, until, via=src), now)
+
+    def note_replaced(self, paths: Iterable[Path]) -> None:
+        """Note that a program's command has set the parts with these command paths since the choice."""
+        known = self.current.replaced or []
+        new = [path for path in paths if path not in known]
+        if new and self.current.choice and not self.is_held:
+            self.current = replace(self.current, replaced=known + new)
+
+    def note_renewed(self, src: Path) -> None:
+        """Note that the author of the choice has set a part again."""
+        if self.current.replaced:
+            others = [path for path in self.current.replaced if path != src]
+            self.current = replace(self.current, replaced=others or None)
+
+    def merge_replaced(self, other: Decision) -> None:
+        """Take the replaced parts from a record of the same choice."""
+        if other.choice == self.current.choice:
+            self.note_replaced(other.replaced or ())
 
     def end(self, since: datetime | None) -> None:
         """Leave the device to the rules. `since` stays on record as the time of a person's last decision."""

@@ -78,6 +78,8 @@ def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) 
             continue
         if not is_held:
             groups.give_way(sibling, device.sender, is_choice=is_choice)
+            if command is not None and command.is_automatic:
+                device.choices.note_replaced([sibling.traits.src])
         elif not groups.overrides_holds(write):
             groups.put_back(sibling)
     if not is_held and command is not None and is_choice:

@@ -36,7 +36,9 @@ def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) 
     if has_newer_wish and part.traits.habits.is_temperature and not command.mark.hold_s:
         return  # a thermostat's write takes long, and has given way to that wish
     is_renewal = command.holder is not None and command.holder == choices.current.by and not choices.is_held
-    if not is_renewal:
+    if is_renewal:
+        choices.note_renewed(part.traits.src)
+    else:
         hold_s = min(command.mark.hold_s, MAX_HOLD_S)
         choices.make(unmarked(command.author), command.dot, part.traits.src, hold_s, device.now, device.wall)
     for other in part.others:
@@ -44,6 +46,18 @@ def choose_by_command(device: DeviceState, part: PartState, delivery: Delivery) 
     wishes.judge(device)
     if command.mark.hold_s:
         _make_hold(part, delivery)
+
+
+def replace_by_command(device: DeviceState, part: PartState, delivery: Delivery) -> None:
+    """Note that a program's command has replaced a person's value. A brightness may also switch its lamp."""
+    if device.choices.current.choice is None or delivery.cause is not Cause.COMMAND:
+        return
+    if delivery.command is None or not delivery.command.is_automatic:
+        return
+    device.choices.note_replaced([part.traits.src])
+    main = part.main
+    if main is not None and part.contradicts(delivery.value, main, main.slots.last_value.value):
+        device.choices.note_replaced([main.traits.src])
 
 
 def choose_at_device(device: DeviceState, part: PartState) -> None:

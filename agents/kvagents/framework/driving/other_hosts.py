@@ -39,6 +39,7 @@ def merge(device: DeviceState, part: PartState, record: Record) -> None:
         _adopt_choice(device, part, other)
     elif other.safety is not None and not has_executed_later:
         adopt_last_value(device, part, other)
+    device.choices.merge_replaced(other)
     if has_repeated_old_wish and (is_newer or gives_way):
         _take_back_wish(device, part, other)
 

@@ -78,6 +78,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         lost=lost,
         unexplained=lost is not None and part.losses.is_unexplained,
         origins=part.origins,
+        replaced=choice.replaced,
     )
     part.ledger.note_decision(decision, facts)
 

@@ -61,6 +61,7 @@ def take_effect(device: DeviceState, part: PartState, delivery: Delivery) -> Non
         return
     if delivery is part.delivery:
         part.backing.settle()
+    manual.replace_by_command(device, part, delivery)
     is_temporary = delivery.cause is Cause.FAIL_SAFE and (device.choices.is_held or part.traits.rules.restore)
     if not is_temporary:
         request_slot.set_last_value(part, delivery.value)

@@ -247,6 +247,66 @@ def test_a_wall_switch_right_after_dimming_is_a_choice():
     assert (hall.state["on"], hall.decision("brightness").by) == (False, "device")
 
 
+def chosen_parts(bench):
+    return {name for name in bench.state if bench.decision(name).is_chosen(traits(name).src)}
+
+
+def test_a_rules_command_replaces_a_choice_without_reviving_an_older_wish():
+    pump = relay()
+    pump.wish(on=True)
+    pump.command(on=False)
+    pump.command(RULE, on=False)
+    pump.start()
+    pump.run(60)
+    assert (pump.state["on"], chosen_parts(pump)) == (False, set())
+    pump.at_the_wall(on=True)
+    assert chosen_parts(pump) == {"on"}
+
+
+@pytest.mark.parametrize("is_on", [True, False])
+def test_a_rule_that_dims_replaces_the_choice_at_the_switch_only_if_it_switches(is_on):
+    hall = lamp()
+    hall.command(on=is_on)
+    hall.command(RULE, brightness=30)
+    assert chosen_parts(hall) & {"on", "brightness"} == ({"on"} if is_on else set())
+
+
+def test_a_rules_command_without_effect_replaces_no_choice():
+    pump = relay()
+    pump.command(on=True)
+    pump.to_lose = 1000
+    pump.command(RULE, on=False)
+    pump.run(200)
+    assert (pump.state["on"], chosen_parts(pump)) == (True, {"on"})
+
+
+def test_a_rules_command_to_a_group_replaces_the_choice_at_a_member():
+    member = relay()
+    member.at_the_wall(on=True)
+    group = relay(value=True)
+    group.put("on", False, RULE)
+    assert chosen_parts(member) == {"on"}
+    member.tell("on", DeviceMachine.group_has_written, SharedWrite(group.traits["on"], group.parts["on"].delivery))
+    assert chosen_parts(member) == set()
+
+
+def test_a_choice_stays_replaced_when_another_host_adopts_it():
+    here = relay()
+    there = relay()
+    there.at_the_wall(on=True)
+    there.command(RULE, on=False)
+    here.tell("on", DeviceMachine.merge, there.records["on"])
+    assert (here.decision().by, chosen_parts(here)) == ("device", set())
+
+
+def test_a_persons_lease_is_a_choice_again_when_it_is_renewed():
+    pump = relay()
+    pump.command(on=True, lease_s=600)
+    pump.command(RULE, on=False)
+    pump.command(on=True, lease_s=600)
+    assert chosen_parts(pump) == {"on"}
+
+
 def test_one_touch_that_changes_two_parts_is_one_choice():
     hall = lamp()
     hall.at_the_wall(on=True)
