@@ -25,8 +25,9 @@ from kvagents.modbus.descriptions import describe, read_yaml
 from kvagents.mqtt.agent import Mqtt
 from kvagents.mqtt.config import AdoptionRequest, requests_in
 from kvagents.mqtt.shared_topics import SharedTopics
+from kvagents.mqtt.tree.authors import SETTLED, is_will, qos_of, stands_until
 from kvagents.mqtt.tree.large import LargeMessages, is_head
-from kvagents.mqtt.tree.records import entry_of
+from kvagents.mqtt.tree.records import entry_of, event_message
 from kvagents.notify.access import Access
 from kvagents.notify.agent import Notify
 from kvagents.notify.config import Webhook
@@ -35,6 +36,7 @@ from kvagents.rules.model.state import Debt, PendingSteps, Stage, State, Want
 from kvagents.web.remembered import Remembered
 from kvnode.cli.trust.agent_keys import waiting_keys
 from kvnode.client import Reading, connect
+from kvnode.client.rows import decision_row
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot
 from kvnode.data.text.value_text import parse_json
@@ -42,7 +44,7 @@ from kvnode.model.applied import hashes_in
 from kvnode.model.device_model import find_devices
 from kvnode.model.effects import Effect, effects_in
 from kvnode.model.health import HostHealth
-from kvnode.model.holds import ENDED, Decision, Intent, Mark, SafetyHold
+from kvnode.model.holds import ENDED, MID_RUN, RESTORES, Decision, Intent, Mark, SafetyHold
 from kvnode.model.hosts import Standing
 from kvnode.model.lead import CHOSEN, PREFERRED
 from kvnode.model.locale import Locale
@@ -89,6 +91,11 @@ def bindings(read_plan: Any, root: str) -> dict[str, Any]:
 def values_in(name: str) -> dict[Path, Any]:
     rows = map(json.loads, (FOLDER / name).read_text(encoding="utf-8").splitlines())
     return {P(row["path"]): parse_json(json.dumps(row["value"])) for row in rows}
+
+
+def authors_in(name: str) -> dict[str, str]:
+    rows = map(json.loads, (FOLDER / name).read_text(encoding="utf-8").splitlines())
+    return {row["path"]: row["author"] for row in rows}
 
 
 def points() -> Points:
@@ -421,6 +428,46 @@ def test_a_clients_entry_keeps_its_first_stamp() -> None:
     (value,) = values_in("will-since.jsonl").values()
     entry = entry_of(SimpleNamespace(value=value, deleted=False, stamp=9))
     assert (entry.since, entry.will.payload) == (7, b"offline")
+
+
+def test_the_marks_of_a_restore_and_of_a_step_in_a_sequence() -> None:
+    authors = authors_in("author-marks.jsonl")
+    assert Mark.of(authors["home.setpoint.set"]) == Mark(Intent.WISH, ("cc42c99d", RESTORES))
+    assert Mark.of(authors["home.valve.set"]) == Mark(Intent.WISH, (MID_RUN,))
+
+
+@pytest.mark.parametrize(
+    ("path", "meaning"),
+    [
+        ("mqtt.hall.online", (True, 117849184301809664, 0, False)),
+        ("mqtt.shed.online", (True, 117849184301809664, 1, False)),
+        ("mqtt.gate.online", (True, 0, 0, True)),
+        ("mqtt.hall.text", (False, 0, 2, False)),
+    ],
+)
+def test_the_marks_of_a_brokers_writes(path: str, meaning: tuple[bool, int, int, bool]) -> None:
+    author = authors_in("author-marks.jsonl")[path]
+    assert (is_will(author), stands_until(author), qos_of(author, 0), SETTLED in author) == meaning
+
+
+@pytest.mark.parametrize(("path", "is_retained"), [("mqtt.hall.button", False), ("mqtt.hall.note", True)])
+def test_the_marks_of_a_brokers_events(path: str, is_retained: bool) -> None:
+    message = event_message("hall", "", authors_in("author-marks.jsonl")[path])
+    assert (message.qos, message.retain) == (0, is_retained)
+
+
+def test_the_report_of_the_last_host_that_can_take_the_address() -> None:
+    (value,) = values_in("last-holder.jsonl").values()
+    (loss,) = HostHealth.from_value(value).what_stops()
+    assert loss.sentence("attic").endswith("20 devices stop, because no other host can take the house's address")
+
+
+@pytest.mark.parametrize(("command", "who"), [("home.current.set", None), ("home.current.phases.set", "device")])
+def test_a_manual_change_is_shown_only_where_no_rule_has_replaced_it(command: str, who: str | None) -> None:
+    (record,) = values_in("choice-replaced.jsonl").values()
+    point = SimpleNamespace(command=P(command))
+    state = SimpleNamespace(point=point, decision=Decision.from_record(record), safety=None)
+    assert decision_row(state).get("who") == who
 
 
 def test_a_grant_on_devices_and_the_last_use_of_a_login() -> None:
