@@ -15,6 +15,10 @@ from typing import Any
 from paho.mqtt.client import CallbackAPIVersion, Client
 
 from kvagents.mqtt.passwords import Hash, password_file
+from kvnode.client import sync
+from kvnode.client.points import PointState
+from kvnode.model.holds import DEVICE
+from kvnode.model.outcomes import Outcome
 from tests.failover.lan import ADDRESS, ROUTER, Host, Machine, make_switch, until
 from tests.failover.tour import standing_of
 
@@ -91,13 +95,21 @@ class Hall:
             first.kv("cluster", "invite", host.name, "--file", host.card / "invitation")
             assert host.up(*options, "--invitation", "invitation"), host.log
         self.expect_lead(first, self.hosts)
-        time.sleep(QUIET_S)
+        until(lambda: all(map(self._is_ready, self.hosts)), "the standbys and the first readings")
         self.device.turn("motion", True)
         until(lambda: self.device.states["lamp"] and self.device.states["fan"], "the rules")
-        time.sleep(QUIET_S)
+        until(lambda: all(_is_done(first, f"home.{name}") for name in ("lamp", "fan")), "the confirmations")
         self.device.turn("lamp", False)
         self.device.commands.clear()
+        until(lambda: all(_is_manual(host, "home.lamp") for host in self.hosts), "the manual change")
         self.expect_no_change()
+
+    def _is_ready(self, host: Host) -> bool:
+        """Return True if a host has caught up with the others, has standbys, and sees the device."""
+        standing = standing_of(host)
+        if len(standing.current) < len(self.hosts) - 1 or not {"mqtt/house", "rules/house"} <= set(standing.covered):
+            return False
+        return all(_point(host, f"home.{name}").verdict.is_fresh for name in self.device.states if name != "motion")
 
     def holders(self) -> list[str]:
         """Return the hosts whose kernel has the house's address."""
@@ -121,6 +133,21 @@ class Hall:
             until(lambda is_wet=is_wet: self.device.states["pump"] == is_wet, "the pump", 30)
         assert self.device.commands == [("pump", True), ("pump", False)], self.device.commands
         self.device.commands.clear()
+
+
+def _point(host: Host, path: str) -> PointState:
+    with sync.connect(host.node) as client:
+        return client.point(path)
+
+
+def _is_done(host: Host, path: str) -> bool:
+    result = _point(host, path).result
+    return result is not None and result.outcome is Outcome.DONE
+
+
+def _is_manual(host: Host, path: str) -> bool:
+    decision = _point(host, path).decision
+    return decision is not None and decision.by == DEVICE
 
 
 @contextmanager
