@@ -97,24 +97,25 @@ def write_texts(texts: Mapping[str, str], originals: dict[FilePath, bytes]) -> N
 
 def merge(texts: Mapping[str, str]) -> Sections:
     """Parse and merge files. Pure. Raises Invalid."""
-    found, problems = Sections(texts=texts), list[str]()
+    sections = Sections(texts=texts)
+    problems: list[str] = []
     for file, text in texts.items():
         for document in parse(file, text):
             if isinstance(document, Map):
                 for name, value in document.items():
-                    problems += _add(found, Item(value, Where(file, document.lines[name], name)))
+                    problems += _add(sections, Item(value, Where(file, document.lines[name], name)))
             elif document is not None:
                 problems.append(Where(file, 1).says(f"expected sections: {', '.join((*SETTINGS, *SECTIONS))}"))
     if problems:
         raise Invalid(problems)
-    return found
+    return sections
 
 
-def _add(found: Sections, section: Item) -> list[str]:
+def _add(sections: Sections, section: Item) -> list[str]:
     """Add a section, and return its problems."""
     name, where = section.where.key, section.where
     if name in SETTINGS:
-        first = found.settings.setdefault(name, section)
+        first = sections.settings.setdefault(name, section)
         return [] if first.value == section.value else [_twice(where, first.where)]
     if name not in SECTIONS:
         known = (*SETTINGS, *SECTIONS)
@@ -126,7 +127,7 @@ def _add(found: Sections, section: Item) -> list[str]:
     problems = []
     for key, value in section.value.items():
         item = Item(value, Where(where.file, section.value.lines[key], key))
-        first = found.items[name].setdefault(key, item)
+        first = sections.items[name].setdefault(key, item)
         if first is not item:
             problems.append(_twice(item.where, first.where))
     return problems

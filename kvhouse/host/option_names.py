@@ -13,7 +13,7 @@ FILES: Final = ("certfile", "keyfile", "cafile", "users", "acl", "programs")
 
 def normalised(options: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return options with the spelling of the command line, and without the empty ones."""
-    found = {key.replace("_", "-"): value for key, value in (options or {}).items() if value is not None}
-    if found.get("discover") is False:
-        found["no-discover"] = not found.pop("discover")
-    return found
+    renamed = {key.replace("_", "-"): value for key, value in (options or {}).items() if value is not None}
+    if renamed.get("discover") is False:
+        renamed["no-discover"] = not renamed.pop("discover")
+    return renamed

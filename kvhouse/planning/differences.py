@@ -88,17 +88,17 @@ def _orphans(changes: Iterable[Change], fates: Mapping[Path, Fate]) -> list[Path
 
 def decided(entries: Mapping[Path, Any]) -> dict[Path, Any]:
     """Return entries as people have decided them, without those that agents maintain. Pure."""
-    found = {path: without_state(path, value) for path, value in entries.items()}
-    for root, own in by_agent(found).items():
+    configured = {path: without_state(path, value) for path, value in entries.items()}
+    for root, own in by_agent(configured).items():
         with suppress(registry.RegistryError):
             decisions = registry.load(str(root[1])).decisions(root, own)
-            found = {path: value for path, value in found.items() if path not in own} | dict(decisions)
-    return found
+            configured = {path: value for path, value in configured.items() if path not in own} | dict(decisions)
+    return configured
 
 
 def _differences(house: House, tree: Tree) -> list[Change]:
     versions = {
-        path: [one.value for one in row.siblings if not one.deleted] if row.others else [row.value]
+        path: [sibling.value for sibling in row.siblings if not sibling.deleted] if row.others else [row.value]
         for path, row in tree.rows.items()
     }
     return compare(house.entries, versions, tree.records)
@@ -136,7 +136,8 @@ def _joined(house: House, tree: Tree, contested: Iterable[Path], *, force: bool)
 def _only_in_tree(house: House, tree: Tree, differences: Iterable[Change]) -> set[Path]:
     """Return the entries that have changed in the tree, while the files are as they were last applied."""
     drifted = (path for sign, path in differences if sign == DRIFT and path in house.entries and tree.records)
-    return {path for path in drifted if all(one.get(path) == digest(path, house.entries[path]) for one in tree.records)}
+    in_files = {path: digest(path, house.entries[path]) for path in drifted}
+    return {path for path in in_files if all(record.get(path) == in_files[path] for record in tree.records)}
 
 
 def _added_to_zones(house: House, tree: Tree, differences: Iterable[Change]) -> set[Path]:

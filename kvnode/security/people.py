@@ -17,9 +17,11 @@ ADDRESS: Final = "house-address"
 
 def is_service(name: str, rights: Rights) -> bool:
     """Recognise a house's own programs, agents, which report a status, and devices, which only use MQTT."""
+    if name in (BROKER, ADDRESS):
+        return True
     is_device = bool(rights.rules) and all(rule.pattern.prefix[:1] == ("mqtt",) for rule in rights.rules)
     is_person = rights.operator or not rights.is_adult
-    return name in (BROKER, ADDRESS) or (not is_person and (rights.is_agent or is_device))
+    return not is_person and (rights.is_agent or is_device)
 
 
 def people_called(trust: TrustSet, labels: Iterable[str]) -> list[str]:

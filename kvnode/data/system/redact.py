@@ -92,7 +92,8 @@ def keys_in_url(url: str) -> Iterator[str]:
     for parameter in query.split("&"):
         name, _, value = parameter.partition("=")
         is_named = is_secret_name(name) or name.lower() in ("appid", "sig")
-        if _KEY_IN_URL.fullmatch(value) or (is_named and value and not value.startswith("{")):
+        is_literal = bool(value) and not value.startswith("{")
+        if _KEY_IN_URL.fullmatch(value) or (is_named and is_literal):
             yield value
 
 

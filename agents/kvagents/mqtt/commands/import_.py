@@ -39,22 +39,22 @@ async def import_(console: Console, file: str, agent: str, replace: bool, undo: 
         raise click.UsageError("--replace and --undo exclude each other")
     files = ConfigurationFiles()
     try:
-        found = await to_thread.run_sync(lambda: read_conf(files.read(FilePath(file)), files.included))
+        imported = await to_thread.run_sync(lambda: read_conf(files.read(FilePath(file)), files.included))
     except (OSError, ValueError) as error:
         raise click.UsageError(f"{file}: {error.strerror if isinstance(error, OSError) else error}") from None
-    for name, entry in list(found.bridges.items()):
-        _drop_bad_topics(name, entry, found)
+    for name, entry in list(imported.bridges.items()):
+        _drop_bad_topics(name, entry, imported)
     if undo:
-        rows = await replacing.undo(console, found, dry_run=dry_run)
+        rows = await replacing.undo(console, imported, dry_run=dry_run)
     else:
-        rows = [("broker", command_line(found))]
+        rows = [("broker", command_line(imported))]
         if replace:
-            rows = await replacing.replace(console, found, dry_run=dry_run)
-        rows += await _import_rest(console, found, agent, dry_run=dry_run)
+            rows = await replacing.replace(console, imported, dry_run=dry_run)
+        rows += await _import_rest(console, imported, agent, dry_run=dry_run)
     console.show({"WHAT": "what", "": "text"}, [{"what": what, "text": text} for what, text in rows])
 
 
-async def _import_rest(console: Console, found: Imported, agent: str, *, dry_run: bool) -> list[tuple[str, str]]:
+async def _import_rest(console: Console, imported: Imported, agent: str, *, dry_run: bool) -> list[tuple[str, str]]:
     """Configure the bridges. Return the output rows for all but the broker."""
     root = Path(("agent", "mqtt", agent))
     rows = []
@@ -62,24 +62,24 @@ async def _import_rest(console: Console, found: Imported, agent: str, *, dry_run
     def say(what: str, text: str) -> None:
         rows.append((what, text))
 
-    if found.bridges and not dry_run:
+    if imported.bridges and not dry_run:
         async with console.client() as client:
-            for name, entry in found.bridges.items():
+            for name, entry in imported.bridges.items():
                 await client.set(root / name, entry, timeout=console.timeout_s)
-    for name, entry in found.bridges.items():
+    for name, entry in imported.bridges.items():
         say("bridge", f"{root / name}: {entry['bridge']}, {', '.join(entry['topics'])}")
-    for name, secret in found.secrets.items():
+    for name, secret in imported.secrets.items():
         parts = (f"the {key}" if key in ("user", "password") else f"{key}: {file}" for key, file in secret.items())
         say("secret", f"add {', '.join(parts)} for {name} to the agent's secrets file")
-    for name in found.acl_files:
+    for name in imported.acl_files:
         for what, text in await to_thread.run_sync(_rights, name):
             say(what, text)
-    for number, key, why in found.not_taken:
+    for number, key, why in imported.not_taken:
         say("not taken", f"line {number}, {key}: {why}" if number else f"{key}: {why}")
     return rows
 
 
-def _drop_bad_topics(name: str, entry: dict[str, Any], found: Imported) -> None:
+def _drop_bad_topics(name: str, entry: dict[str, Any], imported: Imported) -> None:
     """Leave out the topics that the agent would refuse, because one of them would stop the whole bridge."""
     from kvagents.mqtt.config import read_exchange
 
@@ -88,9 +88,9 @@ def _drop_bad_topics(name: str, entry: dict[str, Any], found: Imported) -> None:
             read_exchange(text)
         except ValueError as error:
             entry["topics"].remove(text)
-            found.not_taken.append((0, f"connection {name}", str(error)))
+            imported.not_taken.append((0, f"connection {name}", str(error)))
     if not entry["topics"]:
-        del found.bridges[name]
+        del imported.bridges[name]
 
 
 def _rights(file: str) -> list[tuple[str, str]]:

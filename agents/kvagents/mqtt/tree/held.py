@@ -70,6 +70,8 @@ class HeldMessages:
 
     def release(self) -> list[tuple[IncomingMessage, bool]]:
         """Remove and return all messages, each with True if another host has written its topic meanwhile."""
-        found = [(item, topic in self._overtaken) for topic, item in self.items.items()]
-        self.items, self._overtaken, self._bytes = {}, set(), 0
-        return found
+        released = [(item, topic in self._overtaken) for topic, item in self.items.items()]
+        self.items = {}
+        self._overtaken = set()
+        self._bytes = 0
+        return released

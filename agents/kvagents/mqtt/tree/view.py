@@ -113,8 +113,9 @@ class TreeView:
 
     def is_reading(self, message: Message) -> bool:
         """Return True if a retained message need not be on disk at once: it has QoS 0, and its topic changes often."""
-        is_frequent = self._clock() - self._taken_at.get(message.topic, -math.inf) < FREQUENT_S
-        return is_frequent and not message.qos and bool(message.payload) and message.topic not in self.by_will
+        if message.qos or not message.payload or message.topic in self.by_will:
+            return False
+        return self._clock() - self._taken_at.get(message.topic, -math.inf) < FREQUENT_S
 
     def writes(self, message: Message, path: Path, name: str = "", *, after: Message | None = None) -> list[Put | Del]:
         """Return the writes for a message: its QoS and properties if they changed, then its entry.

@@ -90,7 +90,9 @@ def pump_ranges_first(self: Sync, link: PeerState, now: Now) -> None:
 @bug("ranges-from-a-moving-known", Sync, "_finish", trace("written-during-a-session.plan"))
 def finish_with_what_is_known_now(self: Sync, link: PeerState, sending: Sending, now: Now) -> None:
     """A session computes its ranges at the end instead of the start."""
-    known, live, estimate = self._state.known, self._state.live, link.progress.estimate or Known()
+    known = self._state.known
+    live = self._state.live
+    estimate = link.progress.estimate or Known()
     for inc in sending.incs:
         sending.backlog.ranges[inc] = known[inc] - estimate[inc] - Ticks.of(*live.get(inc, ()))
     _finish(self, link, sending, now)
