@@ -43,6 +43,7 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
       - Set up:
           - Run nodes and agents: how-to/store.md
           - Set up three hosts: how-to/three-hosts.md
+          - Try it in containers: how-to/try-containers.md
           - Live with containers: how-to/containers.md
           - Secure a cluster: how-to/secure.md
           - Link nodes over a serial line: how-to/serial.md
@@ -57,12 +58,6 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - History and undo: how-to/history.md
           - Leases: how-to/leases.md
           - Check values: how-to/types.md
-      - Maintain:
-          - Check a cluster: how-to/check-a-cluster.md
-          - Back up and restore: how-to/back-up.md
-          - Replace a dead disk: how-to/replace-a-disk.md
-          - Recover a damaged store: how-to/recover-a-store.md
-          - Upgrade and downgrade: how-to/upgrade.md
       - Explanation:
           - Replication: explanation/replication.md
           - Storage: explanation/store.md
@@ -82,7 +77,6 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - Serial link layer: reference/serial-link.md
           - Performance: reference/performance.md
           - A large building: reference/large-building.md
-          - Compatibility: reference/compatibility.md
       - Internals:
           - Architecture: internals/architecture.md
           - Replication rules: internals/rules.md
@@ -131,3 +125,13 @@ nav:                     # tests/docs/test_parts.py checks that no other part de
           - House files: reference/house.md
       - Internals:
           - Laws and random houses: internals/laws.md
+  - Maintenance:
+      - Troubleshoot: how-to/troubleshoot.md
+      - Back up and restore: how-to/back-up.md
+      - Upgrade and downgrade: how-to/upgrade.md
+      - Check a cluster: how-to/check-a-cluster.md
+      - Replace a dead disk: how-to/replace-a-disk.md
+      - Recover a damaged store: how-to/recover-a-store.md
+      - Reference:
+          - Machines, ports and folders: reference/hosts.md
+          - Compatibility: reference/compatibility.md

@@ -16,6 +16,7 @@ PACKAGES: Final = "installs software; tests/package does so in containers or new
 COMPOSE: Final = "needs a container engine; tests/package/test_containers.py takes the same steps with Podman"
 IMAGE: Final = "needs a container engine; tests/package/test_containers.py runs it from the page, with Podman"
 DOCKER: Final = "needs a container engine; tests/package/test_machines.py runs it from the page, with Docker"
+DOWNLOADS: Final = "needs the files of a release, which only tests/package builds"
 OWSERVER: Final = "changes the system's owserver; tests/agents/onewire starts one of its own"
 ESPTOOL: Final = "flashes MicroPython, which needs a real board"
 PLUG_IN: Final = "needs the example to be installed; tests/agents/dimmer installs it in a folder of its own"
@@ -51,18 +52,7 @@ UNRUN: Final = {
         "kv hass setup --undo": MOVE,
     },
     "how-to/three-hosts": {"apt install ./kvnode_*.deb": PACKAGES},
-    "how-to/upgrade": {
-        "kv cluster upgrade --run 'ssh root@$NODE apt-get install -y ./kvnode.deb'": "logs in to other hosts as root",
-        "git pull": DOCKER,
-        "docker compose build": DOCKER,
-        "for node in attic cellar garage; do\n  docker compose up --detach --no-deps --wait $node\ndone": DOCKER,
-        "docker compose up --detach": DOCKER,
-    },
-    "install": {
-        "apt install git make python3-venv": PACKAGES,
-        "make dist": "builds every package; tests/package calls the same code",
-        "apt install ./kvnode_*-deb12_arm64.deb": PACKAGES,
-        "kv up house --install": SERVICES,
+    "how-to/try-containers": {
         "docker compose up --build --detach": COMPOSE,
         "docker compose exec attic kv watch home": COMPOSE,
         "docker compose --profile knx --profile mqtt --profile hass up --build --detach": COMPOSE,
@@ -84,8 +74,24 @@ UNRUN: Final = {
         "kv knx import /ets/house.knxproj house --src home.set": DOCKER,
         "(umask 077; docker compose run --rm -T admin backup - > ~/attic.tar)": DOCKER,
         "docker compose run --rm -T admin restore - < ~/attic.tar": DOCKER,
+    },
+    "how-to/upgrade": {
+        "kv cluster upgrade --run 'ssh root@$NODE apt-get install -y ./kvnode.deb'": "logs in to other hosts as root",
+        "git pull": DOCKER,
+        "docker compose build": DOCKER,
+        "for node in attic cellar garage; do\n  docker compose up --detach --no-deps --wait $node\ndone": DOCKER,
+        "docker compose up --detach": DOCKER,
+    },
+    "install": {
+        "apt install git make python3-venv": PACKAGES,
+        "make dist": "builds every package; tests/package calls the same code",
+        "apt install ./kvnode_*-deb12_arm64.deb": PACKAGES,
+        "kv up house --install": SERVICES,
         "python3 -m venv /opt/kvnode": PACKAGES,
-        "/opt/kvnode/bin/pip install -c distribution/requirements.lock '.[all]'": PACKAGES,
+        '/opt/kvnode/bin/pip install -c requirements.lock "$(ls *.whl)[all]"': PACKAGES,
+        "sha256sum --check --ignore-missing SHA256SUMS": DOWNLOADS,
+        'docker pull "$(grep /house: images.txt)"': DOWNLOADS,
+        'docker tag "$(grep /house: images.txt)" kvnode-house': DOWNLOADS,
         "ln -s /opt/kvnode/bin/kv /usr/local/bin/kv": PACKAGES,
         "pip install 'kvnode[all] @ git+file://localhost/srv/kvnode'": PACKAGES,
         "kv plugins add ./kvnode-agent-boiler": PACKAGES,
