@@ -45,7 +45,7 @@ def default_ports(sources: Sequence[str]) -> set[int]:
         if source not in trees and call_with_number.search(source):
             trees[source] = walk(ast.parse(source))
 
-    ports = set()
+    ports: set[int] = set()
     for nodes in trees.values():
         ports.update(port for text in _texts(nodes) if (port := port_of(text)))
         for name, value in _named_values(nodes, signatures):
