@@ -5,10 +5,13 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from collections.abc import Iterable
+from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).parents[1]
+CHECKSUMS: Final = "SHA256SUMS"
 
 
 class BuildError(Exception):
@@ -40,3 +43,16 @@ def build_python(source: Path, out: Path) -> tuple[Path, Path]:
 def version_of(wheel: Path) -> str:
     """The version in a wheel's file name."""
     return wheel.name.split("-")[1]
+
+
+def write_checksums(folder: Path, files: Iterable[Path]) -> None:
+    """Write the list that ``sha256sum --check`` reads."""
+    lines = [f"{sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in files]
+    (folder / CHECKSUMS).write_text("".join(lines))
+
+
+def newest_changes(repository: Path) -> tuple[str, str]:
+    """Return the heading and the text of the changelog's first section."""
+    _, _, sections = (repository / "CHANGELOG.md").read_text().partition("\n## ")
+    heading, _, body = sections.partition("\n## ")[0].partition("\n")
+    return heading, body

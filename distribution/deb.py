@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from distribution.commands import ROOT, BuildError, run, version_of
+from distribution.versions import debian_version
 from kvnode.service.plugins import PLUGIN_HOME, PLUGIN_LINK
 
 PYTHON_MINOR: Final = {"12": 11, "13": 13}
@@ -38,11 +39,15 @@ class Target:
         """The version of the system's Python."""
         return f"3.{PYTHON_MINOR[self.release]}"
 
+    def file_name(self, version: str) -> str:
+        """Name the package's file. GitHub would replace the tilde of dpkg's version, and SHA256SUMS would miss it."""
+        return f"kvnode_{version}-deb{self.release}_{self.arch}.deb"
+
 
 def build_deb(wheel: Path, target: Target, out: Path, epoch: str) -> Path:
     """Build the package in `out`, with the libraries of all agents. Raises BuildError."""
-    version = f"{version_of(wheel)}-deb{target.release}"
-    deb = out / f"kvnode_{version}_{target.arch}.deb"
+    version = f"{debian_version(version_of(wheel))}-deb{target.release}"
+    deb = out / target.file_name(version_of(wheel))
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder)
         _environment(root / "opt/kvnode", wheel, target)

@@ -18,28 +18,29 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from distribution.commands import ROOT, BuildError, build_python, run
+from distribution.commands import ROOT, BuildError, build_python, newest_changes, run
 from distribution.shards import due_shards, latest_release, proofs_by_shard
+from distribution.versions import is_version, sort_key, tagged_versions
 
 FIXTURES: Final = Path("tests/fixtures/releases")
-_VERSION: Final = re.compile(r"(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}")
 
 
 def check_ready(repository: Path, version: str) -> None:
     """Raise BuildError unless the version is new, has a changelog, the proofs have passed, and all is committed."""
-    if not _VERSION.fullmatch(version):
-        raise BuildError(f"expected VERSION=MAJOR.MINOR.PATCH, not {version!r}")
+    if not is_version(version):
+        raise BuildError(
+            f"expected VERSION=MAJOR.MINOR.PATCH, or MAJOR.MINOR.PATCHrcN for a candidate, not {version!r}"
+        )
     if changed := run("git", "status", "--porcelain", cwd=repository):
         raise BuildError(f"commit or remove these changes first:\n{changed}")
-    tags = [tag.removeprefix("v") for tag in run("git", "tag", cwd=repository).split()]
+    tags = tagged_versions(run("git", "tag", cwd=repository).split())
     for name in (*tags, *(folder.name for folder in (repository / FIXTURES).iterdir())):
-        if _VERSION.fullmatch(name) and _numbers(name) >= _numbers(version):
+        if is_version(name) and sort_key(name) >= sort_key(version):
             raise BuildError(f"{name} already has a tag or fixtures; choose a higher version")
     current = latest_release(repository)
-    if _numbers(version) < _numbers(current):
+    if sort_key(version) < sort_key(current):
         raise BuildError(f"pyproject.toml is already at {current}")
-    _, _, sections = (repository / "CHANGELOG.md").read_text().partition("\n## ")
-    heading, _, body = sections.partition("\n## ")[0].partition("\n")
+    heading, body = newest_changes(repository)
     if heading != f"{version}, not released yet":
         raise BuildError(f"the first section of CHANGELOG.md must be '## {version}, not released yet'")
     if not re.search(r"^[*-] \S", body, re.MULTILINE):
@@ -100,10 +101,6 @@ def _replace(file: Path, pattern: str, replacement: str) -> None:
     file.write_text(re.sub(pattern, replacement, file.read_text(), count=1, flags=re.MULTILINE))
 
 
-def _numbers(version: str) -> list[int]:
-    return [int(number) for number in re.findall(r"\d+", version)[:3]]
-
-
 def main() -> None:
     """The command line."""
     parser = argparse.ArgumentParser(prog="make release", description=__doc__)
@@ -114,7 +111,7 @@ def main() -> None:
         release(ROOT, args.version, args.check)
     except (BuildError, OSError) as error:
         sys.exit(f"make release: {error}")
-    print(f"tagged v{args.version}\nnext: git push --follow-tags && git checkout v{args.version} && make dist")
+    print(f"tagged v{args.version}\nnext: git push origin HEAD v{args.version}, which publishes the downloads")
 
 
 if __name__ == "__main__":

@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from kvnode.data.upgrade import CLAIM
-from kvnode.testing.processes import NodeProcess
+from kvnode.testing.processes import NodeProcess, environment
 from tests.support.commands import Result
-from tests.support.nodes import Three, Writer, ask, dump_of, equal_dumps, put, status, values, wait_for
-from tests.support.releases import environment_of, unpacked
+from tests.support.nodes import Three, Writer, ask, dump_of, equal_dumps, linked, put, status, values, wait_for
+from tests.support.releases import environment_of, unpacked, upcoming_version
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -94,6 +94,29 @@ def test_nothing_restarts_when_it_is_unsafe(pair, kv_here: Kv, tmp_path: Path) -
 def test_the_only_copy_in_memory_is_not_thrown_away(kv_here: Kv, tmp_path: Path) -> None:
     with NodeProcess("a", tmp_path, args=["--store", "memory"]) as node:
         assert "a restart would lose them" in kv_here("cluster", "upgrade", "--force", "--node", node.address).err
+
+
+@pytest.mark.proof
+@pytest.mark.needs("git:history")
+def test_the_upcoming_version_runs_beside_0_8_and_0_9(tmp_path: Path) -> None:
+    def own_kv(node: NodeProcess, *words: str) -> str:
+        command = [sys.executable, "-m", "kvnode", *words, "--node", node.address, "--format", "json"]
+        return subprocess.run(command, env=environment(node.env), stdout=subprocess.PIPE, text=True, check=False).stdout
+
+    versions = {"a": "0.8.0", "b": "0.9.0", "c": upcoming_version()}
+    install(tmp_path / "site", versions["c"])
+    a = NodeProcess("a", tmp_path, env=environment_of(unpacked(versions["a"], tmp_path)))
+    b = NodeProcess("b", tmp_path, env=environment_of(unpacked(versions["b"], tmp_path)), peers=[a.address])
+    c = NodeProcess("c", tmp_path, env={"PYTHONPATH": str(tmp_path / "site")}, peers=[a.address, b.address])
+    with a, b, c:
+        wait_for(lambda: all(len(linked(node)) == 2 for node in (a, b, c)), "all links")
+        for node in (a, b, c):
+            put(node, f"from.{node.name}", 1, ack="all")
+        assert {"from.a", "from.b", "from.c"} <= values(equal_dumps(a, b, c)).keys()
+        for node in (a, b):
+            assert f"c runs {versions['c']}" in own_kv(node, "doctor")
+            plan = json.loads(own_kv(node, "cluster", "upgrade", "--dry-run"))
+            assert {row["node"]: row["before"] for row in plan} == versions
 
 
 @pytest.mark.proof

@@ -30,12 +30,12 @@ def wheel_with_version(source: Path, version: str, out: Path) -> Path:
 
 
 @cache
-def later_package(dist: Path) -> Path:
-    """Build the same code with version 99.0.0."""
-    folder = dist / "later"
+def later_package(dist: Path, version: str = "99.0.0") -> Path:
+    """Build the same code with a later version."""
+    folder = dist / version
     folder.mkdir(exist_ok=True)
     run("tar", "--extract", "--file", next(dist.glob("*[0-9].tar.gz")), cwd=folder)
-    wheel = wheel_with_version(next(folder.glob("kvnode-*")), "99.0.0", folder)
+    wheel = wheel_with_version(next(folder.glob("kvnode-*")), version, folder)
     return build_deb(wheel, native(), folder, source_date(ROOT))
 
 

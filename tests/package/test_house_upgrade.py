@@ -14,7 +14,7 @@ from distribution.commands import ROOT, run, source_date
 from tests.package.hosts import ADDRESSES, HOUSE_ADDRESS, Host, check_rule
 from tests.package.podman import PROOF, eventually
 from tests.package.test_deb import later_package, native
-from tests.support.releases import COMMITS
+from tests.support.releases import COMMITS, upcoming_version
 
 pytestmark = PROOF
 
@@ -30,10 +30,11 @@ def released_package(release: str, folder: Path) -> Path:
 
 
 @pytest.mark.needs("git:history")
-@pytest.mark.parametrize("release", ["0.5.0", "0.7.0"])
+@pytest.mark.parametrize("release", ["0.5.0", "0.7.0", "0.8.0", "0.9.0"])
 def test_a_house_is_upgraded(release: str, new_host: Callable[[str], Host], dist: Path, tmp_path: Path) -> None:
     shutil.copy(released_package(release, tmp_path / "released"), tmp_path / "kvnode.deb")
-    shutil.copy(later_package(dist), tmp_path / "later.deb")
+    upcoming = upcoming_version()
+    shutil.copy(later_package(dist, upcoming), tmp_path / "later.deb")
     hosts = {"attic": {"gpio": {}}, "cellar": {"node": {"peer": f"{ADDRESSES['attic']}:27590"}}}
     (tmp_path / "house/hosts.yaml").write_text(json.dumps({"hosts": hosts, "address": HOUSE_ADDRESS}))
     attic, cellar = new_host("attic"), new_host("cellar")
@@ -47,9 +48,10 @@ def test_a_house_is_upgraded(release: str, new_host: Callable[[str], Host], dist
         units, pids = host.units(), host.pids()
         host(f"kv status | grep -x 'version {release}'")
         assert "the house restarts" in host("apt-get install -y /mnt/later.deb")
-        eventually(host, "kv status | grep -x 'version 99.0.0'")
+        eventually(host, f"kv status | grep -x 'version {upcoming}'")
         eventually(host, f"kv status | grep '{other.name}.*linked'")
         eventually(host, f"kv get @.house.health.{host.name}")
+        eventually(other, f"kv status | grep '{host.name}.*linked.*{upcoming}'")
         assert host.pids().isdisjoint(pids)
         assert host.units() == units
         check_rule(cellar, attic)
@@ -57,7 +59,7 @@ def test_a_house_is_upgraded(release: str, new_host: Callable[[str], Host], dist
     for host in (attic, cellar):
         eventually(host, "kv doctor")
         report = json.loads(host(f"kv get @.house.health.{host.name}"))
-        assert {one["version"] for name, one in report["programs"].items() if name != "node"} == {"99.0.0"}
+        assert {one["version"] for name, one in report["programs"].items() if name != "node"} == {upcoming}
     assert cellar("kv get home.note") == "kept"
     assert attic("kv plan /mnt/house").startswith("no changes")
     cellar.until("home.pulses", "7")

@@ -12,13 +12,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.support.history import built_wheel
+from distribution.commands import newest_changes
+from distribution.versions import is_version, sort_key
+from tests.support.history import ROOT, built_wheel
 
 RELEASES: Final = Path(__file__).parents[1] / "fixtures" / "releases"
-VERSIONS: Final = sorted(folder.name for folder in RELEASES.iterdir() if folder.is_dir() and folder.name[0].isdigit())
+VERSIONS: Final = sorted(filter(is_version, (folder.name for folder in RELEASES.iterdir())), key=sort_key)
 LAST_OF_EACH_MINOR: Final = list({version.rpartition(".")[0]: version for version in VERSIONS}.values())
 COMMITS: Final[dict[str, str]] = dict(
-    re.findall(r"^\| ([\d.]+) \| (\w{40}) \|", (RELEASES / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
+    re.findall(r"^\| (\d\S+) \| (\w{40}) \|", (RELEASES / "README.md").read_text(encoding="utf-8"), re.MULTILINE)
 )
 """The commit of each release. A clone may lack the tags."""
 FORMER_LIBRARIES: Final = {"0.6.0": "lucide==1.1.4"}
@@ -33,6 +35,13 @@ class Frame:
     way: str
     name: str
     payload: bytes
+
+
+def upcoming_version() -> str:
+    """Return the version that the changelog announces, or a later one. Until then, this tree has that of the last."""
+    heading, _ = newest_changes(ROOT)
+    version, _, date = heading.partition(", ")
+    return version if date == "not released yet" else "99.0.0rc1"
 
 
 def unpacked(version: str, folder: Path) -> Path:

@@ -26,7 +26,7 @@ def test_tracked_files(): pass
 
 
 def test_each_release_has_a_commit():
-    assert sorted(COMMITS) == VERSIONS
+    assert list(COMMITS) == VERSIONS
 
 
 def test_a_test_must_declare_that_it_needs_the_history():
