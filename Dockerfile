@@ -108,7 +108,7 @@ VOLUME /var/lib/kvagents
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["sh", "-c", "! grep -qzE '(^|/)kv$' /proc/1/cmdline || find $KV_HEALTH_FILE -newermt '-30 seconds' | grep -q ."]
 CMD ["agent", "list"]
 
-FROM base
+FROM base AS node
 COPY --from=build-node /opt/kvnode /opt/kvnode
 COPY --from=program /program/opt/kvnode /opt/kvnode
 # The node must be reachable from other containers. Until its cluster is secured, it is open to all who can reach its port,

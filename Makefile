@@ -87,7 +87,7 @@ proofs: $(DEV) ## run the shards of long tests that a release still needs, or SH
 	@bash .ci/proofs $(SHARDS)
 
 # These share one container engine, or print figures.
-proof-package proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-life proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
+proof-package proof-app_move proof-mosquitto_move proof-one_installation proof-three_hosts proof-containers proof-machines proof-downloads proof-house_upgrade proof-life proof-deb proof-failover proof-laws: PROOF_OPTIONS := -n0
 proof-%: $(DEV) ## run the long tests of one kind of agent or part, such as proof-onewire or proof-store
 	@found=$$(find tests -name '$*' -type d -o -name 'test_$*.py' -o -name 'test_$*_*.py'); \
 	[ -n "$$found" ] || { echo "make: no test folder or file is named $*" >&2; exit 1; }; \
@@ -154,7 +154,7 @@ docs: $(DEV) ## the documentation as a site in site/
 build: $(DEV) ## wheel and source archive in dist/
 	@$(BIN)/python -m build --no-isolation
 
-dist: $(DEV) ## the same, with Debian packages, the Home Assistant app and checksums
+dist: $(DEV) ## the same, with the lock, Debian packages, the Home Assistant app and checksums
 	@$(BIN)/python -m distribution.dist $(ARGS)
 
 release: $(DEV) ## check everything, set VERSION=, record its fixtures, commit and tag

@@ -1,4 +1,4 @@
-"""Build everything that users install: source archive, wheel, Debian packages, Home Assistant app and checksums."""
+"""Build the files that users install, and their checksums."""
 
 from __future__ import annotations
 
@@ -7,37 +7,62 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
-from hashlib import sha256
 from pathlib import Path
 
-from distribution.commands import ROOT, BuildError, build_python, run, source_date, version_of
-from distribution.deb import MACHINES, PYTHON_MINOR, Target, build_deb
+from distribution.commands import ROOT, BuildError, build_python, run, source_date, version_of, write_checksums
+from distribution.deb import LOCK, MACHINES, PYTHON_MINOR, Target, build_deb
+from distribution.images import Image
+from distribution.versions import image_tag
 
 
-def build_app(sdist: Path, version: str, out: Path, epoch: str) -> Path:
-    """Build an archive of the folder that Home Assistant's Supervisor installs as a local app."""
-    archive = out / f"kvnode-{version}-home-assistant.tar.gz"
+def write_app(app: Path, sdist: Path, version: str, registry: str | None) -> None:
+    """Write the folder that Home Assistant's Supervisor installs as a local app. Without a registry, it builds it."""
     own = ROOT / "distribution/home_assistant"
-    with tempfile.TemporaryDirectory() as folder:
-        app = Path(folder) / "kvnode"
-        shutil.copytree(own / "translations", app / "translations")
-        shutil.copy(own / "DOCS.md", app)
+    shutil.copytree(own / "translations", app / "translations")
+    shutil.copy(own / "DOCS.md", app)
+    config = f'{(own / "app.yaml").read_text()}version: "{image_tag(version)}"\n'
+    if registry:
+        config += f'image: "{Image(registry, "home-assistant", version).name}"\n'
+        shutil.copy(ROOT / "CHANGELOG.md", app)
+    else:
         run("tar", "--extract", "--strip-components=1", "--file", sdist, cwd=app)
-        (app / "config.yaml").write_text(f'{(own / "app.yaml").read_text()}version: "{version}"\n')
         # The Supervisor cannot select a target: it builds the last stage.
         (app / "Dockerfile").write_text(f"{(ROOT / 'Dockerfile').read_text()}\nFROM home-assistant\n")
-        same = ("--sort=name", f"--mtime=@{epoch}", "--owner=root:0", "--group=root:0", "--mode=u=rwX,go=rX")
-        run("tar", "--create", "--gzip", *same, "--file", archive, app.name, cwd=app.parent)
+    (app / "config.yaml").write_text(config)
+
+
+def write_compose(folder: Path, image: Image) -> None:
+    """Write the files of compose/host with `image` as the default of KV_IMAGE, so that an upgrade needs no edit."""
+    folder.mkdir()
+    for name in ("compose.yml", "common.yml", "env.example", "override.example.yml"):
+        text = (ROOT / "compose/host" / name).read_text()
+        text = text.replace("${KV_IMAGE:+-pulled}", "-pulled")
+        text = text.replace("${KV_IMAGE:-}", f"${{KV_IMAGE:-{image.reference}}}")
+        (folder / name).write_text(text)
+
+
+def pack(folder: Path, archive: Path, epoch: str) -> Path:
+    """Write a reproducible archive of a folder, and return its path."""
+    same = ("--sort=name", f"--mtime=@{epoch}", "--owner=root:0", "--group=root:0", "--mode=u=rwX,go=rX")
+    run("tar", "--create", "--gzip", *same, "--file", archive, folder.name, cwd=folder.parent)
     return archive
 
 
-def build_all(out: Path, targets: Sequence[Target]) -> Iterator[Path]:
+def build_all(out: Path, targets: Sequence[Target], registry: str | None) -> Iterator[Path]:
     """Build in `out`, and yield each file when it is ready. Raises BuildError."""
     out.mkdir(parents=True, exist_ok=True)
     epoch = source_date(ROOT)
     with tempfile.TemporaryDirectory() as folder:
         sdist, wheel = (Path(shutil.copy(file, out)) for file in build_python(ROOT, Path(folder)))
-    yield from (sdist, wheel, build_app(sdist, version_of(wheel), out, epoch))
+        yield from (sdist, wheel, Path(shutil.copy(LOCK, out)))
+        version = version_of(wheel)
+        app = Path(folder) / "kvnode"
+        write_app(app, sdist, version, registry)
+        yield pack(app, out / f"kvnode-{version}-home-assistant.tar.gz", epoch)
+        if registry:
+            compose = Path(folder) / "kvnode-compose"
+            write_compose(compose, Image(registry, "agent", version))
+            yield pack(compose, out / f"kvnode-{version}-compose.tar.gz", epoch)
     for target in targets:
         yield build_deb(wheel, target, out, epoch)
 
@@ -48,16 +73,17 @@ def main() -> None:
     parser.add_argument("--out", type=Path, default=ROOT / "dist", help="output folder (default: dist)")
     parser.add_argument("--debian", nargs="*", choices=PYTHON_MINOR, default=[*PYTHON_MINOR], help="default: all")
     parser.add_argument("--arch", nargs="+", choices=MACHINES, default=[*MACHINES], help="default: all")
+    parser.add_argument("--registry", help="the host and path of published images, for the app and the Compose files")
     args = parser.parse_args()
     targets = [Target(release, arch) for release in args.debian for arch in args.arch]
-    sums = []
+    files = []
     try:
-        for file in build_all(args.out.absolute(), targets):
+        for file in build_all(args.out.absolute(), targets, args.registry):
             print(f"{file.stat().st_size / 1e6:6.1f} MB  {file}", flush=True)
-            sums.append(f"{sha256(file.read_bytes()).hexdigest()}  {file.name}\n")
+            files.append(file)
     except BuildError as error:
         sys.exit(f"make dist: {error}")
-    (args.out / "SHA256SUMS").write_text("".join(sums))
+    write_checksums(args.out, files)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,16 @@
 # The settings that all containers of compose.yml share. Further agents in compose.override.yml extend it too.
 services:
-  command: &command
+  # Compose has no conditions, so KV_IMAGE selects the variants that end in -pulled by their names.
+  image:
     image: kvnode-all:local
     pull_policy: never
+
+  image-pulled:
+    image: ${KV_IMAGE:-}
+    pull_policy: missing
+
+  command: &command
+    extends: {service: "image${KV_IMAGE:+-pulled}"}
     # This runs what an install command has left in the working directory.
     entrypoint: [python3, -P, -m, kvnode.cli.container_entry]
     init: true
@@ -29,8 +37,15 @@ services:
       start_period: 5m
 
   # A container that keeps running resolves names as the machine does, also after a later DHCP lease.
-  program:
+  program: &program
     <<: *command
     volumes:
       - {type: volume, source: resolver, target: /etc/resolv.conf, read_only: true, volume: {subpath: resolv.conf, nocopy: true}}
       - *avahi
+
+  # The node builds the image for all containers.
+  program-node:
+    <<: *program
+    build: {context: ../.., target: agent}
+
+  program-node-pulled: *program

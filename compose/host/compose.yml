@@ -46,9 +46,8 @@ services:
       test: [CMD, test, -w, /var/lib/resolver/resolv.conf]
 
   node:
-    extends: *program
+    extends: {file: common.yml, service: "program-node${KV_IMAGE:+-pulled}"}
     depends_on: [resolver]
-    build: {context: ../.., target: agent}
     working_dir: ${KV_DIR}/kvnode
     command: ["${KV_NAME}"]
     volumes: [{<<: *folder, source: "${KV_DIR}/kvnode", target: "${KV_DIR}/kvnode"}]

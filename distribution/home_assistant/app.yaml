@@ -1,4 +1,4 @@
-# make dist adds the version and ships this file as config.yaml.
+# make dist adds the version and any published image, and ships this file as config.yaml.
 name: kvnode
 slug: kvnode
 description: A kvnode host with its MQTT broker and web page

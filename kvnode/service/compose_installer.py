@@ -179,9 +179,9 @@ class ComposeInstaller(Installer):
         running = status.get("software")
         if status.get("node") != self._node or running in (None, installed_version()):
             return None
-        steps = f"make -C ../.. compose-kv && docker compose build && docker compose stop && {compose.UP}"
+        steps = f"upgrade the older one; after pulling or building an image, run docker compose stop && {compose.UP}"
         problem = f"kv is version {installed_version()}, but the containers run {running}"
-        return Mismatch("warning", problem, compose.in_project(f"run {steps}"))
+        return Mismatch("warning", problem, compose.in_project(steps))
 
 
 class DemoInstaller(SystemdInstaller):

@@ -1,6 +1,6 @@
 """Finds the containers of ``compose/host``, so that the machine's own ``kv`` acts on them as the service admin does.
 
-``make compose-kv`` leaves a link to their ``.env`` among the user's settings.
+A link among the user's settings leads to their ``.env``.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def linked_variables(environ: Mapping[str, str]) -> dict[str, str]:
     try:
         settings = read_settings(file.read_text(encoding="utf-8-sig", errors="surrogateescape"), environ)
     except OSError as error:
-        way = f"run make compose-kv in the clone, or remove {link} if the containers are gone"
+        way = f"point the link {link} to the .env of the containers, or remove it if they are gone"
         raise ServiceError(f"{file}: {error.strerror}; {way}", USAGE) from None
     if not settings.get("KV_NAME") or not os.path.isabs(settings.get("KV_DIR", "")):
         raise ServiceError(f"{file} must set KV_NAME, and KV_DIR to an absolute path; see env.example", USAGE)

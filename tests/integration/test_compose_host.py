@@ -11,6 +11,8 @@ from contextlib import ExitStack
 
 import pytest
 
+from distribution.dist import write_compose
+from distribution.images import Image
 from kvagents.framework.claims.process import Process
 from kvnode.data.system.entry_points import AGENTS, installed
 from kvnode.data.system.user_folders import CONTAINERS_LINK
@@ -85,6 +87,30 @@ def test_each_kind_has_a_profile_that_mounts_only_its_folder(tmp_path):
         assert all(stages.get(needed, Stage.NODE) < stage for needed in services[name]["depends_on"])
     assert services["admin"]["read_only"]
     assert all(mount.endswith(":ro") for mount in services["admin"]["tmpfs"])
+
+
+@pytest.mark.needs("docker-compose")
+@pytest.mark.parametrize(
+    ("files", "setting", "image"),
+    [
+        ("clone", "", "kvnode-all:local"),
+        ("clone", "KV_IMAGE=", "kvnode-all:local"),
+        ("clone", "KV_IMAGE=example.org/own:1", "example.org/own:1"),
+        ("download", "", "example.org/kv/agent:1.0.0-rc.1"),
+        ("download", "KV_IMAGE=", "example.org/kv/agent:1.0.0-rc.1"),
+        ("download", "KV_IMAGE=example.org/own:1", "example.org/own:1"),
+    ],
+)
+def test_the_image_is_either_built_or_pulled(files, setting, image, tmp_path):
+    shutil.copytree(ROOT / "compose/host", tmp_path / "clone")
+    write_compose(tmp_path / "download", Image("example.org/KV", "agent", "1.0.0rc1"))
+    (tmp_path / files / ".env").write_text(f"KV_NAME=attic\nKV_DIR=/kvdata\nKV_OWNER=1:1\n{setting}\n")
+    text = test_compose.compose("--profile=*", "config", "--format=json", file=f"{tmp_path / files}/compose.yml")
+    services = json.loads(text)["services"]
+    is_built = image.endswith(":local")
+    assert {service["image"] for service in services.values()} == {image}
+    assert {service["pull_policy"] for service in services.values()} == {"never" if is_built else "missing"}
+    assert [name for name, service in services.items() if "build" in service] == (["node"] if is_built else [])
 
 
 def test_a_machine_is_installed_backed_up_and_restored(kv, folder, spawn, tmp_path, monkeypatch):
@@ -169,7 +195,7 @@ def test_the_machines_own_kv_and_python_find_the_containers(tmp_path_factory, sp
     assert own_kv("get home.kept") == "42"
     (home / ".env").unlink()
     (line,) = own_kv("get home.kept").splitlines()
-    assert "run make compose-kv" in line
+    assert "to the .env of the containers" in line
     assert line == python("-m", "kvnode", _KV_COMPLETE="bash_complete")  # completion follows the link too
     assert "Usage" in own_kv("--timeout 5 up --help")
 

@@ -11,7 +11,7 @@ from distribution.commands import ROOT, run
 
 CACHE = ROOT.joinpath("build/docker").resolve()
 LOCK = ROOT / "distribution/requirements.lock"
-PACKAGES = "ca-certificates,libnss-mdns,python3,python3-venv,tzdata"
+PACKAGES = "ca-certificates,libnss-mdns,nginx,python3,python3-venv,tzdata"
 
 
 def engine_programs() -> Path:

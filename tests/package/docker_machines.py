@@ -101,6 +101,20 @@ class Machine:
         self._engine: subprocess.Popen[bytes] | None = None
         switch.stack.callback(self.power_off)
 
+    def install_system(self) -> None:
+        """Write the machine's settings, and a new home with an empty ~/kvnode. The engine keeps its images."""
+        shutil.rmtree(self.home, ignore_errors=True)
+        self.clone.mkdir(parents=True)
+        (self.home / "bin").mkdir()
+        (self.home / ".docker").mkdir()
+        (self.home / ".docker/cli-plugins").symlink_to("/opt/cli-plugins")
+        (self.home / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
+        run("chown", "--recursive", "--no-dereference", f"{USER_ID}:{USER_ID}", self.home)
+        hosts = [f"{address} {name} {name}.lan" for name, address in ADDRESSES.items()]
+        (self.disk / "hosts").write_text("\n".join(["127.0.0.1 localhost", f"{DEVICES} {DEVICE_NAMES}", *hosts, ""]))
+        (self.disk / "resolv.conf").write_text(f"nameserver {ROUTER}\n")
+        (self.disk / "daemon.json").write_text("{}")
+
     def new_disk(self, template: Path) -> None:
         """Copy a disk. The layers of its images never change, so they are linked."""
         run("rm", "--recursive", "--force", self.disk)
@@ -194,31 +208,29 @@ git commit --quiet --all --message 'Next version'
 """
 
 
-def template_disk(switch: Switch, *builds: str) -> Path:
-    """Return the disk of a new machine. Its engine has no image of kvnode, but these `builds` are in its cache.
-
-    The clone is of this working tree, and ``git pull`` brings it a further version.
-    """
+def booted_builder(switch: Switch) -> Machine:
+    """Return a machine with a clone of this working tree, the base image, and the cache of its earlier builds."""
     builder = Machine("builder", switch, CACHE / base_image().stem)
-    shutil.rmtree(builder.home, ignore_errors=True)
+    builder.install_system()
     files = run("git", "ls-files", "--cached", "--others", "--exclude-standard", ":!tests", ":!bench").splitlines()
     for file in filter(lambda name: (ROOT / name).is_file(), files):
         (builder.clone / file).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / file, builder.clone / file)
-    (builder.home / "bin").mkdir()
-    (builder.home / ".docker").mkdir()
-    (builder.home / ".docker/cli-plugins").symlink_to("/opt/cli-plugins")
-    (builder.home / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
-    run("chown", "--recursive", "--no-dereference", f"{USER_ID}:{USER_ID}", builder.home)
-    hosts = [f"{address} {name} {name}.lan" for name, address in ADDRESSES.items()]
-    (builder.disk / "hosts").write_text("\n".join(["127.0.0.1 localhost", f"{DEVICES} {DEVICE_NAMES}", *hosts, ""]))
-    (builder.disk / "resolv.conf").write_text(f"nameserver {ROUTER}\n")
-    (builder.disk / "daemon.json").write_text("{}")
+    run("chown", "--recursive", f"{USER_ID}:{USER_ID}", builder.clone)
     builder.boot()
     if not builder.sh("docker images --quiet debian:12-slim"):
         with base_image().open("rb") as archive:
             builder.sh("docker import --change 'ENV PATH=/usr/sbin:/usr/bin' - debian:12-slim", stdin=archive)
     builder.sh("git init --quiet --initial-branch=origin; git add --all; git commit --quiet --message 'This version'")
+    return builder
+
+
+def template_disk(switch: Switch, *builds: str) -> Path:
+    """Return the disk of a new machine. Its engine has no image of kvnode, but these `builds` are in its cache.
+
+    The clone is of this working tree, and ``git pull`` brings it a further version.
+    """
+    builder = booted_builder(switch)
     builder.sh(f"git branch --track main origin; {PUBLISH_NEXT} git switch main")
     for build in builds:
         builder.sh(build)

@@ -67,6 +67,7 @@ class User:
     def __init__(self, machine: Machine, printed: list[str]) -> None:
         self.machine = machine
         self.printed = printed
+        self.project = machine.clone / "compose/host"
         self.shell_state = ["cd ~/kvnode"]
         self._manual = [
             *(line for page in ("how-to/containers", "install", "how-to/upgrade") for line in commands_of(page)),
@@ -95,7 +96,7 @@ class User:
         return output
 
     def edit_settings(self, pattern: str, replacement: str) -> None:
-        file = self.machine.clone / "compose/host/.env"
+        file = self.project / ".env"
         file.write_text(re.sub(pattern, replacement, file.read_text(), flags=re.MULTILINE))
 
     def follow(self, *outputs: str) -> None:
@@ -105,12 +106,12 @@ class User:
             self.edit_settings("^COMPOSE_PROFILES=", rf"\g<0>{profiles},")
             self.edit_settings("^(COMPOSE_PROFILES=.*),$", r"\1")
         if services := re.findall(r"^services:\n((?:  .*\n)+)", text, re.MULTILINE):
-            (self.machine.clone / "compose/host/compose.override.yml").write_text("".join(["services:\n", *services]))
+            (self.project / "compose.override.yml").write_text("".join(["services:\n", *services]))
         (command,) = set(re.findall(r"docker compose up[ a-z-]*", text))
         self.type(command)
 
     def prepare(self) -> None:
-        """Follow "Prepare a machine"."""
+        """Follow "Build the image yourself"."""
         self.shell_state = ["cd ~/kvnode"]
         self.type("cd compose/host")
         self.type("cp env.example .env")

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from distribution.commands import ROOT, BuildError, run
+from distribution.publish import version_to_publish
 from distribution.release import FIXTURES, check_ready
 from distribution.shards import RESULTS, SHARDS, Result, checksum, latest_release, proofs_by_shard, save_result
 
@@ -50,12 +51,16 @@ def test_unfinished_work_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     check_ready(tmp_path, "90.10.0")
     proofs.append("tests/houses/c")
     refuses("90.10.0", "not passed since 90.9.5: twin-1;")
-    for version in ("", "v90.10.0", "90.10", "90.010.0"):
+    for version in ("", "v90.10.0", "90.10", "90.010.0", "90.10.0-rc1", "90.10.0rc", "90.10.0rc01"):
         refuses(version, "MAJOR.MINOR.PATCH")
     refuses("90.9.0", "already has a tag or fixtures")
     refuses("90.9.1", "already at 90.9.5")
+    refuses("90.9.5rc1", "already at 90.9.5")
     refuses("91.0.0", "first section of CHANGELOG.md")
     commit(tmp_path, "CHANGELOG.md", CHANGELOG.replace("* A change.", ""))
+    refuses("90.10.0", "lists no changes")
+    run("git", "tag", "v90.10.0rc10", cwd=tmp_path)
+    refuses("90.10.0rc9", "90.10.0rc10 already has a tag")
     refuses("90.10.0", "lists no changes")
     run("git", "tag", "v90.10.0", cwd=tmp_path)
     refuses("90.10.0", "already has a tag")
@@ -67,12 +72,12 @@ def test_unfinished_work_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 @pytest.mark.timeout(1200)
 @pytest.mark.needs("git:history")
 def test_a_release_is_all_or_nothing(tmp_path: Path) -> None:
-    def make(*words: str) -> None:
+    def make(*words: str, version: str = "90.10.0") -> None:
         path = f"{tmp_path}:{tmp_path}/agents"
         run(
             "make",
             *words,
-            "VERSION=90.10.0",
+            f"VERSION={version}",
             "DEV=",
             f"BIN={Path(sys.executable).parent}",
             cwd=tmp_path,
@@ -94,12 +99,19 @@ def test_a_release_is_all_or_nothing(tmp_path: Path) -> None:
         make("release", "CHECK=false")
     assert (git("rev-parse", "HEAD"), git("status", "--porcelain"), git("tag")) == (head, "", "")
 
-    tests = "tests/unit/test_releases.py tests/unit/test_release_houses.py"
-    make("release", f"CHECK={sys.executable} -m pytest -n0 -q {tests} -k 90.10.0")
-    assert 'version = "90.10.0"' in git("show", "v90.10.0:pyproject.toml")
-    assert "not released" not in git("show", "v90.10.0:CHANGELOG.md")
-    recorded = {Path(file).name for file in git("ls-files", str(FIXTURES / "90.10.0")).split()}
-    assert {"kv.sqlite", "house.yaml", "host.tar.gz"} <= recorded
-    assert not git("ls-files", "*.whl")
-    assert f"| 90.10.0 | {git('rev-parse', 'v90.10.0^{commit}')} |" in (tmp_path / FIXTURES / "README.md").read_text()
-    assert git("status", "--porcelain") == ""
+    tests = "tests/unit/test_releases.py tests/unit/test_release_houses.py tests/unit/test_history.py"
+    check = f'CHECK={sys.executable} -m pytest -n0 -q {tests} -k "90.10.0 or each_release"'
+    for version in ("90.10.0rc1", "90.10.0"):
+        if latest_release(tmp_path) == "90.10.0rc1":
+            commit_results(tmp_path, "passed", "90.10.0rc1")
+        commit(tmp_path, "CHANGELOG.md", CHANGELOG.replace("90.10.0", version))
+        make("release", check, version=version)
+        assert f'version = "{version}"' in git("show", f"v{version}:pyproject.toml")
+        assert "not released" not in git("show", f"v{version}:CHANGELOG.md")
+        assert version_to_publish(tmp_path, f"v{version}") == version
+        recorded = {Path(file).name for file in git("ls-files", str(FIXTURES / version)).split()}
+        assert {"kv.sqlite", "house.yaml", "host.tar.gz"} <= recorded
+        assert not git("ls-files", "*.whl")
+        tagged = git("rev-parse", f"v{version}^{{commit}}")
+        assert f"| {version} | {tagged} |" in (tmp_path / FIXTURES / "README.md").read_text()
+        assert git("status", "--porcelain") == ""
