@@ -38,7 +38,7 @@ def podman() -> Iterator[Podman]:
     assert os.geteuid() == 0, "the container proofs need root"
     with subprocess.Popen(["unshare", "--net", "sh", "-c", "ip link set lo up; echo; cat"], **_PIPES) as namespace:
         namespace.stdout.readline()
-        engine = Podman(ROOT / "build/podman", namespace.pid)
+        engine = Podman(ROOT.joinpath("build/podman").resolve(), namespace.pid)  # its store remembers the path
         if not engine("images", "--quiet", "--filter", f"reference={BASE}"):
             engine("import", "--change", f"ENV PATH={_PATH}", small_debian(), BASE)
         try:

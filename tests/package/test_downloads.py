@@ -59,12 +59,11 @@ def start_registry(switch: Switch, machine: Machine, folder: Path) -> None:
     """Serve the images in `folder` on a machine's loopback."""
     settings = {
         "version": "0.1",
-        "log": {"level": "fatal"},
         "storage": {"filesystem": {"rootdirectory": str(folder)}},
         "http": {"addr": REGISTRY_HOST},
     }
     (folder / "config.yml").write_text(yaml.safe_dump(settings))
-    switch.start("docker-registry", "serve", str(folder / "config.yml"), enter=machine.network)
+    switch.start("sh", "-c", f"exec docker-registry serve {folder}/config.yml 2>>{folder}/log", enter=machine.network)
     eventually(run, *machine.network, "curl", "--noproxy", "*", "--fail", f"http://{REGISTRY_HOST}/v2/")
 
 
