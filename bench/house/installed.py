@@ -30,7 +30,7 @@ class Installed(Kv):
 
     def start(self) -> None:
         """Start all services at once."""
-        self._machine.run("systemctl", "start", "--no-block", "multi-user.target")
+        self._machine.run("sh", "-c", "cd /etc/systemd/system && systemctl start --no-block kv*.service")
 
     def stop(self) -> None:
         """Stop all services."""

@@ -48,7 +48,7 @@ class Machine:
             self._podman("import", small_debian(), BASE)
         # systemd needs SYS_ADMIN to set up the sandboxes of the services.
         options = ("--systemd=always", "--cap-add=SYS_ADMIN", "--network=host", f"--cpuset-cpus={cores}")
-        programs = [f"--volume={one.parent}:{one.parent}:ro" for one in CACHE.glob("*/bin")]
+        programs = [f"--volume={binaries.parent}:{binaries.parent}:ro" for binaries in CACHE.glob("*/bin")]
         files = (f"--volume={folder}:{folder}", f"--workdir={folder}")
         self._id: Final = self._podman("create", *options, *programs, *files, BASE, "sh", "-c", _INIT)
         self.boot()
@@ -89,12 +89,12 @@ class Machine:
 
     def services(self) -> dict[str, int]:
         """Return the main process of each service that runs Python, by the service's name."""
-        found = {}
+        pids = {}
         for pid in Path(f"/proc/{self._pid}/task/{self._pid}/children").read_text().split():
             if Path(f"/proc/{pid}/exe").readlink().is_relative_to(CACHE):
                 groups = Path(f"/proc/{pid}/cgroup").read_text().split()
-                found[next(Path(group).stem for group in groups if group.endswith(".service"))] = int(pid)
-        return found
+                pids[next(Path(group).stem for group in groups if group.endswith(".service"))] = int(pid)
+        return pids
 
     def cpu_s(self) -> float:
         """Return the CPU time since the boot, including that of systemd and of processes that have ended."""

@@ -63,16 +63,21 @@ async def init(
         from kvhouse.importing.source import read_source
 
         location = ({"zone": zone} if zone else {}) | ({"place": _place(place)} if place else {})
-        found = import_house(read_source(source), location, local_zone(), folder)
-        texts = found.texts
-        if found.secrets:
-            private = {SECRETS: f"{to_yaml(dict(found.secrets))}\n".encode(), **found.secret_files}
-        report = {"imported": found.counts, "to_do": found.to_do, "left": found.left, "differences": found.differences}
-        report |= {"automations": found.outcome.counts(), "command": found.command}
-        lines = [*(f"{what}: {count}" for what, count in found.counts.items()), str(found.outcome)]
-        lines.append(f"read {folder / REPORT}: {len(found.to_do)} to do, {len(found.left)} left out")
+        imported = import_house(read_source(source), location, local_zone(), folder)
+        texts = imported.texts
+        if imported.secrets:
+            private = {SECRETS: f"{to_yaml(dict(imported.secrets))}\n".encode(), **imported.secret_files}
+        report = {
+            "imported": imported.counts,
+            "to_do": imported.to_do,
+            "left": imported.left,
+            "differences": imported.differences,
+        }
+        report |= {"automations": imported.outcome.counts(), "command": imported.command}
+        lines = [*(f"{what}: {count}" for what, count in imported.counts.items()), str(imported.outcome)]
+        lines.append(f"read {folder / REPORT}: {len(imported.to_do)} to do, {len(imported.left)} left out")
         lines.append("the house starts as a trial, which switches nothing; kv trial report compares its rules")
-        lines.append(f"next: {found.command or _how_to_start(folder)}")
+        lines.append(f"next: {imported.command or _how_to_start(folder)}")
     elif not only_schema:
         from kvhouse.editing.samples import starter_text
 

@@ -42,14 +42,14 @@ BROKER_LISTENERS: Final = tuple(LISTENERS)
 
 def saved_settings(request: Request, name: str | None) -> Settings | None:
     """Return the last usable settings of the named host, or else of the sole one, or else of this machine."""
-    found = {}
+    by_host = {}
     for file in Places.of(request.user, os.environ).configs.glob(f"*{SETTINGS_SUFFIX}"):
         settings = Settings.read(file)
         if settings is not None and settings.folder == str(request.folder.absolute()):
-            found[settings.name] = settings
-    if name is None and len(found) == 1:
-        return next(iter(found.values()))
-    return found.get(name or platform.node().partition(".")[0])
+            by_host[settings.name] = settings
+    if name is None and len(by_host) == 1:
+        return next(iter(by_host.values()))
+    return by_host.get(name or platform.node().partition(".")[0])
 
 
 def choose_host(house: House, name: str | None) -> Host:

@@ -58,7 +58,8 @@ Hosting = Callable[[Tell], AbstractAsyncContextManager[None]]
 
 async def _restarting(name: str, main: Callable[[], Awaitable[None]], is_over: Callable[[], bool], tell: Tell) -> None:
     """Run `main` again whenever it ends or fails. Once it `is_over`, return or raise its error instead."""
-    pause_s, failure = 0.0, ""
+    pause_s = 0.0
+    failure = ""
     for restarts in itertools.count():
         started = anyio.current_time()
         tell(name, Process(os.getpid(), time.monotonic(), restarts, failure))
@@ -113,7 +114,9 @@ async def _node_running(config: NodeConfig, tell: Tell) -> AsyncIterator[None]:
     """Keep the node running during the block. Raises StartError, in a group, if its first start fails."""
     from kvnode.building.service import run_node
 
-    has_served, is_wanted, stop = False, True, anyio.Event()
+    has_served = False
+    is_wanted = True
+    stop = anyio.Event()
 
     def ready(_: object) -> None:
         nonlocal has_served

@@ -178,8 +178,8 @@ class Lazy(NamedTuple):
     def load(self) -> click.Command:
         """Import the command."""
         module, _, attribute = self.where.partition(":")
-        found: click.Command = getattr(import_module(f"{self.package}.{module}"), attribute)
-        return found
+        loaded: click.Command = getattr(import_module(f"{self.package}.{module}"), attribute)
+        return loaded
 
 
 class KvGroup(KvCommand, click.Group):
