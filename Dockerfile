@@ -112,7 +112,7 @@ FROM base AS node
 COPY --from=build-node /opt/kvnode /opt/kvnode
 COPY --from=program /program/opt/kvnode /opt/kvnode
 # The node must be reachable from other containers. Until its cluster is secured, it is open to all who can reach its port,
-# and warns of that. docs/install.md shows how to secure it before you publish the port.
+# and warns of that. docs/how-to/try-containers.md shows how to secure it before you publish the port.
 ENV KVNODE_DATA=/var/lib/kvnode \
     KVNODE_LISTEN=0.0.0.0:27590 \
     KVNODE_INSECURE=true \

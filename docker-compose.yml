@@ -6,7 +6,7 @@
 # Then, on this machine: kv watch home --node 127.0.0.1:27592    (kv list, kv status, ... likewise)
 #
 # Each agent names all three nodes, so any one of them can stop.
-# This cluster is open, and its ports are published on loopback only. docs/install.md shows how to start it secured.
+# This cluster is open, and its ports are published on loopback only. docs/how-to/try-containers.md shows how to start it secured.
 
 include: [compose/agents.yml]
 

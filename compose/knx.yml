@@ -1,5 +1,5 @@
 # A simulated KNX installation, and the agent that brings it into the nodes: kv list home.knx
-# docs/install.md shows how to use a real gateway.
+# docs/how-to/try-containers.md shows how to use a real gateway.
 services:
   knx-gateway:
     profiles: [knx]

@@ -70,7 +70,11 @@ class User:
         self.project = machine.clone / "compose/host"
         self.shell_state = ["cd ~/kvnode"]
         self._manual = [
-            *(line for page in ("how-to/containers", "install", "how-to/upgrade") for line in commands_of(page)),
+            *(
+                line
+                for page in ("how-to/containers", "how-to/try-containers", "install", "how-to/upgrade")
+                for line in commands_of(page)
+            ),
             *(unwrapped(PAGES[page]) for page in GUIDES),
         ]
 

@@ -340,7 +340,7 @@ def test_the_demo_gets_real_devices_is_restored_and_becomes_a_machine(site: Site
     attic.machine.new_disk(site.template)
     site.boot(attic)
     attic.shell_state.append("export COMPOSE_PROFILES=knx,mqtt,onewire-local")
-    manual = commands_of("install")
+    manual = commands_of("how-to/try-containers")
 
     def type_lines(*starts: str) -> str:
         lines = [line for line in manual if line.startswith(starts)]
