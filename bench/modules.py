@@ -91,7 +91,7 @@ def loaded() -> dict[str, set[str]]:
         anyio.run(_until_written, node, "@.house")
         start("kvagent-*")
         reports = [f"@.status.agent.{kind}.#" for kind in PROGRAMS]
-        anyio.run(_until_written, node, *reports, "@.house.hosts.house", "@.house.health.house")
+        anyio.run(_until_written, node, "@.house.hosts.house", "@.house.health.house", *reports)
         return {log.name: set(filter(_counts, log.read_text().split())) for log in sorted(logs.iterdir())}
 
 
