@@ -66,6 +66,8 @@ class DeviceRights(Rights):
         rule = super()._first_covering(path, mode)
         if rule is not None and not rule.except_:
             return rule
+        if path[:1] != ("@",) and not self._household().may_belong_to_device(path):
+            return rule
         by_device = next(self.covering(path, mode), None)
         if mode == READ:
             if path[:2] in DESCRIPTIONS:

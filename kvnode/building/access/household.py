@@ -64,6 +64,11 @@ class Household:
         self._refresh()
         return self._by_command.get(path, [])
 
+    def may_belong_to_device(self, path: tuple[str | int, ...]) -> bool:
+        """Return False if the branch of `path` has no point, and no point takes its commands at `path`."""
+        self._refresh()
+        return path[:BRANCH_DEPTH] in self._by_branch or path in self._by_command
+
     def configured_below(self, entry: tuple[str | int, ...]) -> list[Path]:
         """Return the points that an agent's entry configures, or one below it."""
         self._refresh()

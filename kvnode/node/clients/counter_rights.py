@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from kvnode.codec.client_messages import Elements, Op
 from kvnode.core.path import Path
 from kvnode.data.counters import counter_of_run_share
@@ -16,6 +18,11 @@ def may_read(totals: TotalsTree, rights: Rights, path: Elements) -> bool:
     if not _is_place_of_share(totals, path):
         return rights.reads(path)
     return _may_use_share(rights, path, READ)
+
+
+def may_touch_counter(totals: TotalsTree, ops: Sequence[Op]) -> bool:
+    """Return False if none of these writes can be to a share, so that the rights on their own paths decide."""
+    return totals.has_counters() or any(map(counter_of_run_share, [op.path for op in ops]))
 
 
 def may_write(totals: TotalsTree, rights: Rights, op: Op) -> bool:

@@ -6,13 +6,15 @@ from datetime import UTC, datetime
 
 import pytest
 
+from bench.calls import OwnCalls
+from kvnode.building.access.device_rights import DeviceRights
 from kvnode.building.access.renamed_grants import changed_rights, followed_rules
 from kvnode.codec import client_messages as p
 from kvnode.codec.values import pack
 from kvnode.model.device_model.doors import DOOR
 from kvnode.security.people import people_called
 from kvnode.security.statements import GRANT, USER
-from tests.unit.building.access.gates import KEY, LAMP, P, Person, point, trust_with
+from tests.unit.building.access.gates import HOUSE, KEY, LAMP, P, Person, point, trust_with
 
 GUEST = {"guest": {"rooms": ["Hall"], "until": 2**40}}
 ADULT = {"groups": ["family"]}
@@ -294,3 +296,40 @@ def test_the_family_cannot_rewire_a_door():
     eva = Person(user=ADULT, family=["write #"], more=door)
     assert not eva.writes("@.about.home.garage", {"type": "switch", "entrance": True})
     assert "relay and contacts" in eva.refusal
+
+
+def calls_for_each_write(eva: Person, paths: list[str]) -> float:
+    batch = p.Batch(1, tuple(p.Op(P(path), pack(1)) for path in paths), "disk", 1000)
+    calls = OwnCalls()
+    with calls.counted():
+        assert eva.is_allowed(batch)
+    return calls.count / len(paths)
+
+
+def test_rights_on_a_path_away_from_all_devices_take_few_calls():
+    rights = Person("write log.# log.safe.#").gate.rights
+    assert not rights.may(P("log.safe.code"), "write")
+    paths = [P(f"log.line{number}") for number in range(100)]
+    calls = OwnCalls()
+    with calls.counted():
+        assert all(rights.may(path, "write") for path in paths)
+    assert calls.count < 10 * len(paths)
+
+
+def test_a_batch_without_counters_is_searched_for_them_once(monkeypatch):
+    monkeypatch.setattr("tests.unit.building.access.gates.HOUSE", {"log.first": 1})
+    eva = Person("write log.# log.safe.#")
+    paths = [f"log.line{number}" for number in range(100)]
+    calls_for_each_write(eva, paths)  # the rights remember their answers
+    assert calls_for_each_write(eva, paths) < 4
+
+
+@pytest.mark.parametrize("mode", ["read", "write"])
+@pytest.mark.parametrize("grant", ["# home.lamp", "# home.+", "# orders", "home.heater", "home.relays", "+.+ log.safe"])
+def test_paths_away_from_devices_get_the_same_rule_as_a_full_search(mode, grant):
+    rights = Person(f"{mode} {grant}").gate.rights
+    assert isinstance(rights, DeviceRights)
+    described = [P(entry)[2:] for entry in HOUSE]
+    for path in (*described, *map(P, ["orders.heater", "orders.one", "orders.brightness", "orders.x", "log.safe"])):
+        for near in (path, path[:-1], (*path, "set")):
+            assert rights.rule_for(near, mode) == next(rights.covering(near, mode), None), near
