@@ -30,6 +30,10 @@ SLOW_IN_A_ROW: Final = 8
 """A disk is slow once this number of consecutive small commits each took :data:`SLOW_S` or longer. On a busy machine
 some commits always do, but rarely all of them.
 """
+WALL_PER_CPU: Final = 4
+"""A commit on the thread also waits for the interpreter and for a core. Up to this multiple of the CPU time that the
+process used meanwhile is put down to that. Otherwise a busy node would compress, just when it is short of CPU time.
+"""
 
 
 class Pace:
@@ -53,16 +57,21 @@ class Pace:
         self._count(seconds)
         self._fill(seconds)
 
-    def _count(self, seconds: float) -> None:
-        self._slow = self._slow + 1 if seconds >= SLOW_S else 0
+    def _count(self, seconds: float, cpu_s: float = 0.0) -> None:
+        """Count slow commits in a row. One that the node's own work may have delayed counts neither way."""
+        on_disk_s = max(seconds - WALL_PER_CPU * cpu_s, 0.0)
+        if on_disk_s >= SLOW_S:
+            self._slow += 1
+        elif seconds < SLOW_S:
+            self._slow = 0
 
     def _fill(self, seconds: float) -> None:
         self._level_s = min(max(self._level_s + seconds - ALLOWED_S, 0.0), MOST_S)
         self.is_quick = self._level_s <= (HOLDS_S if self.is_quick else 0.0)
 
-    def took_on_thread(self, seconds: float) -> None:
-        """Record a commit that took `seconds` on the thread."""
-        self._count(seconds)
+    def took_on_thread(self, seconds: float, cpu_s: float = 0.0) -> None:
+        """Record a commit that took `seconds` on the thread, during which the process used `cpu_s` of CPU time."""
+        self._count(seconds, cpu_s)
         self._fill(min(seconds, MOST_ON_THREAD_S))
 
     def failed(self) -> None:

@@ -63,8 +63,8 @@ class Writer:
     """Commits transactions in order.
 
     `done` receives the token up to which everything is durable. `failing` receives the reason for a store failure, or
-    None on recovery. Both are called on the event loop. `clock` times commits, in seconds, and is also called on the
-    thread.
+    None on recovery. Both are called on the event loop. `clock` times commits, and `cpu_clock` returns the CPU time of
+    the process. These two count seconds, and are also called on the thread.
     """
 
     def __init__(
@@ -74,11 +74,13 @@ class Writer:
         failing: Callable[[str | None], None],
         *,
         clock: Callable[[], float] = time.perf_counter,
+        cpu_clock: Callable[[], float] = time.process_time,
     ) -> None:
         self._store: Final = store
         self._done: Final = done
         self._failing: Final = failing
         self._clock: Final = clock
+        self._cpu_clock: Final = cpu_clock
         self._pace: Final = Pace()
         self._worker: Final = Worker("store")
         self._pending: list[Persist] = []
@@ -369,7 +371,8 @@ class Writer:
         if not self._store.blocking:
             self._store.commit(batch, dense=dense)
         elif self._store.is_brief(batch):
-            self._pace.took_on_thread(await self._on_thread(partial(self._timed, batch, dense=dense), BRIEF_LIMIT_S))
+            seconds, cpu_s = await self._on_thread(partial(self._timed_with_cpu, batch, dense=dense), BRIEF_LIMIT_S)
+            self._pace.took_on_thread(seconds, cpu_s)
         else:
             await self._on_thread(partial(self._store.commit, batch, dense=dense), LONG_LIMIT_S)
 
@@ -378,6 +381,12 @@ class Writer:
         began = self._clock()
         self._store.commit(batch, dense=dense)
         return self._clock() - began
+
+    def _timed_with_cpu(self, batch: Sequence[Persist], *, dense: bool) -> tuple[float, float]:
+        """Like :meth:`_timed`, but also return the CPU time that all threads used meanwhile."""
+        before = self._cpu_clock()
+        seconds = self._timed(batch, dense=dense)
+        return seconds, self._cpu_clock() - before
 
     def _set_failure(self, why: str | None) -> None:
         if why != self.failure:

@@ -43,6 +43,9 @@ class Disk:
         """The token of the last commit that was tried."""
         self.backed_up_behind: list[int] = []
         self.now_s = 0.0
+        self.cpu_share = 0.0
+        """The share of a core that the node uses during a commit."""
+        self.cpu_s = 0.0
         self.may_go_on = threading.Event()
         self.may_go_on.set()
         self.busy = threading.Lock()
@@ -60,6 +63,7 @@ class Disk:
         self.dense.append(dense)
         self.committed = batches[-1].token
         self.now_s += self.takes_s
+        self.cpu_s += self.takes_s * self.cpu_share
         assert self.may_go_on.wait(10)
         if self.failure is not None:
             raise self.failure
@@ -78,7 +82,9 @@ class Running:
     def __init__(self) -> None:
         self.disk = Disk()
         self.durable: list[int] = []
-        self.writer = Writer(self.disk, self.durable.append, lambda why: None, clock=self.disk.clock)
+        self.writer = Writer(
+            self.disk, self.durable.append, lambda why: None, clock=self.disk.clock, cpu_clock=lambda: self.disk.cpu_s
+        )
         self._token = 0
 
     def add(self) -> int:
@@ -288,6 +294,24 @@ async def test_on_a_slow_disk_commits_are_dense() -> None:
         await run.commits(2)
         run.disk.brief = False
         await run.commits(2)
+        assert run.disk.dense[SLOW_IN_A_ROW:] == [True] * 4
+
+
+@pytest.mark.parametrize(("cpu_share", "dense"), [(1.0, 0), (0.4, 0), (0.1, SLOW_IN_A_ROW)])
+async def test_commits_that_a_busy_node_delays_do_not_make_its_disk_slow(cpu_share: float, dense: int) -> None:
+    async with running() as run:
+        run.disk.takes_s = SLOW_S
+        run.disk.cpu_share = cpu_share
+        await run.commits(2 * SLOW_IN_A_ROW)
+        assert run.disk.dense.count(True) == dense
+
+
+async def test_a_slow_disk_keeps_its_dense_commits_when_the_node_gets_busy() -> None:
+    async with running() as run:
+        run.disk.takes_s = SLOW_S
+        await run.commits(SLOW_IN_A_ROW)
+        run.disk.cpu_share = 1.0
+        await run.commits(4)
         assert run.disk.dense[SLOW_IN_A_ROW:] == [True] * 4
 
 
