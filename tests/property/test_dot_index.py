@@ -52,3 +52,21 @@ def test_a_tick_that_is_set_again_counts_once(first: int, times: int) -> None:
         places.discard(tick, KEYS[1])
         places.discard(tick, KEYS[0])
     assert (places.count, list(places)) == (0, [])
+
+
+@given(
+    st.lists(st.tuples(st.integers(1, 900), st.integers(0, 400), st.sampled_from([1, 3, -1])), max_size=4),
+    st.booleans(),
+)
+def test_discarding_many_ticks_equals_discarding_each(spans: list[tuple[int, int, int]], has_wrong_key: bool) -> None:
+    model = dict.fromkeys(range(1, 900), KEYS[0])
+    places = DotIndex()
+    places.set_all(list(model), list(model.values()))
+    for first, count, step in spans:
+        ticks = list(range(first, first + count))[::step]
+        keys = [KEYS[has_wrong_key and tick % 300 == 0] for tick in ticks]
+        places.discard_all(ticks, keys)
+        for tick, key in zip(ticks, keys, strict=True):
+            if model.get(tick) == key:
+                del model[tick]
+    _check(places, model)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
@@ -11,9 +12,10 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from bench.calls import OwnCalls
 from kvnode.core import coverage, replica, series, tree
 from kvnode.core.dot_index import DotIndex
-from kvnode.core.effects import Change
+from kvnode.core.effects import Change, Now
 from kvnode.core.hlc import MAX_STAMP, Clock, stamp_of
 from kvnode.core.limits import Limits
 from kvnode.core.messages import Digest, End, Versions
@@ -269,3 +271,17 @@ def test_many_ticks_are_indexed_like_single_ones(spans: list[tuple[int, int, int
         model |= places
         assert index.count == len(model)
         assert list(index.snapshot(range(2_000))) == sorted(model.items())
+
+
+def test_repeating_a_batch_takes_hardly_more_calls_than_writing_it() -> None:
+    now = Now(mono=0, wall=WALL)
+    node = replica.Replica("A", session=1, random_bits=random.Random(1).getrandbits, now=now)
+    node.propose([Change(Path(("first",)), enc(1))], now)
+    changes = _changes(0, 1_100, lazy=False, oddity="")
+    written = OwnCalls()
+    with written.counted():
+        node.propose(changes, now)
+    repeated = OwnCalls()
+    with repeated.counted():
+        node.propose(changes, now)
+    assert repeated.count - written.count < len(changes) / 5

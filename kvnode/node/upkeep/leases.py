@@ -15,7 +15,7 @@ renewal (the holder was cut off) arrives as a sibling, and a value beats a delet
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 import anyio
@@ -65,11 +65,16 @@ class Leases:
     def __len__(self) -> int:
         return len(self._ends)
 
-    def concerns(self, key: bytes, siblings: Siblings) -> bool:
-        """Return whether a change to this path involves a lease. Most do not."""
-        if len(siblings) == 1 and siblings[0].extra.until is None:
-            return key in self._ends
-        return key in self._ends or any(v.until is not None for v in siblings)
+    def among(self, changes: Sequence[Notify]) -> Iterator[Notify]:
+        """Yield the changes that involve a lease. Most do not. Record each before taking the next."""
+        for change in changes:
+            if change.key in self._ends:
+                yield change
+                continue
+            for version in change.siblings:
+                if version.extra.until is not None:
+                    yield change
+                    break
 
     def changed(self, key: bytes, siblings: Siblings, now: Now) -> None:
         """Record a change to a path's siblings."""
@@ -187,11 +192,10 @@ async def keep_leases(
     wakes_at = 0
 
     def note(changes: Sequence[Notify]) -> None:
-        for change in changes:
-            if leases.concerns(change.key, change.siblings):
-                leases.changed(change.key, change.siblings, clock())
-                if (leases.next_deadline or wakes_at) < wakes_at:  # a renewal only postpones the end
-                    changed.set()
+        for change in leases.among(changes):
+            leases.changed(change.key, change.siblings, clock())
+            if (leases.next_deadline or wakes_at) < wakes_at:  # a renewal only postpones the end
+                changed.set()
 
     remove = driver.on_notify(note)
     driver.lease_end = leases.own_end

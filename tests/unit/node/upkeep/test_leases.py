@@ -7,8 +7,9 @@ from collections.abc import Callable
 import anyio
 import pytest
 
+from bench.calls import OwnCalls
 from kvnode.client import NotFound, Uptodate, connect
-from kvnode.core.effects import Change, Now
+from kvnode.core.effects import Change, Notify, Now
 from kvnode.core.messages import Versions
 from kvnode.core.path import Path
 from kvnode.core.ticks import Dot, name_of
@@ -50,10 +51,8 @@ class Skewed:
 
     def _look(self, label: str, leases: Leases) -> None:
         node, now = self.net.nodes[label], self.now(label)
-        for path, _ in node.notes:
-            siblings = node.replica.tree.at(path)
-            if leases.concerns(path.key, siblings):
-                leases.changed(path.key, siblings, now)
+        for change in leases.among([Notify(path.key, node.replica.tree.at(path)) for path, _ in node.notes]):
+            leases.changed(change.key, change.siblings, now)
         node.notes.clear()
         due = leases.due(now)
         self.stale += [(label, Path.from_key(key)) for key in due.stale]
@@ -231,12 +230,16 @@ def test_what_is_no_lease_does_not_concern_them() -> None:
     world = Skewed(linked("A", "B"))
     leases = world.leases["A"]
     world.net.write("A", "plain", 1)
-    assert not leases.concerns(Path.parse("plain").key, world.net.at("A", "plain"))
+    plain = [Notify(Path.parse("plain").key, world.net.at("A", "plain"))] * 100
+    calls = OwnCalls()
+    with calls.counted():
+        assert not list(leases.among(plain))
+    assert calls.count == 1
     world.write("A", "x")
-    assert leases.concerns(Path.parse("x").key, world.net.at("A", "x"))
+    assert list(leases.among([Notify(Path.parse("x").key, world.net.at("A", "x"))]))
     world.run(100)
     world.net.delete("A", "x")
-    assert leases.concerns(Path.parse("x").key, world.net.at("A", "x"))
+    assert list(leases.among([Notify(Path.parse("x").key, world.net.at("A", "x"))]))
 
 
 def test_the_length_of_a_lease_is_checked() -> None:
