@@ -55,8 +55,9 @@ def _options() -> argparse.Namespace:
         description="Measure kvnode side by side with other systems, interleaved round by round in one run.",
     )
     stages = [stage.name for stage in STAGES]
+    usual = [stage.name for stage in STAGES if stage.is_default]
     parser.add_argument("--systems", nargs="+", choices=list(SYSTEMS), metavar="SYSTEM", help=", ".join(SYSTEMS))
-    parser.add_argument("--stages", nargs="+", choices=stages, default=stages, metavar="STAGE", help=", ".join(stages))
+    parser.add_argument("--stages", nargs="+", choices=stages, default=usual, metavar="STAGE", help=", ".join(stages))
     parser.add_argument("--rounds", type=int, help="default 5")
     parser.add_argument("--quick", action="store_true", help="a tenth of everything, one round")
     parser.add_argument("--keys", type=int, help="the number of keys for bulk and catch-up; default 100000")

@@ -3,6 +3,7 @@
 Each command runs against a plain node, and with a user's key over TLS against a secured one. The programs take turns
 in every round, so that what else the machine does hits them alike. The other checkout's ``kv`` runs with this Python's
 libraries, and against the same nodes. etcdctl runs without TLS, and has no command that ends after a snapshot.
+curl and mosquitto_pub log in to a secured house with a token, as the manual's page on scripts shows.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import compileall
+import json
 import os
 import subprocess
 import sys
@@ -120,6 +122,37 @@ def etcdctl(folder: Path, stack: ExitStack) -> Program:
     return Program("etcdctl", {f"kv {name}": (client, *words) for name, words in ETCDCTL.items()}, variables)
 
 
+def house_tools(folder: Path, stack: ExitStack) -> Program:
+    """Start a secured house, and return curl and mosquitto_pub with a user's token. Raises Missing."""
+    curl = (program("curl", "curl"), "-fsS", "--noproxy", "*", "-K", str(folder / "curl"))
+    publish = (program("mosquitto_pub", "mosquitto-clients"), "-h", "127.0.0.1", "-V", "5", "-q", "1", "-r")
+    ports = {part: free_port() for part in ("node", "broker", "web")}
+    host = {part: {"listen": f"127.0.0.1:{port}"} for part, port in ports.items()}
+    (folder / "house").mkdir()
+    (folder / "house/house.yaml").write_text(json.dumps({"hosts": {"house": host}}))
+    kv = ("env", f"KV_SANDBOX={folder / 'sandbox'}", *KV)
+    house = Server("house", [*kv, "up", str(folder / "house")], folder, ports["web"])
+    stack.callback(lambda: asyncio.run(house.stop()))
+    asyncio.run(house.start())
+
+    def output_of(*words: str) -> str:
+        return subprocess.check_output([*kv, *words], env=environment(), text=True).strip()
+
+    output_of("user", "add", "scripts")
+    output_of("grant", "scripts", "read", "home.#")
+    output_of("grant", "scripts", "write", "home.#")
+    token = output_of("user", "token", "scripts", "bench")
+    (folder / "curl").write_text(f"user = scripts:{token}\n")
+    (folder / "mosquitto_pub").write_text(f"-u scripts\n-P {token}\n")
+    url = f"http://127.0.0.1:{ports['web']}/api/v1/entries/home.hall.note"
+    commands = {
+        "curl, a write": (*curl, "-X", "PUT", "--json", "1", url),
+        "curl, a read": (*curl, url),
+        "mosquitto_pub": (*publish, "-p", str(ports["broker"]), "-t", "kv/home/hall/note", "-m", "2"),
+    }
+    return Program("kvnode", commands, {"XDG_CONFIG_HOME": str(folder)})
+
+
 def measure(programs: Sequence[Program], rounds: int, folder: Path) -> dict[str, dict[str, list[Cost]]]:
     """Return the costs in each round, by row and program. A round before the first warms the caches."""
     costs: dict[str, dict[str, list[Cost]]] = {}
@@ -160,10 +193,11 @@ def main() -> None:
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="kvnode-bench-")))
         programs = kv_programs(checkouts, folder, stack)
-        try:
-            programs.append(etcdctl(folder, stack))
-        except Missing as missing:
-            print(missing)
+        for start in (etcdctl, house_tools):
+            try:
+                programs.append(start(folder, stack))
+            except Missing as missing:
+                print(missing)
         programs.append(Program("kvnode", {"python -c pass": (sys.executable, "-c", "pass")}, {}))
         costs = measure(programs, given.rounds, folder)
     names = list(dict.fromkeys(entrant.name for entrant in programs))

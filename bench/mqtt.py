@@ -14,18 +14,22 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final, cast
 
 from kvagents.mqtt.codec import Connect, Publish, Subscribe, Subscription, encode
+from kvnode.cli.benchmark.timing import cpu_s
 from kvnode.testing.processes import NodeProcess, environment, free_port
 
 ROUNDS: Final = 5
 WAIT_S: Final = 120.0
 AHEAD: Final = 500
 """The most messages by which a publisher may lead the slowest subscriber."""
+PACE_S: Final = 0.05
+"""The time between two messages of a house."""
 _CONFIG: Final = """
 listener {port} 127.0.0.1
 allow_anonymous true
@@ -176,7 +180,21 @@ async def latency(port: int, *, retain: bool = False) -> float:
     return statistics.median(found) * 1_000
 
 
-MEASURES: Final[dict[str, tuple[Callable[[int], Awaitable[float]], str, bool]]] = {
+async def paced(pids: Mapping[int, Sequence[int]], port: int, *, retain: bool, count: int = 60) -> float:
+    """Return the CPU milliseconds of a message to one subscriber, at a house's pace. `pids` are listed by port."""
+    async with connected(port, "paced/#") as reader, connected(port) as writer:
+        await asyncio.sleep(0.2)
+        retained = reader.messages
+        before_s = sum(map(cpu_s, pids[port]))
+        for number in range(count):
+            writer.transport.write(publish(f"paced/{number % 20}", b"%064d" % number, number, 0, retain=retain))
+            await reader.until(messages=retained + number + 1)
+            await asyncio.sleep(PACE_S)
+        return (sum(map(cpu_s, pids[port])) - before_s) / count * 1_000
+
+
+Measures = dict[str, tuple[Callable[[int], Awaitable[float]], str, bool]]
+MEASURES: Final[Measures] = {
     "live, 1 to 10, QoS 0": (lambda port: fan_out(port, 0), "deliveries/s", True),
     "live, 1 to 10, QoS 1": (lambda port: fan_out(port, 1), "deliveries/s", True),
     "live, latency": (latency, "ms", False),
@@ -188,10 +206,14 @@ MEASURES: Final[dict[str, tuple[Callable[[int], Awaitable[float]], str, bool]]] 
 """Each measure, its unit, and whether more is better."""
 
 
-async def measured(ports: dict[str, int], rounds: int) -> None:
+async def measured(ports: dict[str, int], pids: Mapping[int, Sequence[int]], rounds: int) -> None:
     """Print a line for each measure: both medians, and kvnode's share of mosquitto's."""
     print(f"{'median of ' + str(rounds):38}{'kvnode':>12}{'mosquitto':>12}  {'unit':14}times as good")
-    for name, (measure, unit, more) in MEASURES.items():
+    at_pace: Measures = {
+        "live, 20 a second": (partial(paced, pids, retain=False), "ms of CPU", False),
+        "retained, 20 a second": (partial(paced, pids, retain=True), "ms of CPU", False),
+    }
+    for name, (measure, unit, more) in (at_pace | MEASURES).items():  # before the bursts, whose work lingers
         found: dict[str, list[float]] = {system: [] for system in ports}
         for _ in range(rounds):
             for system, port in ports.items():
@@ -199,7 +221,7 @@ async def measured(ports: dict[str, int], rounds: int) -> None:
         ours, theirs = (statistics.median(found[system]) for system in ports)
         ratio = ours / theirs if more else theirs / ours
         print(
-            f"{name:38}{ours:12,.{0 if more else 2}f}{theirs:12,.{0 if more else 2}f}  {unit:14}{ratio:.2f}", flush=True
+            f"{name:38}{ours:12,.{0 if more else 3}f}{theirs:12,.{0 if more else 3}f}  {unit:14}{ratio:.2f}", flush=True
         )
 
 
@@ -217,7 +239,8 @@ def main(rounds: int) -> None:
             try:
                 while "listening" not in log.read_text():
                     time.sleep(0.05)
-                asyncio.run(measured(ports, rounds))
+                pids = {ports["kvnode"]: [broker.pid, node.pid], ports["mosquitto"]: [other.pid]}
+                asyncio.run(measured(ports, pids, rounds))
             finally:
                 for process in (broker, other):
                     process.terminate()

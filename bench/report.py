@@ -12,6 +12,10 @@ from kvnode.cli.benchmark.timing import Sample
 
 _PARTS: Final = {"client": slice(0, 1), "first node": slice(1, 2), "other nodes": slice(2, None)}
 """The places of these processes in a sample's CPU times."""
+LIKE_ETCD: Final = "kvnode-peer"
+"""This system's promise is closest to etcd's, so it gets a table of ratios too."""
+MANY_ROUNDS: Final = 9
+"""From this number of rounds on, a cell also has the quartiles. The extremes only move apart with more rounds."""
 
 
 def table(headings: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -27,7 +31,11 @@ def conditions(results: Results) -> str:
 
 def tables(results: Results, systems: Sequence[str]) -> str:
     """Render all tables of a run."""
-    return "\n\n".join(render(results, systems) for render in (values, ratios, cpu))
+    parts = [values(results, systems), ratios(results, systems)]
+    if LIKE_ETCD in systems[1:]:
+        rivals = [system for system in systems if system != LIKE_ETCD]
+        parts.append(ratios(results, [LIKE_ETCD, *rivals]))
+    return "\n\n".join([*parts, cpu(results, systems)])
 
 
 def values(results: Results, systems: Sequence[str]) -> str:
@@ -57,7 +65,13 @@ def _median_and_range(figures: Sequence[float], show: Callable[[float], str]) ->
     if not figures:
         return "-"
     median = show(statistics.median(figures))
-    return median if len(figures) == 1 else f"{median} ({show(min(figures))} to {show(max(figures))})"
+    if len(figures) == 1:
+        return median
+    spread = f"{show(min(figures))} to {show(max(figures))}"
+    if len(figures) >= MANY_ROUNDS:
+        lower, _, upper = statistics.quantiles(figures, method="inclusive")
+        spread += f"; middle half {show(lower)} to {show(upper)}"
+    return f"{median} ({spread})"
 
 
 def ratios(results: Results, systems: Sequence[str]) -> str:

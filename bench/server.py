@@ -17,6 +17,8 @@ from kvnode.testing.processes import environment
 START_S: Final = 30.0
 STOP_TRY_S: Final = 1.0
 STOP_TRIES: Final = 30
+DEBIAN_13: Final = Path(__file__).parent.parent / "build/debian-13"
+"""Newer servers than the system's may be unpacked here; see RESULTS.md."""
 _PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 
 
@@ -25,11 +27,13 @@ class Missing(Exception):
 
 
 def program(name: str, package: str) -> str:
-    """Where it is. Debian keeps some servers outside a user's PATH. Raises Missing."""
-    found = shutil.which(name, path=os.pathsep.join([os.environ.get("PATH", ""), "/usr/sbin", "/usr/local/sbin"]))
-    if found is None:
+    """Find a program, first in :data:`DEBIAN_13`. Debian keeps some servers outside a user's PATH. Raises Missing."""
+    unpacked = [f"{DEBIAN_13}/usr/bin", f"{DEBIAN_13}/usr/sbin"]
+    installed = [os.environ.get("PATH", ""), "/usr/sbin", "/usr/local/sbin"]
+    location = shutil.which(name, path=os.pathsep.join(unpacked + installed))
+    if location is None:
         raise Missing(f"{name} is not installed; on Debian: apt-get install {package}")
-    return found
+    return location
 
 
 class Server:

@@ -4,6 +4,7 @@
 * *bulk*: many keys: loading, reading all, the memory they take, restart
 * *cut*: the last node is cut off while the first is written to
 * *catch-up*: the last node starts again after it has missed many keys, a third of which were written twice
+* *batches*: only the two measures of *clients* that write batches, so that many rounds take little time
 """
 
 from __future__ import annotations
@@ -11,8 +12,9 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from bench.cluster import Cluster, until
@@ -34,6 +36,7 @@ POLL_S_PER_KEY: Final = 2e-6
 """Counting the keys is expensive for some systems, so a large catch-up is checked less often."""
 DISPUTED: Final = 1
 """The key that both sides write."""
+BATCHED: Final = [measure for measure in FAST if measure.name in ("batch", "watched")]
 
 Record = Callable[[str, Sample], None]
 
@@ -45,14 +48,15 @@ class Stage:
     name: str
     run: Callable[[Cluster, Sizes, Record], Awaitable[None]]
     wired: bool = False
+    is_default: bool = True
 
 
-async def clients(cluster: Cluster, sizes: Sizes, record: Record) -> None:
-    """All measures of few keys."""
+async def clients(cluster: Cluster, sizes: Sizes, record: Record, measures: Sequence[Measure] = FAST) -> None:
+    """Take the measures of few keys."""
     async with cluster.store(0) as near, cluster.store(-1) as far:
         await near.put_batch(range(KEYS))
         await asyncio.sleep(SETTLE_S)
-        for measure in FAST:
+        for measure in measures:
             record(measure.name, await measure.run(_bench(cluster, near, far, sizes)))
 
 
@@ -182,6 +186,7 @@ STAGES: Final = (
     Stage("bulk", bulk),
     Stage("cut", cut, wired=True),
     Stage("catch-up", catch_up),
+    Stage("batches", partial(clients, measures=BATCHED), is_default=False),
 )
 ROWS: Final = (
     *map(_row, FAST),

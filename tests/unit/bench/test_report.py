@@ -63,3 +63,15 @@ def test_results_are_read_back_as_they_were_written(tmp_path: Path) -> None:
     found.failures.append("etcd, cut: it did not start")
     found.save(tmp_path / "results.json")
     assert load_results(tmp_path / "results.json") == found
+
+
+def test_many_rounds_show_the_quartiles_of_the_ratios() -> None:
+    rounds = results(kvnode=[{"batch": float(rate)} for rate in range(1, 10)], etcd=[{"batch": 10.0}] * 9)
+    assert "| 0.50 (0.10 to 0.90; middle half 0.30 to 0.70) |" in report.ratios(rounds, ["kvnode", "etcd"])
+
+
+def test_writes_that_wait_for_a_peer_get_ratios_of_their_own() -> None:
+    systems = {"kvnode": [{"batch": 4.0}], "kvnode-peer": [{"batch": 3.0}], "etcd": [{"batch": 2.0}]}
+    head, _, row = report.tables(results(**systems), list(systems)).split("\n\n")[2].splitlines()
+    assert head == "| kvnode-peer divided by | kvnode | etcd |"
+    assert row.endswith("| 0.75 | 1.50 |")
