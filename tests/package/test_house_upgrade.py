@@ -52,6 +52,7 @@ def test_a_house_is_upgraded(release: str, new_host: Callable[[str], Host], dist
         eventually(host, f"kv status | grep '{other.name}.*linked'")
         eventually(host, f"kv get @.house.health.{host.name}")
         eventually(other, f"kv status | grep '{host.name}.*linked.*{upcoming}'")
+        eventually(host, "! systemctl list-jobs | grep kv")  # the rules start last
         assert host.pids().isdisjoint(pids)
         assert host.units() == units
         check_rule(cellar, attic)
