@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 import tempfile
 import textwrap
@@ -17,6 +18,7 @@ from tests.agents.hass.fake_api import TOKEN, FakeApi
 from tests.agents.modbus.counterparts import Unit, on_line
 from tests.agents.modbus.lines import Line
 from tests.agents.modbus.test_import import MOAT_GATEWAY, MOAT_METER
+from tests.docs.unrun import to_run
 from tests.docs.walk import TIMEOUT_S, Host, Walk
 from tests.support.moat import packed
 from tests.support.nodes import wait_for
@@ -219,9 +221,34 @@ def test_heating(open_page: Callable[[str], Walk]) -> None:
     host.until(walk.adapt("kv heat why house"), r"room 19.0, target (18|19|20|21)\b")
 
 
+def use_curl_and_mosquitto_pub(walk: Walk) -> None:
+    """Run the examples for these tools in a secured house."""
+    host = house_host(walk, "attic")
+    host.env["no_proxy"] = "*"
+    (host.home / "house").mkdir()
+    (host.home / "house/house.yaml").write_text("hosts: {house: {broker: {}, web: {}}}\n")
+    house = host.spawn("kv up house --free-ports")
+    walk.actual["1883"] = house.find(r" up: .*broker 127.0.0.1:(\d+)")
+    walk.actual["27580"] = house.find(r" up: .*web http://127.0.0.1:(\d+)")
+    *log_in, api, put, get, publish = map(walk.adapt, to_run(walk.page)[1:-2])
+    host.run("\n".join(log_in))
+    assert (host.home / ".kvlogin").stat().st_mode & 0o077 == 0
+    host.until(f"{api}; {put} && echo written", "written$")
+    assert json.loads(host.run(f"{api}; {get}"))["value"] == 21.5
+    host.until(f"{publish}; kv get home.attic.target", "^19$")
+
+    assert host.attempt(f"{api}; {put.replace('attic', 'hall')}")[0] == 22
+    assert "Not authorized" in host.attempt(publish.replace("attic", "hall"))[1]
+    host.run("truncate --size 0 ~/.kvlogin/*")
+    assert "401" in host.attempt(f"{api}; {get}")[1]
+    assert host.attempt(publish)[0] != 0
+
+
+@pytest.mark.needs("curl", "mosquitto_pub")
 def test_scripts(begin: Begin) -> None:
     walk, host = begin("scripts")
-    stream, watch, wait = (block.strip() for block in walk.blocks("sh"))
+    use_curl_and_mosquitto_pub(walk)
+    stream, *_, watch, wait = (block.strip() for block in walk.blocks("sh"))
     walk.actual |= {
         "while sleep 10": "for _ in 1 2",
         "logger --": "echo",
