@@ -20,7 +20,7 @@ from kvnode.data.system.versions import installed_at, version_on_disk
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
 from kvnode.service.stages import Stage
-from kvnode.service.unit import AgentUnit, Unit, steward_text
+from kvnode.service.unit import TAKES_TURNS, AgentUnit, Unit, steward_text
 from kvnode.service.whereabouts import code
 
 STEWARD: Final = "kvhouse-"
@@ -143,7 +143,8 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True, re
     changed += [file for file in files if file.name in restart and file not in changed]
     programs = [file for file in files if not file.name.startswith(STEWARD)]
     outdated = [file.name for file in programs[1:] if file in changed and file.exists()]
-    if start and programs[0] in changed and outdated:
+    as_one = _hosts_rules(programs[0])
+    if start and programs[0] in changed and outdated and not as_one:
         # Their last writes need the running node. The units are still unchanged, so an interrupted round is repeated.
         for stage in reversed(Stage):
             if names := [name for name in outdated if Stage.of_unit(name) is stage]:
@@ -155,10 +156,15 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True, re
         service.run([places.systemctl("daemon-reload")])
     if start:
         service.run([places.systemctl("enable", "--no-reload", *wanted)])
-        for group in (programs[:1], programs[1:]):  # the node, and then all others at once
+        for group in [programs] if as_one else [programs[:1], programs[1:]]:  # the node comes first
             for verb, is_changed in (("restart", True), ("start", False)):
                 if names := [file.name for file in group if (file in changed) == is_changed]:
                     service.run([places.systemctl(verb, *names)])
+
+
+def _hosts_rules(node: FilePath) -> bool:
+    """Return True if the installed node runs rules. Their last commands need the drivers, so all restart together."""
+    return node.exists() and TAKES_TURNS in node.read_text(encoding="utf-8")
 
 
 def stop(places: Places, *, uninstall: bool) -> int:

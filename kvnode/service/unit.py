@@ -20,6 +20,8 @@ AGENT_STATE: Final = "/var/lib/kvagents"
 HOMES: Final = ("/home", "/root", "/run/user")
 """The directories that ``ProtectHome=`` hides."""
 HOUSE_MARK: Final = "# Written by `kv up --install`, which also removes it."
+TAKES_TURNS: Final = "# Its rules stop before the other services, and its node after them. It sees to that itself."
+"""Marks the unit of a node that shares its process with rules."""
 WATCHDOG_S: Final = 30
 """systemd restarts a node whose driver loop has not run for this long."""
 PROGRAM_WATCHDOG_S: Final = 8
@@ -143,7 +145,7 @@ class Unit:
         lines = (*watchdog, "TimeoutStartSec=infinity", "TimeoutStopSec=30")
         order = ["# Agents start after the node, and stop before it.", f"Before={_agent_slice(user=self.user)}"]
         if any(folder.startswith(f"{FIRST_TO_STOP}-") for folder in self.guests):
-            order = ["# Its rules stop before the other services, and its node after them. It sees to that itself."]
+            order = [TAKES_TURNS]
         own = [*_NODE, *_device_lines(self.devices, self.groups)]
         for folder in self.guests:
             own += _own_folder(folder)
