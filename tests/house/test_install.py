@@ -14,7 +14,7 @@ from kvhouse.runtime import running, units
 from kvhouse.runtime.steward import Steward
 from kvnode.client import Unavailable
 from kvnode.service import install
-from kvnode.service.unit import HOUSE_MARK
+from kvnode.service.unit import HOUSE_MARK, AgentUnit, Unit
 from tests.support.commands import Result, fake, kv, kv_here
 
 __all__ = ["fake", "kv", "kv_here"]
@@ -145,3 +145,15 @@ def test_an_upgrade_stops_the_agents_before_their_node(root: Path, monkeypatch: 
         units.install(places, dict.fromkeys(names, f"{HOUSE_MARK}\n# Release {release}\n"))
     steps = [tuple(words[-2:]) for words in commands if "enable" not in words]
     assert steps == [("stop", names[1]), ("restart", names[0]), ("restart", names[1])]
+
+
+def test_an_upgrade_does_not_stop_a_driver_before_the_rules_of_a_compact_house(root: Path, monkeypatch) -> None:
+    commands = []
+    monkeypatch.setattr(install, "run", commands.extend)
+    places = install.Places.of(True, os.environ)
+    programs = Unit("house", (), of_house=True, guests=["rules-house"]), AgentUnit("gpio", "house", (), of_house=True)
+    for release in ("1", "2"):
+        commands.clear()
+        units.install(places, {unit.file_name: f"{unit.text()}# Release {release}\n" for unit in programs})
+    steps = [list(words[-3:]) for words in commands if "enable" not in words]
+    assert steps == [["restart", *(unit.file_name for unit in programs)]]

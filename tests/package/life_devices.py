@@ -1,21 +1,37 @@
 """The MQTT plugs of test_life.py, and a device that answers to lamp.local. Arguments: FOLDER OWN_ADDRESS BROKER.
 
 FOLDER has the file `token`, and gets the log `commands` and a file with each plug's state. Like much firmware, the
-plugs keep their state when the broker goes, and return with a new client id and without a session.
+plugs keep their state when the broker goes, and return with a new client id and without a session. The log also
+has the changes of the Modbus pump.
 """
 
 from __future__ import annotations
 
 import itertools
 import sys
+import threading
 import time
 from contextlib import suppress
 from pathlib import Path
 
 from paho.mqtt.client import MQTT_ERR_SUCCESS, CallbackAPIVersion, Client
+from pymodbus.client import ModbusTcpClient
+from pymodbus.exceptions import ModbusException
 from zeroconf import ServiceInfo, Zeroconf
 
 PLUGS = ("heater", "valve")
+
+
+def log_pump(folder: Path, address: str) -> None:
+    client = ModbusTcpClient(address)
+    was_on = False
+    while True:
+        with suppress(ModbusException), (folder / "commands").open("a") as log:
+            is_on = client.read_coils(0).bits[0]
+            if is_on != was_on:
+                log.write(f"pump {is_on}\n".lower())
+            was_on = is_on
+        time.sleep(0.1)
 
 
 def main(folder: Path, own_address: str, broker: str) -> None:
@@ -33,6 +49,7 @@ def main(folder: Path, own_address: str, broker: str) -> None:
 
     for plug in PLUGS:
         (folder / plug).write_text("false")
+    threading.Thread(target=log_pump, args=(folder, own_address), daemon=True).start()
     service = "_modbus._tcp.local."
     lamp = ServiceInfo(service, f"lamp.{service}", port=503, server="lamp.local.", parsed_addresses=[own_address])
     Zeroconf(interfaces=[own_address]).register_service(lamp)

@@ -125,9 +125,8 @@ class Life:
         commands.write_text("")
         version = self.form.upgrade()
         self.expect("the new version", lambda: self.runs_only(version))
-        for plug in PLUGS:
+        for plug in (*PLUGS, "pump"):
             self.expect(f"the {plug} to be off meanwhile", lambda name=plug: f"{name} false" in commands.read_text(), 5)
-        self.expect("the pump to be off with its valve", lambda: self.state_of("pump") == "false", 20)
         self.switch_all_on()
 
     def boot_without_the_adapter(self) -> None:
