@@ -73,7 +73,7 @@ class Wires:
         return accept
 
     async def _serve(self, target: int, near: asyncio.StreamReader, near_out: asyncio.StreamWriter) -> None:
-        source = self._source(near_out.get_extra_info("peername")[1])
+        source = self._source(near_out.get_extra_info("peername")[1], self._ports[target])
         ends = frozenset({source, target})
         if self._off in ends:
             near_out.transport.abort()
@@ -112,19 +112,19 @@ class Wires:
         finally:
             sink.close()
 
-    def _source(self, port: int) -> int:
+    def _source(self, port: int, to_port: int) -> int:
         """Which node's process connected from this port; -1 if it is none."""
-        inode = _inode_of(port)
+        inode = _inode_of(port, to_port)
         owned = (node for node, pid in enumerate(self._pids()) if pid and inode in _sockets_of(pid))
         return next(owned, -1) if inode else -1
 
 
-def _inode_of(port: int) -> str:
-    """The socket whose own end is this loopback port."""
-    local = f"0100007F:{port:04X}"
+def _inode_of(port: int, to_port: int) -> str:
+    """The socket between two loopback ports. Connections to different servers may have the same port of their own."""
+    ends = [f"0100007F:{number:04X}" for number in (port, to_port)]
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
         fields = line.split()
-        if fields[1] == local and fields[9] != "0":
+        if fields[1:3] == ends and fields[9] != "0":
             return fields[9]
     return ""
 
