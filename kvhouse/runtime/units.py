@@ -144,7 +144,7 @@ def install(places: Places, wanted: Mapping[str, str], *, start: bool = True, re
     programs = [file for file in files if not file.name.startswith(STEWARD)]
     outdated = [file.name for file in programs[1:] if file in changed and file.exists()]
     as_one = _hosts_rules(programs[0])
-    if start and programs[0] in changed and outdated and not as_one:
+    if start and programs[0] in changed and not as_one:
         # Their last writes need the running node. The units are still unchanged, so an interrupted round is repeated.
         for stage in reversed(Stage):
             if names := [name for name in outdated if Stage.of_unit(name) is stage]:
