@@ -17,7 +17,7 @@ NUMBER = r"\d+(?: \d{3})*(?:\.\d+)?"
 
 def rows(text: str, corner: str) -> dict[str, dict[str, str]]:
     """The table whose first row begins so, by row and column."""
-    lines = text[text.index(f"| {corner} | kvnode |") :].partition("\n\n")[0].splitlines()
+    lines = text[text.index(f"| {corner} |") :].partition("\n\n")[0].splitlines()
     head, _, *body = ([cell.strip() for cell in line.strip("|").split(" |")] for line in lines)
     return {cells[0]: dict(zip(head[1:], cells[1:], strict=True)) for cells in body}
 
@@ -49,14 +49,14 @@ def test_the_figures_of_hosts_and_hubs_are_those_of_the_results() -> None:
 def test_the_summary_in_the_readme_holds() -> None:
     summary = " ".join(README.split())
     store = rows(PERFORMANCE, "measure")
-    ours, _, home_assistant = map(value, rows(PERFORMANCE, "the house")["motion to command, median, ms"].values())
+    *forms, home_assistant = map(value, rows(PERFORMANCE, "the house")["motion to command, median, ms"].values())
     batched = value(store["writes per second, in batches of 100"]["kvnode"])
     claims = {
         "a read takes less than 0.5 ms": value(store["one read, ms"]["kvnode"]) < 0.5,
         "a write to disk less than 2 ms": value(store["one write, ms"]["kvnode"]) < 2,
         "more than 15 000 writes a second": batched > 15_000,
-        "in less than 10 ms": ours < 10,
-        "Home Assistant is quicker": home_assistant < ours,
+        "in less than 10 ms": max(forms) < 10,
+        "Home Assistant is quicker": home_assistant < min(forms),
     }
     assert [claim for claim, holds in claims.items() if claim not in summary or not holds] == []
 
