@@ -29,6 +29,13 @@ def tab(chromium, web):
         yield opened
 
 
+@pytest.fixture
+def own_tab(chromium, tab, web):
+    """A tab that has no form, request or stopped clock of another test."""
+    with new_tab(chromium, web.url) as opened:
+        yield opened
+
+
 def card(page, name):
     return page.locator(".tile", has=page.get_by_role("link", name=name))
 
@@ -229,32 +236,32 @@ def test_a_rule_is_changed_in_the_form_of_its_recipe(tab, web):
     web.wait_for("agent.rules.shed.lamp", None)
 
 
-def test_a_verdict_that_arrives_while_save_is_pressed_does_not_lose_the_click(tab, web):
+def test_a_verdict_that_arrives_while_save_is_pressed_does_not_lose_the_click(own_tab, web):
     rule = {"in": "home.pir", "when": "motion", "if": "humidity < 40", "again": "ignore", "do": {"home.valve": True}}
     web.write({"agent.rules.shed.water": rule})
-    page = tab.open("#/rules/shed")
+    page = own_tab.open("#/rules/shed")
     held = []
     page.route("**/rules.check", lambda route: held.append(route))
     button(page, "Edit shed.water").click()
     page.get_by_role("group", name="Only if").get_by_label("Value").fill("35")
     while not any("35" in route.request.post_data for route in held):
-        tab.settle()
+        own_tab.settle()
     button(page, "Save").hover(position={"x": 20, "y": 3})
     page.evaluate("{ const now = performance.now(); performance.now = () => now; } 0")  # the press is short
     page.mouse.down()
     with page.expect_request_finished(lambda request: request == held[-1].request):
         held[-1].continue_()
-    tab.settle()
+    own_tab.settle()
     page.unroute("**/rules.check")
     page.mouse.up()
     web.wait_for("agent.rules.shed.water", rule | {"if": "humidity < 35"})
 
 
-def test_any_other_rule_is_changed_field_by_field_and_keeps_the_rest(tab, web):
+def test_any_other_rule_is_changed_field_by_field_and_keeps_the_rest(own_tab, web):
     steps = [{"home.valve": True, "event": {"home.notify": "Wet " * 1200}}, "20 min", {"home.valve": False}]
     rule = {"in": "home.pir", "when": "motion", "if": "humidity < 40", "again": "ignore", "do": steps}
     web.write({"agent.rules.shed.garden.water": rule})  # too large for a watch
-    page = tab.open("#/rules/shed")
+    page = own_tab.open("#/rules/shed")
     button(page, "Edit shed.garden.water").click()
     page.get_by_role("group", name="Only if").get_by_label("Value").fill("35")
     then = page.get_by_role("group", name="Then")
@@ -262,17 +269,45 @@ def test_any_other_rule_is_changed_field_by_field_and_keeps_the_rest(tab, web):
     button(then, "Device").click()
     then.get_by_role("combobox", name="Device").select_option(label="Living room thermostat")
     then.get_by_role("textbox", name="Value").fill("19,5")
-    tab.check("editor")
+    own_tab.check("editor")
     button(page, "As text").click()
     text = page.get_by_label("The rule as text")
     written = text.input_value()
+    assert [typed for typed in ("< 35", "450 s", "19.5") if typed not in written] == []
     text.fill(written.replace("< 35", "<"))
     button(page, "Save").click()
     expect(page.locator("form").get_by_role("alert")).to_contain_text("not a valid expression")
     text.fill(written.replace("ignore", "restart"))
+    expect(page.locator("form .sentence")).to_contain_text("19.5")
     button(page, "Save").click()
     steps = [steps[0], "450 s", steps[2] | {"home.living_room.thermostat.setpoint": 19.5}]
     web.wait_for("agent.rules.shed.garden.water", rule | {"if": "humidity < 35", "again": "restart", "do": steps})
+
+
+def test_typed_text_outlasts_a_move_of_its_form_and_the_late_answer_to_another(own_tab, web):
+    rule = {"in": "home.pir", "when": "motion", "again": "ignore", "do": {"home.horn": True}}
+    web.write({"agent.rules.loft.one": rule, "agent.rules.loft.two": rule})
+    page = own_tab.open("#/rules/loft")
+    held = []
+    page.route("**/edits", lambda route: held.append(route), times=1)
+    button(page, "Edit loft.one").click()
+    expect(page.locator("form .sentence")).to_be_visible()
+    button(page, "Save").click()
+    while not held:
+        own_tab.settle()
+    button(page, "Edit loft.two").press("Enter")
+    form = page.get_by_role("form", name="Two")
+    expect(form.locator(".sentence")).to_be_visible()
+    held[0].continue_()
+    expect(page.locator(".toast")).to_contain_text("Saved.")
+    assert form.is_visible()
+
+    button(form, "As text").click()
+    text = form.get_by_label("The rule as text")
+    text.fill(text.input_value().replace("ignore", "restart"))
+    page.get_by_label("Filter rules").fill("no such rule")
+    expect(page.get_by_role("article")).to_have_count(0)
+    assert "restart" in text.input_value()
 
 
 def test_rules_are_sentences_and_computed_values_are_shown(tab, web):
@@ -302,6 +337,7 @@ def test_rules_are_sentences_and_computed_values_are_shown(tab, web):
     }
     web.write({f"agent.rules.words.r{n}": rule for n, rule in enumerate(sentences.values())})
     web.write({"agent.rules.words": {"in": "home.pir"}, "home.pir.dew": 12})
+    web.write({"@.about.home.lamp": {"name": "Ceiling lamp", "area": "Study"}})
     page = tab.open("#/rules/words")
     for number, sentence in enumerate(sentences):
         expect(page.get_by_role("article", name=f"words.r{number}").locator(".rule-head + p")).to_have_text(sentence)

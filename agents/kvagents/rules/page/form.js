@@ -72,7 +72,7 @@ export function ruleForm(kv, { agent, rules, devices, points, resolve, close, ro
   function showText(first) {
     let text = first;
     const draw = () => html`<div class="field"><label for="rule-text">${t("The rule as text")}</label>
-      <textarea id="rule-text" class="mono" rows=${Math.min(24, Math.max(6, text.split("\n").length + 1))} spellcheck="false" autocapitalize="none" .value=${first} @input=${(event) => (text = event.target.value)}></textarea></div>`;
+      <textarea id="rule-text" class="mono" rows=${Math.min(24, Math.max(6, text.split("\n").length + 1))} spellcheck="false" autocapitalize="none" .value=${text} @input=${(event) => (text = event.target.value)}></textarea></div>`;
     view = { sort: "text", draw, body: () => (text === first ? { entry } : { entry, text }) };
   }
 

@@ -56,8 +56,13 @@ export default function rules(kv) {
     const row = shown && (await parts.attempt(async () => ({ ...(await api.read(shown.path)), path: shown.path })));
     if ((shown && !row?.value) || !watch) return;
     const agent = row ? paths.split(row.path)[2] : agentName();
-    const close = () => ((form = null), kv.focusSoon(".page-head button"));
-    form = { path: row?.path, draw: ruleForm(kv, { agent, rules: watch.rows, devices: () => house.devices, points, resolve, row, base, close }) };
+    const close = () => {
+      if (form?.draw !== draw) return; // another form has been opened while this one was being saved
+      form = null;
+      kv.focusSoon(".page-head button");
+    };
+    const draw = ruleForm(kv, { agent, rules: watch.rows, devices: () => house.devices, points, resolve, row, base, close });
+    form = { path: row?.path, draw };
     kv.focusSoon(".rule-form :is(select, input)");
   }
 
