@@ -64,7 +64,7 @@ class Places:
     def make_agents_folder(self) -> None:
         """Create :attr:`agents`. System services pass through it as other users, whatever the umask is."""
         self.agents.mkdir(mode=0o700, parents=True, exist_ok=True)
-        if not self.user:
+        if not self.user and self.agents.stat().st_mode & 0o777 != 0o755:  # a container's may be read-only
             self.agents.chmod(0o755)
 
     def house_units(self) -> list[FilePath]:
