@@ -231,7 +231,7 @@ class Story(NamedTuple):
                 case [_, path, "on", *_]:
                     lines.append(line)
                     view.add(path.partition(".")[0])
-                    if "serial" in site:  # until the lead has the declaration, a set there is no command
+                    if "serial" in site:  # a set at the lead is a command only after the declaration has arrived
                         lines.append("run 1 s")
                 case _:
                     lines.append(line)
@@ -270,7 +270,10 @@ def _prepared(line: str) -> str:
 
 
 def _scenario(building: list[str], steps: list[tuple[float, str]], end: float) -> str:
+    """Write a scenario in which the agents start once the first values have been read, whatever the house's layout."""
     lines = list(building)
+    first_agent = next(number for number, line in enumerate(lines) if line.startswith("agent "))
+    lines.insert(first_agent, f"run {CHECK_S:.0f} s")
     for time, line in sorted(steps, key=lambda step: step[0]):
         lines += [f"run until {time:.1f} s", line]
     return "\n".join([*lines, f"run until {end:.1f} s"])
