@@ -53,6 +53,7 @@ BUGS = {
             "messages_go_once",
             {
                 "kvagents.notify.agent._Sender._catch_up": lambda _: idle,
+                "kvagents.notify.agent._Sender._take_missed": returns(None),
                 "kvagents.framework.tree.replay.Replay.to_topics": returns(None),
                 "kvagents.framework.tree.replay.Replay._replay_event": returns(None),
             },
