@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from importlib import import_module
+from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
 
@@ -122,6 +124,15 @@ def plant(bug: Bug, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_each_law_has_a_bug() -> None:
     assert {bug.law for bug in BUGS.values()} >= {law.__name__ for law in (*LAWS, *cause_laws.LAWS)}
+
+
+def test_the_bugs_of_all_laws_replace_functions_that_exist() -> None:
+    """Most are planted only by proofs, which run long after a function has moved."""
+    files = Path(__file__).parent.glob("test_*_laws.py")
+    tables = [getattr(import_module(f"tests.houses.{file.stem}"), "BUGS", {}) for file in files]
+    bugs = [row if isinstance(row, Bug) else row[-1] for table in tables for row in table.values()]
+    assert bugs
+    assert all(resolve_name(target) is not None for bug in bugs for target in bug.replacements)
 
 
 @pytest.mark.slow
