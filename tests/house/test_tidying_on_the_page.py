@@ -39,7 +39,7 @@ def test_the_second_day(real_house: RealHouse) -> None:
     with (
         house.up("--compact"),
         plugs_at(house) as gateway,
-        LocalServer(lambda _: Response()) as phone,
+        LocalServer(lambda _: Response({"id": "a1", "event": "message"})) as phone,
         launch() as browser,
         new_tab(browser, house.url, viewport=PHONE) as tab,
     ):
@@ -51,10 +51,15 @@ def test_the_second_day(real_house: RealHouse) -> None:
         rename_twice_and_undo(tab, house)
         delete_a_helper(tab)
         house.kv("edit", "agent.notify.house.phone", "after=1")
+        await_message(phone, "cannot act without Armed")  # a channel that starts gives lost devices another minute
         gateway.unplug(address)
-        wait_for(lambda: any(re.search(SILENT, one.body.decode()) for one in list(phone.requests)), "the message")
+        await_message(phone, SILENT)
         assert re.search(SILENT, house.kv("errors"))
         mend_from_the_inbox(tab, house)
+
+
+def await_message(phone: LocalServer, pattern: str) -> None:
+    wait_for(lambda: any(re.search(pattern, one.body.decode()) for one in list(phone.requests)), pattern)
 
 
 def adopt_the_freezer(tab: Tab, house: RealHouse) -> None:
