@@ -56,6 +56,7 @@ def test_edits_move_nothing_or_say_what_they_do(real_house: RealHouse) -> None:
         house.write(text)
         with house.up():
             house.until("home.bath.washer.on", True)
+            wait_for(lambda: changes(valve) == [(40,)], "the valve")
             house.until("home.valve", 40)
             for path, value in (("goal", "21"), ("main", "true"), ("window", "true")):
                 house.kv("set", f"home.bath.{path}", value)
