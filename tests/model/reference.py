@@ -337,7 +337,7 @@ class Rules:
             return
         is_loss_known = output.is_loss_known
         output.has_lost_step = output.is_loss_known = False
-        if step is not None and not is_loss_known and step.rule not in self.active:
+        if not is_loss_known:
             output.step = None
             return
         is_mid_run = step is not None and (step in self.running or step.rule in self.active)

@@ -28,6 +28,7 @@ IN_THE_GATE = [
     ("door:else", 4, DANGERS),
     ("valve:bare", 4, OUTAGES),
     ("valve:run", 4, OUTAGES),
+    ("valve:flash", 4, OUTAGES),
     ("valve:run", 4, ("input", "agent", "hold", "release", "danger")),
     ("setpoint:at", 4, OUTAGES),
 ]
@@ -103,6 +104,9 @@ def test_the_product_agrees_with_the_model(setup, depth, verbs):
         ("door:else", "pause=a a pause=a", 0),
         ("setpoint:week", "pause=a set=25 pause=a", 9),
         ("setpoint:run", "a crash", 8),
+        ("setpoint:flash", "a blackout", 8),
+        ("setpoint:flash", "a power power", 20),
+        ("setpoint:flash", "a power power wait", 21),
         ("setpoint:hands", "set=25 a crash wait", 8),
         ("setpoint:borrow", "danger a danger a", 21),
         ("setpoint:borrow", "danger set=25 a danger a", 21),
@@ -140,6 +144,12 @@ def test_the_answer_to_one_order(setup, order, value):
 def test_a_door_that_is_not_where_its_rule_wants_it_is_reported(setup, order, is_reported):
     codes = [trouble.code for trouble in played(setup, order).engine.troubles().values() if trouble]
     assert codes == (["not_moved"] if is_reported else [])
+
+
+@pytest.mark.parametrize("setup", ["setpoint:run", "setpoint:flash"])
+def test_a_run_that_is_cut_short_is_reported(setup):
+    codes = [trouble.code for trouble in played(setup, "a power power").engine.troubles().values() if trouble]
+    assert codes == ["missed"]
 
 
 def played(text, order):
