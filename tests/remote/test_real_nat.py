@@ -132,14 +132,20 @@ def test_release_0_8_works_beside_a_metered_site(internet, tmp_path, old_one):
     cabin.join([hub], "--metered")
     agent = ("agent", "run", "http", "shared", "--data", "agent")
     cabin.start(*agent, ready="driving")
-    house.start(*agent, ready="standby")
+    house.start(*agent, ready="driving")  # a metered host leads last
 
+    def claim():
+        entry = value(house, "@.claims.http.shared")
+        return entry["host"].partition("/")[0], entry["token"]
+
+    assert claim() == ("house", 2)
+    cabin.kv("cluster", "lead", "cabin")
     time.sleep(FORGETS_AFTER_S + 10)
-    assert value(house, "@.claims.http.shared")["token"] == 1
+    assert claim() == ("cabin", 3)
     for host in hosts.values():
         assert "host_down" not in log(host)
         assert "nothing heard" not in log(host)
         host.kv("set", f"home.{host.name}.door", "shut", "--ack", "all")
 
     internet.power_off(cabin)
-    until(lambda: value(house, "@.claims.http.shared")["token"] == 2, "the standby takes over")
+    until(lambda: claim() == ("house", 4), "the standby takes over")
