@@ -49,7 +49,8 @@ def test_a_rule_and_a_lamp_of_different_versions(old, old_kind, tmp_path):
         kv = stack.enter_context(sync.connect(today.address))
         for path, entry in ({"agent.knx.house": {"host": gateway}, "home.wish": "none"} | ENTRIES).items():
             kv.set(path, entry)
-        for kind in ("knx", "rules"):
+
+        def start(kind):
             node, env = (before, old) if kind == old_kind else (today, {})
             words = ["agent", "run", kind, "house", "--node", node.address, "--data", str(tmp_path / kind)]
             spawn(stack, sys.executable, "-m", "kvnode", *words, env=environment(env))
@@ -57,8 +58,10 @@ def test_a_rule_and_a_lamp_of_different_versions(old, old_kind, tmp_path):
         def value(path):
             return getattr(kv.point(path).reading, "value", None)
 
+        start("knx")
         until(lambda: value("home.lamp"), False, "the lamp")
         until(lambda: kv.point("home.lamp").point.source is not None, True, "the source")
+        start("rules")  # until they have seen a new declaration, they would overwrite the lamp's reading
         until(lambda: value("@.status.agent.rules.house") is not None, True, "the rules")
         outcome = kv.command("home.lamp", False).outcome
         assert outcome is (Outcome.SENT if old_kind == "knx" else Outcome.DONE)
