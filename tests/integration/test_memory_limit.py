@@ -10,13 +10,11 @@ import pytest
 from kvnode.client import Put, Refused, sync
 from kvnode.testing.processes import NodeProcess
 
-LIMIT = 128 << 20
 
-
-def fill(kv, size, at_once):
+def fill(kv, size, at_once, limit):
     """Write until the node takes no more, in smaller batches once it has no room for large ones."""
     count = 0
-    while count * size < LIMIT:
+    while count * size < limit:
         try:
             kv.batch([Put(f"data.k{count + n}", os.urandom(size)) for n in range(at_once)], timeout=60)
         except Refused as error:
@@ -33,18 +31,22 @@ def fill(kv, size, at_once):
 @pytest.mark.integration
 @pytest.mark.cold_start
 @pytest.mark.parametrize(
-    ("size", "at_once"),
+    ("size", "at_once", "limit_mib"),
     [
-        (8_000, 20),
-        *(pytest.param(*case, marks=pytest.mark.proof) for case in ((20, 500), (8_000, 900), (1_000_000, 1))),
+        (8_000, 20, 128),
+        *(
+            pytest.param(*case, marks=pytest.mark.proof)
+            for case in ((20, 500, 128), (20, 500, 256), (8_000, 900, 128), (1_000_000, 1, 128))
+        ),
     ],
 )
-def test_the_limit_holds_and_a_locked_job_makes_room(tmp_path, size, at_once):
-    with NodeProcess("a", tmp_path, args=["--limits-max-memory-bytes", str(LIMIT)]) as node:
+def test_the_limit_holds_and_a_locked_job_makes_room(tmp_path, size, at_once, limit_mib):
+    limit = limit_mib << 20
+    with NodeProcess("a", tmp_path, args=["--limits-max-memory-bytes", str(limit)]) as node:
         with sync.connect(node.address) as kv:
-            first = fill(kv, size, at_once)
+            first = fill(kv, size, at_once, limit)
             with kv.lock("locks.clean"):
                 node.kv("delete", "data", "--recursive", "--yes", "--timeout", "50")
-            assert fill(kv, size, at_once) > first / 2
+            assert fill(kv, size, at_once, limit) > first / 2
         peak_kib = Path(f"/proc/{node.pid}/status").read_text().partition("VmHWM:")[2].split()[0]
-    assert int(peak_kib) << 10 < LIMIT
+    assert int(peak_kib) << 10 < limit

@@ -29,9 +29,8 @@ HIGHEST: Final = 0.95
 """The share that a large write may reach on its way to the disk."""
 ENTRY_BYTES: Final = 250
 """The approximate memory of an entry besides its body."""
-DELETE_BYTES: Final = 128
-MOST_DELETE_BYTES: Final = 24 << 20
-"""The reserve for each entry, and for all. Deleting many small values takes memory until the tombstones are gone."""
+DELETE_BYTES: Final = 192
+"""The reserve for each entry. Deleting many small values takes memory until the tombstones are gone."""
 SMALL_BYTES: Final = 16
 """A value of up to this size, such as any number, may replace a smaller one."""
 COPIES: Final = 4
@@ -108,7 +107,7 @@ class MemoryLimit:
         resident = self._resident()
         given_up = self._largest_tree - tree
         returned = max(self._resident_then - resident, 0)
-        reserve = min(DELETE_BYTES * len(self._state.tree), MOST_DELETE_BYTES)
+        reserve = DELETE_BYTES * len(self._state.tree)
         used = resident - max(given_up - returned, 0) + reserve
         plausible = self._empty_bytes + MOST_PER_TREE_BYTE * tree
         return max(min(used, plausible), tree)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import replace
 from itertools import pairwise
+from types import SimpleNamespace
 from typing import Any
 
 import anyio
@@ -226,6 +227,14 @@ async def test_a_store_that_peers_have_filled_and_emptied_takes_writes_again() -
         await b.set("cam", 0)
         await node.until("cam", 0)
         await kv.set("new", 1)
+
+
+@pytest.mark.parametrize(("entries", "is_full"), [(350_000, False), (460_000, True)])
+def test_the_reserve_for_deleting_grows_with_the_tree(entries: int, is_full: bool) -> None:
+    """Deleting 460 000 small values takes a node of this size past 256 MiB."""
+    state = SimpleNamespace(name="a", body_bytes=20 * entries, tree=range(entries))
+    limit = MemoryLimit(state, 256 << 20, resident=lambda: (41 << 20) + 360 * entries)
+    assert (limit.refusal() is not None) == is_full
 
 
 async def test_a_write_too_large_for_the_remaining_memory_is_refused() -> None:
