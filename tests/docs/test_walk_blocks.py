@@ -61,6 +61,11 @@ GPIO = "kv agent simulate gpio --port {port}"
 LAMP = """kv set agent.gpio.house.lamp '{"line": 2, "mode": "write", "state": "%s", "src": true}'"""
 GPIO_AGENT = "kv agent run gpio house --chip sim:127.0.0.1:{port}"
 KNX = "kv agent simulate knx --port {udp}"
+GROUP_ADDRESSES = """\
+"Group name";"Address";"DatapointType"
+"Lamp";"1/0/1";"DPST-1-1"
+"Consigne salon";"3/0/2";"DPST-9-1"
+"""
 ONEWIRE = "kv agent simulate onewire --port {other}"
 NEIGHBOUR = {"name": "eth0", "chassis": [{"name": [{"value": "switch"}]}], "port": [{"id": [{"value": "p4"}]}]}
 CHANNELS = {
@@ -106,7 +111,7 @@ SETTINGS = {
     "agents/knx": Setting(
         ("""kv set agent.knx.house '{"host": "127.0.0.1:{udp}", "dest": "home"}'""",),
         {"house.knxproj": "house.csv"},
-        {"house.csv": '"Group name";"Address";"DatapointType"\n"Lamp";"1/0/1";"DPST-1-1"\n'},
+        {"house.csv": GROUP_ADDRESSES},
     ),
     "agents/modbus": Setting(
         (),
