@@ -28,6 +28,10 @@ def fill(kv, size, at_once, limit):
     pytest.fail("nothing was refused")
 
 
+def peak_bytes(node):
+    return int(Path(f"/proc/{node.pid}/status").read_text().partition("VmHWM:")[2].split()[0]) << 10
+
+
 @pytest.mark.integration
 @pytest.mark.cold_start
 @pytest.mark.parametrize(
@@ -48,5 +52,20 @@ def test_the_limit_holds_and_a_locked_job_makes_room(tmp_path, size, at_once, li
             with kv.lock("locks.clean"):
                 node.kv("delete", "data", "--recursive", "--yes", "--timeout", "50")
             assert fill(kv, size, at_once, limit) > first / 2
-        peak_kib = Path(f"/proc/{node.pid}/status").read_text().partition("VmHWM:")[2].split()[0]
-    assert int(peak_kib) << 10 < limit
+        assert peak_bytes(node) < limit
+
+
+@pytest.mark.integration
+@pytest.mark.cold_start
+@pytest.mark.proof
+@pytest.mark.parametrize("limit_mib", [64, 96, 128])
+def test_the_limit_holds_for_a_delete_after_a_restart(tmp_path, limit_mib):
+    """A tombstone is larger if it replaces what another process wrote, since it needs a vector."""
+    limit = limit_mib << 20
+    with NodeProcess("a", tmp_path, args=["--limits-max-memory-bytes", str(limit)]) as node:
+        with sync.connect(node.address) as kv:
+            fill(kv, 20, 500, limit)
+        node.kill()
+        node.start()
+        node.kv("delete", "data", "--recursive", "--yes", "--timeout", "50")
+        assert peak_bytes(node) < limit

@@ -29,8 +29,12 @@ HIGHEST: Final = 0.95
 """The share that a large write may reach on its way to the disk."""
 ENTRY_BYTES: Final = 250
 """The approximate memory of an entry besides its body."""
-DELETE_BYTES: Final = 192
+DELETE_BYTES: Final = 160
 """The reserve for each entry. Deleting many small values takes memory until the tombstones are gone."""
+WAITING_BYTES: Final = 448
+"""The further reserve for a tombstone that waits for the garbage collector."""
+MOST_WAITING: Final = 30_000
+"""The number of waiting tombstones that the reserve covers. An absent member lets all of them wait."""
 SMALL_BYTES: Final = 16
 """A value of up to this size, such as any number, may replace a smaller one."""
 COPIES: Final = 4
@@ -107,7 +111,8 @@ class MemoryLimit:
         resident = self._resident()
         given_up = self._largest_tree - tree
         returned = max(self._resident_then - resident, 0)
-        reserve = DELETE_BYTES * len(self._state.tree)
+        entries = len(self._state.tree)
+        reserve = DELETE_BYTES * entries + WAITING_BYTES * min(entries, MOST_WAITING)
         used = resident - max(given_up - returned, 0) + reserve
         plausible = self._empty_bytes + MOST_PER_TREE_BYTE * tree
         return max(min(used, plausible), tree)

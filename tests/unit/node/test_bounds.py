@@ -229,11 +229,14 @@ async def test_a_store_that_peers_have_filled_and_emptied_takes_writes_again() -
         await kv.set("new", 1)
 
 
-@pytest.mark.parametrize(("entries", "is_full"), [(350_000, False), (460_000, True)])
-def test_the_reserve_for_deleting_grows_with_the_tree(entries: int, is_full: bool) -> None:
-    """Deleting 460 000 small values takes a node of this size past 256 MiB."""
+@pytest.mark.parametrize(
+    ("limit_mib", "entries", "is_full"),
+    [(96, 60_000, False), (96, 78_000, True), (256, 350_000, False), (256, 460_000, True)],
+)
+def test_the_reserve_for_deleting_grows_with_the_tree(limit_mib: int, entries: int, is_full: bool) -> None:
+    """Deleting the larger number of small values takes a node past its limit."""
     state = SimpleNamespace(name="a", body_bytes=20 * entries, tree=range(entries))
-    limit = MemoryLimit(state, 256 << 20, resident=lambda: (41 << 20) + 360 * entries)
+    limit = MemoryLimit(state, limit_mib << 20, resident=lambda: (41 << 20) + 360 * entries)
     assert (limit.refusal() is not None) == is_full
 
 
