@@ -43,7 +43,7 @@ _SORTS: Final = {
     "gap": (r"\.\.\.", r".*?"),
 }
 """For each sort of text: how to find it on a page, and what a run may print in its place."""
-_VERSION: Final = r"(?<![\w.])\d+\.\d+\.\d+(?![\w.])"
+_VERSION: Final = r"(?<![\w.])\d+\.\d+\.\d+(?:rc\d+)?(?![\w.])"
 _LOG_RECORD: Final = re.compile(r'\{"time": "[^"]*", "level": .*"logger": ')
 
 
