@@ -221,6 +221,7 @@ def test_an_adopted_device_is_replaced_and_removed(tab, web):
     button(page, "Remove").click()
     button(page.get_by_role("dialog"), "Remove").click()
     web.wait_for(request, {"adopt_device": "new", "dest": "home.plug", "enabled": False})
+    expect(page).to_have_url(f"{tab.url}#/rooms")
 
 
 def test_the_devices_of_another_kind_are_adopted_and_replaced_in_the_same_way(tab, web):

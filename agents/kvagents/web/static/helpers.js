@@ -4,7 +4,7 @@ import { ask } from "./api.js";
 import { House, roomsOf, spokenNames } from "./devices.js";
 import { deletion, edit, offerUndo, remember } from "./edits.js";
 import { changed, onFrame } from "./live.js";
-import { attempt, closeQuestion, confirm, entered, href, icon, lookOf, say } from "./parts.js";
+import { attempt, closeQuestion, confirm, entered, goAfter, href, icon, lookOf, say } from "./parts.js";
 import { slug, split } from "./paths.js";
 import { entryAt, rowsBelow } from "./placing.js";
 import { addGroup } from "./things.js";
@@ -139,7 +139,7 @@ export async function removeHelper({ name, main: { path } }) {
   const own = (await Promise.all([entryAt(path), entryAt(`@.about.${path}`)])).flatMap((row) => row ?? []);
   const listed = rules.length ? html`<p>${t("The rules that it starts are deleted too:")}</p><ul>${rules.map((rule) => html`<li>${title(split(rule.path))}</li>`)}</ul>` : nothing;
   const question = { title: t("Delete {name}?", { name }), body: listed, yes: t("Delete") };
-  if (await edit([...own, ...rules].map(deletion), t("Deleted {name}.", { name }), question)) location.hash = "#/rooms";
+  await goAfter(edit([...own, ...rules].map(deletion), t("Deleted {name}.", { name }), question), "#/rooms");
   changed();
 }
 

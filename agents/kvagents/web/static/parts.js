@@ -75,6 +75,16 @@ export async function attempt(act) {
   }
 }
 
+/**
+ * Go to another page once `work` has succeeded, unless the user has moved on in the meantime.
+ * @param {Promise<unknown>} work
+ * @param {string} hash such as `#/rooms`
+ */
+export async function goAfter(work, hash) {
+  const from = location.hash;
+  if ((await work) && location.hash === from) location.hash = hash;
+}
+
 /** @type {{title: string, body: any, yes: string, isDanger: boolean, canCancel: boolean, answer: (yes: boolean) => void} | null} */
 let question = null;
 

@@ -5,7 +5,7 @@ import { ROOM_ORDER } from "./devices.js";
 import { deletion, edit, editForGood } from "./edits.js";
 import { deviceIcon } from "./icons.js";
 import { live } from "./live.js";
-import { attempt, confirm, entered, icon, say } from "./parts.js";
+import { attempt, confirm, entered, goAfter, icon, say } from "./parts.js";
 import { parent, slug, split } from "./paths.js";
 import { may, session } from "./session.js";
 import { ThingFields } from "./things.js";
@@ -165,7 +165,7 @@ export async function removeDevice(device) {
   const writes = [{ ...request, value: { ...request.value, enabled: false } }, ...names];
   const question = { title: t("Remove {name}", device), body: html`<p>${t("You can adopt it again under Set up.")}</p>`, yes: t("Remove") };
   const write = request.expect.length ? edit : editForGood;
-  if (await write(writes, t("Removed {name}.", device), question)) location.hash = "#/rooms";
+  await goAfter(write(writes, t("Removed {name}.", device), question), "#/rooms");
 }
 
 /** @param {string[]} names in their present order */

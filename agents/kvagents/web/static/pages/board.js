@@ -144,7 +144,7 @@ export default function board(kv) {
     const yes = await parts.confirm(t("New dashboard"), html`<div class="field"><label for="board-name">${t("Name")}</label><input id="board-name" /></div>`, t("Create"));
     const text = parts.entered("board-name");
     if (!yes || !text) return;
-    if (await parts.attempt(() => api.set(entry(text), { title: text, tiles: [] }, []))) kv.go(`#//${encodeURIComponent(text)}`);
+    await parts.goAfter(parts.attempt(() => api.set(entry(text), { title: text, tiles: [] }, [])), `#//${encodeURIComponent(text)}`);
   }
 
   // -- drawing ---------------------------------------------------------------------------------------------------

@@ -215,7 +215,7 @@ export default function value(kv) {
   async function load() {
     const asked = path;
     const found = await api.load(`history/${api.place(path)}`, { query: { limit } }).catch(() => null);
-    if (asked !== path || !found) return;
+    if (asked !== path || !watch || !found) return;
     if (found.path !== path) location.replace(parts.href(found.path)); // rows come in the canonical spelling
     history = found;
     changed();
