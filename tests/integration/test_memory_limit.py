@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 
 import pytest
@@ -69,3 +70,29 @@ def test_the_limit_holds_for_a_delete_after_a_restart(tmp_path, limit_mib):
         node.start()
         node.kv("delete", "data", "--recursive", "--yes", "--timeout", "50")
         assert peak_bytes(node) < limit
+
+
+@pytest.mark.integration
+@pytest.mark.cold_start
+@pytest.mark.proof
+@pytest.mark.parametrize("limit_mib", [80, 128, 256])
+def test_the_limit_holds_for_a_delete_while_a_member_is_away(tmp_path, limit_mib):
+    """All tombstones wait for that member, and each needs a vector, since the member wrote the values."""
+    limit = limit_mib << 20
+    args = ["--limits-max-memory-bytes", str(limit)]
+    with NodeProcess("a", tmp_path, args=args) as a, NodeProcess("b", tmp_path, peers=[a.address], args=args) as b:
+        with sync.connect(a.address) as at_a, sync.connect(b.address) as at_b:
+            at_a.set("hello", 1)
+            at_b.wait_for("hello", 1, timeout=60)
+            count = fill(at_b, 20, 500, limit)
+            at_a.wait_for(f"data.k{count - 1}", timeout=60)
+        b.kill()
+        a.kv("delete", "data", "--recursive", "--yes", "--timeout", "50")
+        b.start()
+        with sync.connect(a.address) as at_a, sync.connect(b.address) as at_b:
+            deadline = time.monotonic() + 120
+            while any(kv.status()["entries"] > 100 or kv.status()["tombstones"] for kv in (at_a, at_b)):
+                assert time.monotonic() < deadline, "the tombstones were not forgotten"
+                time.sleep(0.2)
+            assert fill(at_a, 20, 500, limit) > count / 2
+        assert max(peak_bytes(a), peak_bytes(b)) < limit

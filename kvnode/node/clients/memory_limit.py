@@ -29,12 +29,16 @@ HIGHEST: Final = 0.95
 """The share that a large write may reach on its way to the disk."""
 ENTRY_BYTES: Final = 250
 """The approximate memory of an entry besides its body."""
+TOMBSTONE_BYTES: Final = 300
+"""The least that a tombstone takes beyond that."""
 DELETE_BYTES: Final = 160
-"""The reserve for each entry. Deleting many small values takes memory until the tombstones are gone."""
+"""The reserve for each value. Deleting many small values takes memory until the tombstones are gone."""
 WAITING_BYTES: Final = 448
 """The further reserve for a tombstone that waits for the garbage collector."""
 MOST_WAITING: Final = 30_000
-"""The number of waiting tombstones that the reserve covers. An absent member lets all of them wait."""
+"""The most tombstones that wait on a node without peers. In a cluster, an absent member lets all of them wait."""
+CATCH_UP_BYTES: Final = 256
+"""The further reserve for that many tombstones on their way to a member that has returned."""
 SMALL_BYTES: Final = 16
 """A value of up to this size, such as any number, may replace a smaller one."""
 COPIES: Final = 4
@@ -89,6 +93,8 @@ class MemoryLimit:
         threshold = RELIEVED if tree >= self._full_tree else NEAR
         if used >= threshold * self._most_bytes:
             self._full_tree = min(self._full_tree, tree)
+            if 2 * self._state.tombstones > len(self._state.tree):
+                return f"{share}, and takes no new values until all members have its deletes"
             return f"{share}, and takes no new values"
         self._full_tree = math.inf
         taken = max(used, self._resident()) if new_bytes > LARGE_BYTES else used
@@ -104,18 +110,25 @@ class MemoryLimit:
             self._resident_then = self._resident()
 
     def _tree_bytes(self) -> int:
-        return self._state.body_bytes + ENTRY_BYTES * len(self._state.tree)
+        state = self._state
+        return state.body_bytes + ENTRY_BYTES * len(state.tree) + TOMBSTONE_BYTES * state.tombstones
 
     def _used_bytes(self) -> int:
         tree = self._tree_bytes()
         resident = self._resident()
         given_up = self._largest_tree - tree
         returned = max(self._resident_then - resident, 0)
-        entries = len(self._state.tree)
-        reserve = DELETE_BYTES * entries + WAITING_BYTES * min(entries, MOST_WAITING)
-        used = resident - max(given_up - returned, 0) + reserve
+        used = resident - max(given_up - returned, 0) + self._reserve_bytes()
         plausible = self._empty_bytes + MOST_PER_TREE_BYTE * tree
         return max(min(used, plausible), tree)
+
+    def _reserve_bytes(self) -> int:
+        """Return the memory that deleting all values would take."""
+        state = self._state
+        values = max(len(state.tree) - state.tombstones, 0)
+        if state.members <= {state.name}:
+            return DELETE_BYTES * values + WAITING_BYTES * min(values, MOST_WAITING)
+        return (DELETE_BYTES + WAITING_BYTES) * values + CATCH_UP_BYTES * min(values, MOST_WAITING)
 
     def _admit_lock(self, changes: Sequence[Change]) -> bool:
         """Return True for the write that takes a lock, so that a clean-up job can start."""

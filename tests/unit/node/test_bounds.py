@@ -230,14 +230,29 @@ async def test_a_store_that_peers_have_filled_and_emptied_takes_writes_again() -
 
 
 @pytest.mark.parametrize(
-    ("limit_mib", "entries", "is_full"),
-    [(96, 60_000, False), (96, 78_000, True), (256, 350_000, False), (256, 460_000, True)],
+    ("limit_mib", "members", "fitting", "too_many"),
+    [
+        (96, {"a"}, 60_000, 78_000),
+        (256, {"a"}, 350_000, 460_000),
+        (256, {"a", "b"}, 180_000, 240_000),
+        (256, {"b"}, 180_000, 240_000),  # a partial replica
+    ],
 )
-def test_the_reserve_for_deleting_grows_with_the_tree(limit_mib: int, entries: int, is_full: bool) -> None:
-    """Deleting the larger number of small values takes a node past its limit."""
-    state = SimpleNamespace(name="a", body_bytes=20 * entries, tree=range(entries))
-    limit = MemoryLimit(state, limit_mib << 20, resident=lambda: (41 << 20) + 360 * entries)
-    assert (limit.refusal() is not None) == is_full
+def test_the_reserve_for_deleting_grows_with_the_tree(limit_mib, members, fitting, too_many) -> None:
+    """Deleting `too_many` small values takes a node past its limit."""
+
+    def refusal(entries: int) -> str | None:
+        state = SimpleNamespace(name="a", members=members, body_bytes=20 * entries, tree=range(entries), tombstones=0)
+        return MemoryLimit(state, limit_mib << 20, resident=lambda: (41 << 20) + 360 * entries).refusal()
+
+    assert refusal(fitting) is None
+    assert refusal(too_many).endswith("takes no new values")
+
+
+def test_waiting_tombstones_need_no_reserve_and_are_named_if_they_fill_the_node() -> None:
+    state = SimpleNamespace(name="a", members={"a", "b"}, body_bytes=10**6, tree=range(70_000), tombstones=69_000)
+    assert MemoryLimit(state, 128 << 20, resident=lambda: 110 << 20).refusal() is None
+    assert MemoryLimit(state, 128 << 20, resident=lambda: 120 << 20).refusal().endswith("all members have its deletes")
 
 
 async def test_a_write_too_large_for_the_remaining_memory_is_refused() -> None:
