@@ -75,10 +75,10 @@ class Why:
 
 
 class Page:
-    """The first page in Chromium, at the size of a phone. It is opened once, and never reloaded."""
+    """The first page in Chromium, at the size of a phone. It is opened once, and reloads only by itself."""
 
     name = "the page"
-    _CARDS = """() => Object.fromEntries([...document.querySelectorAll("[data-device]")].map((card) => [
+    _CARDS = """() => JSON.stringify([...document.querySelectorAll("[data-device]")].map((card) => [
         card.dataset.device,
         {quality: card.dataset.quality, text: card.querySelector(".status").textContent},
     ]))"""
@@ -127,7 +127,11 @@ class Page:
         self._thread.submit(lambda: self._tab.page.screenshot(path=file)).result()
 
     def look(self, truths: list[Truth]) -> list[Any]:
-        cards = self._thread.submit(lambda: self._tab.page.evaluate(self._CARDS)).result()
+        def read() -> str:
+            # Unlike evaluate, this outlasts the reload that a change of the household's locale causes.
+            return self._tab.page.wait_for_function(self._CARDS).json_value()
+
+        cards = dict(json.loads(self._thread.submit(read).result()))
         return [_read_card(cards[truth.device], truth) if truth.device in cards else ABSENT for truth in truths]
 
     def close(self) -> None:
