@@ -13,7 +13,7 @@ from typing import Any
 import anyio
 import pytest
 
-from kvagents.framework import Config, Failed, value_at
+from kvagents.framework import Config, Failed, Link, value_at
 from kvagents.framework.running.agent import Agent
 from kvagents.framework.testing.contract import QUICK
 from kvagents.framework.toolbox.adoption import element_of
@@ -27,7 +27,7 @@ from kvagents.mqtt.config import requests_in
 from kvagents.mqtt.templates.renderer import Renderer
 from kvagents.mqtt.tree.large import split
 from kvagents.mqtt.tree.paths import path_of
-from kvnode.client import ABSENT, Client, connect
+from kvnode.client import ABSENT, Client, Del, Put, connect
 from kvnode.core.path import Path
 from kvnode.model.trial import TRIAL, HandOver
 from kvnode.testing.processes import NodeProcess
@@ -268,6 +268,46 @@ async def test_units_gaps_and_withdrawal(node: NodeProcess, anyio_backend: str) 
             await until(lambda: error_is(kv, ERRORS / "window", None))
             assert await value_is(kv, "home.meter.energy", 502.7)
         assert await value_at(kv, Path.parse("mqtt.homeassistant.status")) is None
+
+
+@pytest.mark.integration
+@pytest.mark.anyio
+@pytest.mark.parametrize("anyio_backend", ["asyncio"])
+@pytest.mark.parametrize("is_removed", [True, False], ids=["removed", "edited"])
+@pytest.mark.parametrize("name", ["meter", "Renamed"], ids=["marking", "renewing"])
+async def test_the_agent_does_not_undo_a_change_that_it_has_yet_to_see(
+    node: NodeProcess, anyio_backend: str, monkeypatch: pytest.MonkeyPatch, is_removed: bool, name: str
+) -> None:
+    node = await anyio.to_thread.run_sync(emptied, node)
+    ((path, entry),) = entries_for(said("0x1", "meter")).items()
+    if name != "meter":
+        entry["announced"]["requested"] = True
+    write, was_overtaken = Link.write, anyio.Event()
+
+    async def overtaken(link: Link, values: Any, **options: Any) -> Any:
+        if path not in values or was_overtaken.is_set():
+            return await write(link, values, **options)
+        await kv.batch([Del(path), Del(path.parent)] if is_removed else [Put(path, entry | {"delta": 0.1})])
+        try:
+            return await write(link, values, **options)
+        finally:
+            was_overtaken.set()
+
+    async def is_up_to_date() -> bool:
+        found = await value_at(kv, path)
+        return found["announced"].get("requested") and found["device"]["name"] == name
+
+    monkeypatch.setattr(Link, "write", overtaken)
+    async with connect(node.address) as kv:
+        await announce(kv, said("0x1", name))
+        await kv.batch([Put(path, entry), Put(path.parent, {"adopt_device": "zigbee2mqtt_0x1", "dest": "home.meter"})])
+        async with running(node):
+            await was_overtaken.wait()
+            if is_removed:
+                assert await value_at(kv, path) is None
+            else:
+                await until(is_up_to_date)
+                assert (await value_at(kv, path)).get("delta") == 0.1
 
 
 @pytest.mark.integration

@@ -23,6 +23,7 @@ from kvagents.mqtt.tree.large import PARTS, is_head, joined
 from kvagents.mqtt.tree.paths import path_of, topic_of
 from kvnode.client import ABSENT, Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path, Pattern
+from kvnode.core.ticks import Dot
 from kvnode.data.errors import Severity
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
 
@@ -82,6 +83,8 @@ class _Discoverer:
         self._changed: Final[set[str]] = set()
         """The topics that have changed since the last review began."""
         self._known: Final[dict[Path, Any]] = {}
+        self._dots: Final[dict[Path, frozenset[Dot]]] = {}
+        """The versions of the known entries."""
         self._listed: Final[dict[Path, Any]] = {}
         self._areas: Final[dict[Path, Any]] = {}
         """The annotations of new devices that have not been written yet."""
@@ -125,6 +128,7 @@ class _Discoverer:
             self._has_changed.set()
         elif isinstance(item, Change) and item.path.is_below(self._spec.root):
             _put(self._known, item.path, item.value)
+            _put(self._dots, item.path, item.dots or ABSENT)
             self._shared.announced.vacated.difference_update(_points_in([item.value]))
             self._has_changed.set()
         elif isinstance(item, (Change, EventItem)) and (topic := topic_of(item.path)):
@@ -214,10 +218,10 @@ class _Discoverer:
             return bool(topic) and topic not in problems
 
         staying = await in_use(self._link.kv, self._newly_named(devices))
-        root, known = self._spec.root, dict(self._known)
+        root, known, dots = self._spec.root, dict(self._known), dict(self._dots)
         lifecycle = Lifecycle(root, known, requests_in(Config(root, known)), devices, is_gone, staying)
         for name, writes in lifecycle.changes():
-            await self._write(name, writes)
+            await self._write(name, writes, dots)
         ignored = (
             await anyio.to_thread.run_sync(refused_devices, messages, self._spec.prefix, problems) if problems else []
         )
@@ -260,6 +264,7 @@ class _Discoverer:
         }
         places = {device: awaited.named_after(request) for device, request in asked.items()}
         adoption = Adoption(self._spec.root, self._known, self._retained, places)
+        dots = dict(self._dots)
         declined = {old for device in adopted_devices(self._known).values() for old in device.replaces}
         declined |= {str(entry.get("adopt_device")) for entry in self._known.values() if isinstance(entry, dict)}
         listed: dict[Path, Any] = {}
@@ -268,7 +273,7 @@ class _Discoverer:
             await anyio.lowlevel.checkpoint()
             applying = [one for one in requests if one.device == device.id or device.id not in declined]
             if (entries := self._entries_for(device, applying, adoption)) is not None:
-                if entries and not await self._write(device.name, entries):
+                if entries and not await self._write(device.name, entries, dots):
                     refused.update(entries)
                 elif entries and device.id not in adoption.adopted:
                     self._areas.update(area_of(device, Path.parse(next(iter(entries.values()))["device"]["path"])))
@@ -306,18 +311,25 @@ class _Discoverer:
                 self._log(row.path, row.note)
         return {row.path: row.entry for row in rows if row.entry is not None}
 
-    async def _write(self, name: str, writes: Mapping[Path, Any]) -> bool:
+    async def _write(self, name: str, writes: Mapping[Path, Any], dots: Mapping[Path, frozenset[Dot]]) -> bool:
+        """Write what was planned from the entries with these `dots`, unless someone has changed them since."""
         points = _points_in(self._known.get(path) for path in writes)
         try:
-            if await self._link.write(writes) is None:
-                self._has_changed.set()
-                return False
+            written = await self._link.write(writes, expect=dots)
         except (Failed, ValueError, OverflowError) as error:
-            self._note_error(name, "discovery", f"the entries of {name} cannot be written: {error}", Severity.ERROR)
+            if not (isinstance(error, Failed) and error.code == "cas_failed"):
+                self._note_error(name, "discovery", f"the entries of {name} cannot be written: {error}", Severity.ERROR)
+                return False
+            written = None
+        if written is None:
+            self._has_changed.set()
             return False
+        stored = {path: frozenset((one.dot,)) for path, one in zip(writes, written, strict=False)}
         for path, value in writes.items():
             if path.is_below(self._spec.root):
-                _put(self._known, path, value)
+                if self._dots.get(path) == dots.get(path):  # or the stream has brought this version or a later one
+                    _put(self._known, path, value)
+                    _put(self._dots, path, ABSENT if value is ABSENT else stored.get(path, frozenset()))
             elif value is ABSENT and path in points:
                 self._shared.announced.vacated.add(path)
                 self._link.tell(path, ABSENT)  # this follows the readings that are still on their way
