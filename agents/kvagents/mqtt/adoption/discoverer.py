@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import anyio
 import anyio.lowlevel
@@ -23,9 +23,11 @@ from kvagents.mqtt.tree.large import PARTS, is_head, joined
 from kvagents.mqtt.tree.paths import path_of, topic_of
 from kvnode.client import ABSENT, Change, EventItem, KvError, Quality, Uptodate
 from kvnode.core.path import Path, Pattern
-from kvnode.core.ticks import Dot
 from kvnode.data.errors import Severity
 from kvnode.model.login_policy import LOGIN_POLICIES, LoginPolicy
+
+if TYPE_CHECKING:
+    from kvnode.core.ticks import Dot
 
 from . import gateways, shelly
 from .devices import AnnouncedDevice, devices_in, places, refused_devices
