@@ -95,7 +95,7 @@ def test_a_view_that_is_opened_during_an_outage_appears_afterwards(tab, wifi):
     expect_answers(page, ALL_WELL)
     wifi.cut()
     page.get_by_role("searchbox").fill("note")
-    page.get_by_role("link", name="Values").click()
+    page.get_by_role("link", name="Values", exact=True).click()
     expect(page.get_by_text("This view has not loaded yet")).to_be_visible()
     wifi.heal()
     expect(page.get_by_role("treeitem", name="note")).to_be_visible()
