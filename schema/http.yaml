@@ -754,7 +754,7 @@ components:
         options: {type: array, items: {type: string}}
         agent: {type: string}
         accepts: {enum: [level, action]}
-        decision: {type: object, description: "Absent while the rules decide: level (safety, hand or choice), who, since, until and value."}
+        decision: {type: object, description: "Absent while the rules decide: level (safety, hand or choice), who, since, until and value. A safety hold also has the value that follows it, as afterwards."}
         command:
           description: The last command, as an entry, and its outcome.
           type: object

@@ -164,4 +164,7 @@ def decision_row(state: PointState) -> dict[str, Any]:
         who, value = decision.by or "", decision.goal
         since, until = decision.since, decision.until
     times = {key: rfc3339(time) for key, time in (("since", since), ("until", until)) if time}
-    return {"level": level, "who": who, "value": to_data(value), **times}
+    row = {"level": level, "who": who, "value": to_data(value), **times}
+    if decision.afterwards is not None:
+        row["afterwards"] = to_data(decision.afterwards)
+    return row

@@ -13,8 +13,8 @@ A safety hold is the entry ``@.holds.SRC.HOLDER``. docs/explanation/who-decides.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable
-from dataclasses import dataclass, fields
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, fields
 from datetime import datetime
 from enum import Enum, auto
 from operator import attrgetter
@@ -100,6 +100,8 @@ class SafetyHold:
     holder: str
     value: Any
     rank: int = 0
+    then: Mapping[Path, Any] = field(default_factory=dict, compare=False)
+    """The values that the rule's ``else`` will give to the parts of the device, by command path. None is unknown."""
 
     @property
     def path(self) -> Path:
@@ -113,7 +115,10 @@ class SafetyHold:
 
     def entry(self) -> dict[str, Any]:
         """Return the value of its entry."""
-        return {"value": self.value, "rank": self.rank}
+        entry = {"value": self.value, "rank": self.rank}
+        if self.then:
+            entry["then"] = [[src, value] for src, value in self.then.items()]
+        return entry
 
     @classmethod
     def from_entry(cls, path: Path, value: Any) -> Self | None:
@@ -121,7 +126,17 @@ class SafetyHold:
         if len(path) < len(HOLDS) + 2 or not isinstance(value, dict) or "value" not in value:
             return None
         rank = value.get("rank")
-        return cls(Path(path[len(HOLDS) : -1]), str(path[-1]), value["value"], rank if isinstance(rank, int) else 0)
+        src = Path(path[len(HOLDS) : -1])
+        return cls(src, str(path[-1]), value["value"], rank if isinstance(rank, int) else 0, _then(value.get("then")))
+
+
+def _then(pairs: Any) -> dict[Path, Any]:
+    then = {}
+    for pair in pairs if isinstance(pairs, list) else ():
+        match pair:
+            case [Path() as src, value]:
+                then[src] = value
+    return then
 
 
 class SafetyHolds:
@@ -164,7 +179,7 @@ class Decision:
     safety: str | None = None
     """The holder of the safety hold that is being enforced."""
     goal: Any = None
-    """The value that the output returns to after a safety hold."""
+    """The value that the output returns to after a safety hold, unless a rule has a newer one."""
     sent: Any = None
     found: Any = None
     """The last value written to the device, and the last one that it reported."""
@@ -188,6 +203,8 @@ class Decision:
     """True if the value was `lost` while only the device was out of reach, so that a person may have changed it."""
     replaced: list[Path] | None = None
     """The command paths of the parts that a program's command has set since the choice. It still bars older wishes."""
+    afterwards: Any = None
+    """During a safety hold, the value that the part would have if the hold ended now."""
 
     def value(self) -> dict[str, Any]:
         """Return the keys of the record. ``choice`` is always there: it says that the output takes wishes and holds."""
@@ -214,13 +231,13 @@ class Decision:
         return self.hold is None and (self.choice is None or self.choice in after)
 
 
-_KEYS: Final = tuple(field.name for field in fields(Decision))
+_KEYS: Final = tuple(key.name for key in fields(Decision))
 _values_of: Final = attrgetter(*_KEYS)
 _FLAGS: Final = ("busy", "fail_safe", "safety_due", "unexplained")
 _TYPES: Final[dict[str, type | tuple[type, ...]]] = {
     **dict.fromkeys(("choice", "by", "safety", "outdated", "lost"), str),
     **dict.fromkeys(("since", "until"), datetime),
-    **dict.fromkeys(("goal", "sent", "found"), object),
+    **dict.fromkeys(("goal", "sent", "found", "afterwards"), object),
     **dict.fromkeys(_FLAGS, bool),
     **dict.fromkeys(("hold", "command_age"), (int, float)),
     "via": Path,

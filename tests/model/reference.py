@@ -102,6 +102,14 @@ class Output:
         if not self.has_danger:
             self.rest = self.actual
 
+    def agrees(self, value: Any) -> bool:
+        return self.has_danger and value == self.device.safe and type(value) is type(self.device.safe)
+
+    def accept(self, value: Any, rest: dict[str, Any]) -> None:
+        """Let a value that agrees with the safety rule apply after it. It also sends a stopped door off again."""
+        self.rest = after(self.device, rest, value)
+        self.is_danger_due |= not self.has(value) and self.is_reachable
+
     def _values(self, wishes: list[Bid]) -> list[Any]:
         return [wish.value for wish in wishes if wish.rule not in self.paused]
 
@@ -146,11 +154,15 @@ class Output:
 
     def command(self, value: Any) -> bool:
         """Carry out a rule's command now or never. Return True if it was."""
-        if self.is_held or not self.is_reachable:
+        is_accepted = self.agrees(value) and self.hold is None and self.has_agent
+        if not is_accepted and (self.is_held or not self.is_reachable):
             return False
         self.step = None
         self.drop(lambda wish: self.conflict(wish.value, value))
-        self.send(value)
+        if is_accepted:
+            self.accept(value, self.rest)
+        else:
+            self.send(value)
         self.was_set = True
         return True
 
@@ -447,8 +459,13 @@ class Model:
             self.rules.are_hands_off = True
 
     def _on_set(self, value: Any) -> None:
-        if self.output.is_reachable and not self.output.has_danger:
-            self.output.send(value)
+        output = self.output
+        if output.agrees(value) and output.has_agent:
+            rest = output.rest
+            self._choose()
+            output.accept(value, rest)
+        elif output.is_reachable and not output.has_danger:
+            output.send(value)
             self._choose()
 
     def _on_unheard(self, value: Any) -> None:
@@ -456,9 +473,11 @@ class Model:
 
     def _on_hold(self, value: Any) -> None:
         output = self.output
-        if output.has_danger:
+        if output.has_danger and not output.agrees(value):
             return
-        if output.is_reachable:
+        if output.has_danger:
+            output.accept(value, output.rest)
+        elif output.is_reachable:
             output.send(value)
         rest = output.rest
         self._choose()
@@ -477,7 +496,9 @@ class Model:
             self._choose()
 
     def _on_group(self, value: Any) -> None:
-        if not self.output.is_held:
+        if self.output.agrees(value) and self.output.hold is None:
+            self._on_set(value)
+        elif not self.output.is_held:
             self.output.move(value)
             self._choose()
 

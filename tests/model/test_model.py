@@ -15,6 +15,7 @@ FORMS = (*STATE_FORMS, *TRIGGER_FORMS)
 ALL = ()
 RULES = ("input", "wait")
 PEOPLE = ("input", "wait", "hold", "release", "danger")
+AGREEING = ("input", "set", "hold", "group", "danger")
 OUTAGES = ("input", "wait", "power", "agent", "blackout")
 DANGERS = ("input", "danger", "power", "agent", "blackout")
 
@@ -25,6 +26,7 @@ IN_THE_GATE = [
     *((setup, 4, RULES) for device in ("dimmer", "door") for setup in pairs(device, ("else", "bare", "when"))),
     ("setpoint:borrow,at", 4, PEOPLE),
     ("door:bare", 4, PEOPLE),
+    *((setup, 4, AGREEING) for setup in ("lamp:else", "dimmer:when", "lock:bare")),
     ("door:else", 4, DANGERS),
     ("valve:bare", 4, OUTAGES),
     ("valve:run", 4, OUTAGES),

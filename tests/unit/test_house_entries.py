@@ -344,6 +344,14 @@ def test_a_door_that_waits_to_be_moved_by_its_safety_hold() -> None:
     assert decision.value() == record
 
 
+def test_a_safety_hold_and_what_follows_it() -> None:
+    (path, entry), (_, record) = values_in("safety-then.jsonl").items()
+    hold = SafetyHold.from_entry(path, entry)
+    assert (hold.holder, hold.then, hold.entry()) == ("rules/house.leak", {P("home.main.set"): False}, entry)
+    decision = Decision.from_record(record)
+    assert (decision.afterwards, decision.value()) == (False, record)
+
+
 def test_a_door_of_a_relay_and_a_contact() -> None:
     found = Points()
     for path, value in values_in("relay-door.jsonl").items():

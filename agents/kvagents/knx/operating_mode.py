@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from typing import Any
 
 import anyio
 
@@ -27,9 +28,9 @@ class ServedMode(ServedPoint):
         self._note(ModeWrite(anyio.current_time(), is_change=payload != self._reported))
         await super()._send(payload)
 
-    def _note_wall_switch(self) -> None:
+    def _note_wall_switch(self, asked: Any = None) -> None:
         self._note(ModeWrite(anyio.current_time(), is_change=True))
-        super()._note_wall_switch()
+        super()._note_wall_switch(asked)
 
     def _note(self, write: ModeWrite) -> None:
         points_on(self._bus, self.point.bus).mode_writes[room_of(self.point)] = write

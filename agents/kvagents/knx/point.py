@@ -150,7 +150,7 @@ class ServedPoint:
         elif effect is Effect.UNKNOWN and not has_status:
             self._forget_state()
         if is_manual:
-            self._note_wall_switch()
+            self._note_wall_switch(self._asked_by(heard) if effect is Effect.COMMAND else None)
         if effect is Effect.COMMAND and not heard.is_own:
             self._show_in_trial(heard)
 
@@ -217,13 +217,24 @@ class ServedPoint:
 
     def _hear_command(self, heard: Heard) -> None:
         if heard.payload is not None and not heard.is_answer:
-            self._note_wall_switch()
+            self._note_wall_switch(self._asked_by(heard))
             self._show_in_trial(heard)
 
-    def _note_wall_switch(self) -> None:
+    def _asked_by(self, heard: Heard) -> Any:
+        """Return the value in the tree that a wall switch's telegram stands for, or None."""
+        output = self._point.output
+        if output is None or heard.payload is None or self._point.shift is not None:
+            return None
+        try:
+            return output.converter.to_tree(self._point.datapoint.decode(heard.payload))
+        except (ValueError, Failed):
+            return None
+
+    def _note_wall_switch(self, asked: Any = None) -> None:
         """A wall switch has spoken to the device, so no earlier command may be repeated."""
-        for entry in (self._point.path, *self._point.siblings):
-            self._link.outputs.operated(entry)
+        self._link.outputs.operated(self._point.path, asked)
+        for sibling in self._point.siblings:
+            self._link.outputs.operated(sibling)
 
     def _show_in_trial(self, heard: Heard) -> None:
         if self._feed is None and self._point.output is not None and heard.payload is not None:

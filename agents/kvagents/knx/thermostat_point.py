@@ -165,11 +165,11 @@ class ThermostatPoint(ServedPoint):
         """Note that a person has set the thermostat."""
         self._note_wall_switch()
 
-    def _note_wall_switch(self) -> None:
+    def _note_wall_switch(self, asked: Any = None) -> None:
         self.last_goal = None
         if self.command is not None:
             self.command.is_operated = True
-        super()._note_wall_switch()
+        super()._note_wall_switch(asked)
 
     def shows_position(self) -> bool:
         """Return True if the thermostat reports the very temperature that it was last sent."""

@@ -81,11 +81,18 @@ def decider(decision: Mapping[str, Any], now: datetime) -> str:
     who, value = decision["who"] or "an unnamed client", short_value(decision["value"])
     since = f"  ({age(datetime.fromisoformat(decision['since']), now)})" if "since" in decision else ""
     if decision["level"] == "safety":
-        return f"the safety rule {who} holds it at {value}{since}"
+        return f"the safety rule {who} holds it at {value}{_afterwards(decision)}{since}"
     if "until" in decision:
         left = time_left((datetime.fromisoformat(decision["until"]) - now).total_seconds())
         return f"{who} holds it at {value} for another {left}{since}"
     return f"{'someone at the device' if who == DEVICE else who} chose {value}{since}"
+
+
+def _afterwards(decision: Mapping[str, Any]) -> str:
+    if "afterwards" not in decision:
+        return ""
+    verb = "stays at" if decision["afterwards"] == decision["value"] else "goes to"
+    return f"; afterwards it {verb} {short_value(decision['afterwards'])}"
 
 
 def _origin(found: Mapping[str, Any], now: datetime) -> str:

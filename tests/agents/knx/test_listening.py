@@ -8,6 +8,7 @@ import anyio
 import pytest
 from xknx.telegram.apci import GroupValueRead, GroupValueResponse
 
+from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.model.holds import SafetyHold
 from tests.agents.knx.test_points import Wire, running, wire, write
@@ -150,3 +151,18 @@ async def test_the_read_back_of_an_output_follows_other_senders(wire: Wire):
         await anyio.sleep(1)
         await press(wire, "0/0/1", OFF)
         assert kv.at("v") is False
+
+
+@pytest.mark.parametrize(
+    ("address", "key", "afterwards"), [("1/0/1", OFF, False), ("0/0/1", OFF, False), ("1/0/1", ON, True)]
+)
+async def test_a_wall_switch_that_agrees_with_a_safety_hold_applies_afterwards(wire: Wire, address, key, afterwards):
+    hold = SafetyHold(Path.parse("home.lamp.set"), "rules/house.leak", False)
+    async with running(kv := house(lamp=LAMP | {"address": ["1/0/1", "0/0/1"]})):
+        await press(wire, "1/0/1", ON)
+        kv.put(str(hold.path), hold.entry())
+        await anyio.sleep(30)
+        await press(wire, address, key)
+        kv.put(hold.path, ABSENT)
+        await anyio.sleep(30)
+        assert kv.at("home.lamp") is afterwards

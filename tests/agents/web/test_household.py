@@ -379,6 +379,54 @@ def test_a_safety_hold_is_named_and_offers_no_hold(tab, web):
     expect(button(hero, "Keep for 2 hours")).to_be_visible()
 
 
+def test_a_safety_hold_says_what_follows_and_offers_to_keep_its_value(tab, web):
+    src = "home.living_room.blind.position.set"
+    entries = {
+        f"@.commands.bus.house.{src}": {"choice": None, "safety": "rules/house.storm", "afterwards": 0},
+        f"@.holds.{src}.rules/house:.storm": {"value": 100, "rank": 0},
+    }
+    web.write(entries)
+    hero = tab.open("#/value/home.living_room.blind.position").locator(".hero")
+    expect(hero).to_contain_text("When that ends, it will be closed.")
+    button(hero, "Keep it open afterwards").click()
+    web.wait_for(src, 100)
+    web.write({f"@.commands.bus.house.{src}": {"choice": None}})
+    web.ask("POST", "batch", {"writes": [{"path": list(entries)[1], "delete": True}]})
+
+
+def test_the_editor_proposes_that_a_device_stays_off_after_an_alarm(tab, web):
+    switch = "home.lamp.light.switch"
+    rule = {"level": "safety", "while": "home.barn.leak", "do": {switch: False}}
+    web.write({"@.about.home.barn.leak": {"kind": "leak"}, "agent.rules.cellar.leak": rule})
+    page = tab.open("#/rules/cellar")
+    expect(page.locator("article")).to_contain_text("When that ends: return Ceiling lamp to what was last asked for.")
+    button(page, "Edit cellar.leak").click()
+    button(page, "Do not return").click()
+    expect(page.locator(".replay")).to_contain_text("When that ends: turn Ceiling lamp off.")
+    expect(page.locator(".replay")).not_to_contain_text("return")
+    button(page, "Save").click()
+    web.wait_for("agent.rules.cellar.leak", rule | {"else": {switch: False}})
+    web.ask("POST", "batch", {"writes": [{"path": "agent.rules.cellar.leak", "delete": True}]})
+
+
+def test_the_recipe_for_a_leak_stays_shut_and_sends_a_message(tab, web):
+    web.write({"@.about.home.barn.leak": {"kind": "leak"}, "@.about.home.barn.valve": {"kind": "switch"}})
+    web.write({"home.barn.leak": False, "home.barn.valve": True})
+    page = tab.open("#/rules")
+    tab.press(button(page, "New rule"))
+    page.get_by_label("Recipe").select_option("Shut off at a leak")
+    page.get_by_label("Sensor").select_option("home.barn.leak")
+    page.get_by_label("Valve").select_option("home.barn.valve")
+    page.get_by_label("Message").fill("Water")
+    page.get_by_label("Name").fill("flood")
+    button(page, "Save").click()
+    expect(page.get_by_role("article", name="house.flood")).to_contain_text("send “Water” as urgent")
+    saved = web.read("agent.rules.house.flood")
+    assert (saved["level"], saved["else"]) == ("safety", {"valve": False})
+    paths = ("agent.rules.house.flood", "home.barn.leak", "home.barn.valve", "@.about.home.barn.valve")
+    web.ask("POST", "batch", {"writes": [{"path": path, "delete": True} for path in paths]})
+
+
 def test_the_first_rooms_are_shown_before_any_watch_answers(chromium, tab, web):
     with new_tab(chromium, web.url, viewport=PHONE) as slow:
         slow.page.add_init_script("WebSocket.prototype.send = () => {}")
@@ -392,6 +440,7 @@ def test_the_first_rooms_are_shown_before_any_watch_answers(chromium, tab, web):
 
 def test_every_recipe_makes_a_valid_rule(tab, web):
     web.write(device("home.door", {"contact": ("open", False)}))
+    web.write(device("home.water", {"wet": ("leak", False), "valve": ("switch", True, "set")}))
     page = tab.open("#/rules")
     button(page, "New rule").click()
     page.get_by_label("Name").fill("trial")

@@ -91,7 +91,8 @@ def impose(device: DeviceState, part: PartState, hold: SafetyHold | None) -> Non
 def _objection(device: DeviceState, part: PartState, command: Command) -> str | None:
     """Return the reason for refusing a command, if there is one.
 
-    A lease under a safety hold is not refused but noted, so that its end still leads to the fail-safe value.
+    A command that agrees with a safety hold is admitted. A lease against one is not refused but noted, so that its end
+    still leads to the fail-safe value.
     """
     is_known = command == part.received.taken or part.ledger.earlier.has_executed(command)
     if part.traits.rules.is_action:
@@ -100,8 +101,14 @@ def _objection(device: DeviceState, part: PartState, command: Command) -> str | 
         is_manual_stop = part.traits.habits.name == STOP and not command.is_automatic
         if is_known or is_manual_stop or len(device.parts) == 1:
             return None
-    if device.safety.ruling is not None and command.lease_s is None and not is_known:
-        return device.safety.ruling.refusal
+    ruling = device.safety.ruling
+    if (
+        ruling is not None
+        and command.lease_s is None
+        and not is_known
+        and not device.safety.agrees(part, command.value)
+    ):
+        return ruling.refusal
     return device.choices.refusal if command.is_automatic else None
 
 

@@ -14,6 +14,7 @@ import math
 from typing import Any
 
 from kvagents.framework.driving import (
+    agreement,
     classification,
     group_events,
     manual,
@@ -175,8 +176,8 @@ def _confirm_late(device: DeviceState, part: PartState) -> None:
         device.errors.close(part)
 
 
-def operated(device: DeviceState, part: PartState) -> None:
-    """Note that a person has operated the device, whether or not it reports a change."""
+def operated(device: DeviceState, part: PartState, asked: Any = None) -> None:
+    """Note that a person has operated the device, even if it reports no change. `asked` is the value, if known."""
     reports = part.reports
     reports.accept_change()
     reports.stop_expecting()
@@ -185,6 +186,8 @@ def operated(device: DeviceState, part: PartState) -> None:
         sibling.reports.end_travel()
         sibling.reports.end_group_effect()
     if device.safety.ruling is not None:
+        if asked is not None:
+            agreement.accept_wall_switch(device, part, asked)
         device.safety.correct(part, reports.value)
         device.safety.turn_back()
         return

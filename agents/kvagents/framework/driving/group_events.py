@@ -73,6 +73,12 @@ def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) 
     is_held = device.safety.ruling is not None or device.choices.is_held
     command = write.delivery.command
     is_choice = command is not None and not command.is_automatic
+    if (
+        device.safety.ruling is not None
+        and command is not None
+        and _accept_agreeing(device, write, is_choice=is_choice)
+    ):
+        is_held = False
     for sibling in device.parts.values():
         if not groups.is_against(write, sibling):
             continue
@@ -86,6 +92,21 @@ def group_has_written(device: DeviceState, part: PartState, write: SharedWrite) 
         src = (part.main or part).traits.src
         device.choices.make(unmarked(command.author), command.dot, src, 0, device.now, device.wall)
         wishes.judge(device)
+
+
+def _accept_agreeing(device: DeviceState, write: SharedWrite, *, is_choice: bool) -> bool:
+    """Make a group's value apply after a member's safety hold, if it agrees with that. Returns True if so."""
+    if device.choices.is_held or any(groups.is_against(write, part) for part in device.parts.values()):
+        return False
+    has_agreed = False
+    for part in device.parts.values():
+        value = classification.implied_by(write, part)
+        if value is not None and device.safety.agrees(part, value):
+            if part.received.wish is not None and not is_choice:
+                part.received.outdate(part.received.wish)
+            request_slot.replace_own_value(part, value)
+            has_agreed = True
+    return has_agreed
 
 
 def member_writes(device: DeviceState, _: PartState, write: SharedWrite) -> None:

@@ -348,10 +348,10 @@ class Outputs:
         if entry in self.drivers:
             self.drivers[entry].dispatch(DeviceMachine.reported_elsewhere, value)
 
-    def operated(self, entry: Path) -> None:
-        """Note that a wall switch has spoken to the device of an output."""
+    def operated(self, entry: Path, asked: Any = None) -> None:
+        """Note that a wall switch has spoken to the device of an output, and which value it `asked` for, if known."""
         if entry in self.drivers:
-            self.drivers[entry].dispatch(DeviceMachine.operated)
+            self.drivers[entry].dispatch(DeviceMachine.operated, asked)
         elif self._is_gathering:
             self._operated_at[entry] = anyio.current_time()
 

@@ -12,7 +12,7 @@ It is not due, because it has been delivered before, but the loss has it deliver
 
 from __future__ import annotations
 
-from kvagents.framework.driving import fail_safe, manual, power_cuts, slats, wishes, write_results
+from kvagents.framework.driving import agreement, fail_safe, manual, power_cuts, slats, wishes, write_results
 from kvagents.framework.driving.device_state import DeviceState
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
@@ -39,6 +39,8 @@ def pursue_targets(device: DeviceState) -> None:
         elif part.delivery is not None and part.delivery.target is not target:
             device.sender.give_up(part)
             device.sender.cancel(part)
+        if slots.is_locked and slots.request is not None and slots.request.is_due:
+            agreement.accept(device, part, slots.request)
         needs_restoring = part.losses.reason is not None and device.safety.ruling is None
         if needs_restoring and part.binding.is_caught_up and target is not None:
             _deliver_again(device, part, target)

@@ -9,6 +9,7 @@ from kvagents.framework.driving.part.losses import Loss, Losses
 from kvagents.framework.driving.part.received import Received
 from kvagents.framework.driving.part.reports import Reports
 from kvagents.framework.driving.parts import PartState, Phase, Traits
+from kvagents.framework.driving.safety import value_after_hold
 from kvagents.framework.planning.output_rules import DEFAULT_COMMAND_AGE_S, NOTHING
 from kvnode.core.path import Path
 from kvnode.model.holds import Decision, SafetyHold
@@ -55,7 +56,8 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         reported = part.ledger.saved.decision.found  # nor must a moving blind
     lost = part.losses.command if part.losses.command == part.ledger.record.dot else None
     outdated = part.received.outdated
-    facts = choice, safety, is_safety_due, is_busy, outdated, last_value, sent, reported, lost, part.origins
+    afterwards = None if ruling is None or part.is_leased or traits.turn else value_after_hold(part, ruling, choice)
+    facts = choice, safety, is_safety_due, is_busy, outdated, last_value, sent, reported, lost, part.origins, afterwards
     if facts == part.ledger.noted:
         return
     via = choice.via if safety is None else safety.src
@@ -79,6 +81,7 @@ def note_decision(part: PartState, choice: Decision, ruling: SafetyHold | None) 
         unexplained=lost is not None and part.losses.is_unexplained,
         origins=part.origins,
         replaced=choice.replaced,
+        afterwards=afterwards,
     )
     part.ledger.note_decision(decision, facts)
 

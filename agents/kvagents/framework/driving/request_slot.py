@@ -15,12 +15,12 @@ from kvagents.framework.driving.target import Target
 
 
 def fill(device: DeviceState, part: PartState, target: Target) -> None:
-    """Fill the slot for requests. One that is due ends the fail-safe value, but waits for a safety hold."""
+    """Fill the slot for requests. One that is due ends the fail-safe value, but waits for a hold against it."""
     part.slots.admit(target)
     if not target.is_due:
         return
     part.slots.end_fail_safe()
-    if part.slots.is_locked:
+    if part.slots.is_locked and not device.safety.agrees(part, target.value):
         target.is_due = False
         device.safety.defer(part, target.command)
 
@@ -33,7 +33,7 @@ def fill_standing(device: DeviceState, part: PartState, target: Target) -> None:
     part.backing.begin_standing()
     if not part.traits.habits.needs_cause(target.value):
         target.is_due |= part.delivery is not None or part.reports.sent != target.value
-    elif not target.is_due and part.delivery is not None and part.delivery.value == target.value:
+    elif not target.is_due and not part.slots.is_locked and part.delivery and part.delivery.value == target.value:
         part.delivery.serve(target)  # the door is on its way there
     fill(device, part, target)
 
@@ -87,6 +87,13 @@ def set_last_value(part: PartState, value: Any) -> None:
     part.slots.remember(value)
     if part.main is not None and part.traits.habits.surely_switches:
         part.main.slots.remember(part.traits.habits.power(value))
+
+
+def replace_own_value(part: PartState, value: Any) -> None:
+    """Make a value that came past the agent, and agrees with a safety hold, the one that applies after the hold."""
+    set_last_value(part, value)
+    if not part.is_leased:
+        part.slots.keep(value)
 
 
 def leave_at(part: PartState, value: Any) -> None:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from kvagents.framework.driving.command_errors import CommandErrors
 from kvagents.framework.driving.commands import Command
 from kvagents.framework.driving.delivery import Sender
-from kvagents.framework.driving.door_state import CLOSED
+from kvagents.framework.driving.door_state import CLOSED, OPEN
 from kvagents.framework.driving.part.losses import Loss
 from kvagents.framework.driving.parts import Delivery, PartState
 from kvagents.framework.driving.target import Cause, Target
@@ -16,7 +16,7 @@ from kvagents.framework.planning.deadband import is_number
 from kvagents.framework.planning.habits import STOP
 from kvnode.core.path import Path
 from kvnode.data.system.backoff import backoff_s
-from kvnode.model.holds import SafetyHold
+from kvnode.model.holds import Decision, SafetyHold
 
 LONGEST_REACTION_S: Final = 30.0
 """The longest wait before a change against a safety hold is corrected, however often that has happened."""
@@ -31,17 +31,21 @@ class Safety:
         self._errors: Final = errors
         self.ruling: SafetyHold | None = None
         """The hold that prevails at the device."""
+        self._held: dict[PartState, SafetyHold] = {}
+        """The holds in force: the ruling one, and those at other parts that do not contradict it."""
 
     def enforce(self) -> None:
         """Fill the safety slots. The hold of the highest rank rules, and those that contradict it wait."""
         ruler = _ruling_part(self._parts)
         ruling = None if ruler is None else ruler.received.hold
         self.ruling = ruling
+        self._held = {}
+        for part in self._parts.values():
+            if ruler is not None and part.received.hold is not None and not _must_wait(part, ruler):
+                self._held[part] = part.received.hold
         for part in self._parts.values():
             slots = part.slots
-            hold = part.received.hold
-            if ruler is not None and _must_wait(part, ruler):
-                hold = None
+            hold = self._held.get(part)
             slots.is_locked = ruling is not None and part.traits.habits.name != STOP
             if slots.is_locked and part.delivery is not None and part.delivery.cause is not Cause.SAFETY:
                 self._set_aside(part, part.delivery)
@@ -52,10 +56,29 @@ class Safety:
                 if hold is not None:
                     _fill_safety_slot(part, hold)
 
+    def agrees(self, part: PartState, value: Any) -> bool:
+        """Return True if a value asks for what the holds demand anyway. The pulse of a gate's relay never does."""
+        habits = part.traits.habits
+        if habits.kind == "move" and part.main is not part and part.main in self._held:
+            return isinstance(value, bool) and self._held[part.main].value == (CLOSED if value else OPEN)
+        if part.traits.rules.is_action or (habits.moves_once(value) and not habits.is_door):
+            return False
+        if part in self._held:
+            return habits.is_close(self._held[part].value, value)
+        power = habits.power(value)
+        is_only_power = part is part.main or (habits.surely_switches and power is False)
+        if power is None or not is_only_power:
+            return False
+        return any(_power_of(other, hold.value) is power for other, hold in self._held.items())
+
     def _set_aside(self, part: PartState, delivery: Delivery) -> None:
         """End a delivery at a safety hold. Anything that its writer still backs applies afterwards."""
         assert self.ruling is not None
-        if delivery.cause is Cause.COMMAND and not part.is_leased and part.traits.turn is None:
+        is_request = delivery.target is part.slots.request and delivery.cause is not Cause.RESTORE
+        if is_request and self.agrees(part, delivery.value):
+            self._sender.cancel(part)
+            delivery.target.is_due = True  # so that ``agreement`` accepts it
+        elif delivery.cause is Cause.COMMAND and not part.is_leased and part.traits.turn is None:
             part.overrule(delivery.command, self.ruling.refusal)
             self._sender.give_up(part)
         else:
@@ -142,6 +165,12 @@ def _must_wait(part: PartState, ruler: PartState) -> bool:
     return ruler.contradicts(ruler.received.hold.value, part, part.received.hold.value)
 
 
+def _power_of(part: PartState, value: Any) -> bool | None:
+    """Return True if a value at this part surely switches its device on, False if off, and None otherwise."""
+    habits = part.traits.habits
+    return habits.power(value) if part is part.main or habits.surely_switches else None
+
+
 def _fill_safety_slot(part: PartState, hold: SafetyHold) -> None:
     """Put a safety hold in force."""
     part.slots.safety = Target(hold.value, Cause.SAFETY, is_due=_is_due(part, hold), hold=hold)
@@ -169,3 +198,21 @@ def restore_after_hold(part: PartState) -> None:
     """Give a part its own value back when the safety hold has ended."""
     part.note_last_value()
     part.losses.lose_value(Loss.SAFETY_HOLD)
+
+
+def value_after_hold(part: PartState, ruling: SafetyHold, choice: Decision) -> Any:
+    """Return the value that a part would have if the safety hold ended now, or None if that is unknown."""
+    main = part.main
+    then = ruling.then if choice.hold is None else {}
+    if part.traits.src in then:
+        return then[part.traits.src]
+    for other in part.others:
+        if part is main and (power := _power_of(other, then.get(other.traits.src))) is not None:
+            return power
+    value = (part.slots.fail_safe or part.slots.request or part.slots.last_value).value
+    wish = part.received.valid_wish
+    if wish is not None and choice.admits(wish.mark.after):
+        value = wish.value
+    if value is None or part.traits.habits.needs_cause(value):
+        return None if part.slots.safety is None else part.slots.safety.value
+    return value

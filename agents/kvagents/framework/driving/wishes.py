@@ -77,10 +77,10 @@ def judge(device: DeviceState) -> None:
     """Give the slot to each wish that nobody has overruled."""
     is_reading = any(part.reports.reads_until < math.inf for part in device.parts.values())
     for part in device.parts.values():
-        wish = part.received.wish
+        wish = part.received.valid_wish
         request = part.slots.request
         choice = device.choices.current
-        if wish is None or wish is not part.received.newest or wish.dot == part.received.outdated:
+        if wish is None:
             continue
         has_the_slot = request is not None and request.command is wish
         if not choice.admits(wish.mark.after):
@@ -88,7 +88,7 @@ def judge(device: DeviceState) -> None:
                 request_slot.end_standing(device, part)
             why = AT_THE_DEVICE if choice.by == DEVICE else f"{choice.by or 'a person'} chose otherwise"
             part.overrule(wish, device.choices.refusal or why)
-        elif device.safety.ruling is not None and not has_the_slot:
+        elif device.safety.ruling is not None and not has_the_slot and not device.safety.agrees(part, wish.value):
             request_slot.end_standing(device, part)
             part.overrule(wish, device.safety.ruling.refusal)
         elif is_reading:

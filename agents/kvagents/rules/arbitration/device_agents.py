@@ -79,6 +79,14 @@ class DeviceAgents:
         """Return when a person last chose a value for the device, as its agent has judged."""
         return max(filter(None, (record.chosen_at for record in self._of(command))), default=None)
 
+    def was_chosen_since(self, command: Path, value: Any, since: datetime) -> bool:
+        """Return True if the choice in force is newer than `since`, and has left a part at this value."""
+        for record in self._of(command):
+            decision = record.decision
+            if decision.choice and record.chosen_at is not None and record.chosen_at > since and decision.goal == value:
+                return True
+        return False
+
     def was_chosen_at_device(self, command: Path) -> bool:
         """Return True if the choice in force is a change that the device has reported, rather than a command."""
         return any(record.decision.by == DEVICE for record in self._of(command))

@@ -7,6 +7,7 @@ from functools import partial
 
 from kvagents.framework.planning.expression import Expression, with_names
 from kvagents.framework.planning.moments import Moment
+from kvagents.rules.checking.returns import ends_of_holds
 from kvagents.rules.parsing.rule import Earlier, Rule, Send, Step, Write
 from kvnode.model.literals import literal_text
 
@@ -46,6 +47,7 @@ def meaning_of(rule: Rule) -> Iterator[str]:
             yield f"{key} {seconds:g} s"
     for key, steps in (("compute" if rule.computes else "do", rule.do), ("else", rule.otherwise)):
         yield from (f"{key}: {line}" for line in sequence(steps))
+    yield from ends_of_holds(rule)
     yield from rule.left_out
     yield from map(str, rule.orders)
 

@@ -25,6 +25,7 @@ from kvagents.rules.engine.acts import Act, Acts
 from kvagents.rules.engine.branches import certain_steps, choose_case
 from kvagents.rules.engine.executor import Executor
 from kvagents.rules.engine.places import last_writes
+from kvagents.rules.engine.safety_ends import SafetyEnds
 from kvagents.rules.engine.tracing import trace
 from kvagents.rules.model.facts import Facts, Unknown
 from kvagents.rules.model.footprint import Undone
@@ -48,6 +49,7 @@ class Steps:
         self._acts: Final = acts
         self._executor: Final = executor
         self._questions: Final = questions
+        self.safety_ends: Final = SafetyEnds(facts, outputs)
 
     def take(self, now: datetime) -> list[Act]:
         """Return the actions collected since the last call."""
@@ -114,6 +116,9 @@ class Steps:
         }
         self._schedule(running, now, now)
         self.advance(running, now)
+        if did == "else" and rule.is_safety:
+            for write, value in self.safety_ends.bridges(running):
+                self._executor.undo_write(running, write, value, now)
         self._outputs.settle(now)
 
     def miss(self, running: Running, due: datetime, why: str) -> None:

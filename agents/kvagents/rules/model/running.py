@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from enum import Enum, auto
@@ -240,6 +240,17 @@ class Running:
         if self.rule.is_safety and self.state.active:
             return path in self.state.earlier
         return self.borrows(path)
+
+    @property
+    def last_do(self) -> TracedRun | None:
+        """The trace of the last run of ``do``."""
+        return next((run for run in self.state.runs if run.did == "do"), None)
+
+    @property
+    def held_values(self) -> Mapping[Path, Any]:
+        """The values that a safety rule holds, or has held until it ended."""
+        run = self.last_do
+        return run.wrote if self.rule.is_safety and run is not None else {}
 
     def precedence(self, path: Path) -> tuple[Any, ...]:
         """Return the sort key among the active rules that set `path`. Among equals, the one that began last wins."""

@@ -10,6 +10,7 @@ import msgspec
 from kvagents.framework import AttributeProblem, Config, Failed, Plan, Problem
 from kvagents.framework.tree.reads import entries_below
 from kvagents.rules.checking.checks import problems_of, read_plan
+from kvagents.rules.checking.returns import returning_after_alarm
 from kvagents.rules.page.reading import read_form
 from kvagents.rules.page.shapes import Form
 from kvagents.rules.page.writing import edited
@@ -108,10 +109,12 @@ async def check(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
             "is_unfinished": entry.keys().isdisjoint(CAUSES) or entry.keys().isdisjoint(("do", "else", "compute")),
             "needs_place": any(problem.key == "place" for problem in mistakes),
         }
+    rule = plan.bindings[draft.path]
     return {
         "entry": entry,
         "warnings": [problem.message for problem in problems],
-        "rivals": rivals(plan.bindings[draft.path], plan.bindings),
+        "rivals": rivals(rule, plan.bindings),
+        "returns": {str(write.path): write.value for write in returning_after_alarm(rule) if write.is_constant},
     }
 
 

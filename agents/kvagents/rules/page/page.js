@@ -35,7 +35,7 @@ export default function rules(kv) {
   function points() {
     if (known.devices === house.devices) return known.points;
     const names = spokenNames(house.devices);
-    const pointOf = (device, part) => ({ path: part.path, kind: part.kind, type: device.type, name: names.get(part.path), room: device.room });
+    const pointOf = (device, part) => ({ path: part.path, kind: part.kind, type: device.type, device: device.path, name: names.get(part.path), room: device.room });
     // A rule may also name a main part by the path of its device.
     const aliases = house.devices.filter((device) => device.isEveryday).map((device) => [device.path, pointOf(device, device.main)]);
     const own = house.devices.flatMap((device) => device.parts.map((part) => [part.path, pointOf(device, part)]));

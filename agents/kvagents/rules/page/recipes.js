@@ -46,6 +46,12 @@ export const RECIPES = [
     rule: ({ door, minutes, message }) => ({ use: { door }, while: "door", for: `${minutes} min`, do: { event: { [NOTIFY]: message } } }),
     read: (rule) => ({ minutes: parseFloat(rule.for), message: String(rule.do?.event?.[NOTIFY]) }),
   },
+  {
+    title: "Shut off at a leak",
+    blanks: { leak: input("Sensor", ["leak"]), valve: output("Valve", ["switch"]), message: { label: "Message", initial: "" } },
+    rule: ({ leak, valve, message }) => ({ use: { leak, valve }, level: "safety", while: "leak", do: { valve: false, event: { [NOTIFY]: { message, priority: "urgent" } } }, else: { valve: false } }),
+    read: (rule) => ({ message: String(rule.do?.event?.[NOTIFY]?.message) }),
+  },
 ];
 
 const sorted = (_, value) => (value?.constructor === Object ? Object.fromEntries(Object.entries(value).sort()) : value);

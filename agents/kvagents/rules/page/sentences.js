@@ -29,6 +29,7 @@ const EVERY_ONE = { s: "every second", min: "every minute", h: "every hour" };
 const ANYONE = /^any home\.people\.\+$/;
 const FADE = ".fade";
 const CALLS = "home.hass.call.";
+const isSelection = (/** @type {string} */ name) => /^\w+ in |[+#]$/.test(name);
 
 /**
  * @param {import("../../web/static/kvnode.js").Kv} kv
@@ -229,7 +230,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
       if (pathOf(name)?.endsWith(FADE) && value?.seconds !== undefined) return [fade(pathOf(name).slice(0, -FADE.length), value)];
       const isSwitched = typeof value === "boolean" && (values.kinds[pointOf(name)?.kind]?.states?.[1] ?? "on") === "on";
       for (const path of resolve(rule, name)) outputs.add(path);
-      const gaps = { name: /^\w+ in |[+#]$/.test(name) ? everyOne(name) : called(name) };
+      const gaps = { name: isSelection(name) ? everyOne(name) : called(name) };
       const [, stepped, sign, step] = STEP.exec(value?.expr) ?? [];
       if (stepped === name) return [t(sign === "+" ? "raise {name} by {step}" : "lower {name} by {step}", { ...gaps, step: difference(step, pathOf(name)) })];
       if (value?.expr === `not ${name}`) return [t("toggle {name}", gaps)];
@@ -286,6 +287,21 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     return text.charAt(0).toUpperCase() + text.slice(1);
   };
 
+  /** The devices that a safety rule's `else` does not mention. A door stays where it is, and a lock stays locked. */
+  function afterHold() {
+    const steps = (/** @type {any} */ given) => [given ?? []].flat().filter((step) => step?.constructor === Object);
+    const settings = (/** @type {any} */ given) => steps(given).flatMap(Object.entries).filter(([name]) => name !== "event");
+    const deviceOf = (/** @type {string} */ name) => pointOf(name)?.device ?? name;
+    const isHoldable = (/** @type {string} */ name) => isSelection(name) || values.about(pathOf(name) ?? "").source?.accepts === "level";
+    const ended = new Set(settings(rule.else).flatMap(([name, value]) => (name === "restore" ? listed(value) : [name])).map(deviceOf));
+    const held = settings(rule.do).filter(([name]) => !ended.has(deviceOf(name)) && isHoldable(name));
+    const stays = ([name, value]) => (pointOf(name)?.kind === "lock" ? value === true : values.about(pathOf(name) ?? "").letsIn || pointOf(name)?.type === "door");
+    return held.map(([name, value]) => {
+      const gaps = { name: isSelection(name) ? everyOne(name) : called(name) };
+      return stays([name, value]) ? t("When that ends: leave {name} unchanged.", gaps) : t("When that ends: return {name} to what was last asked for.", gaps);
+    });
+  }
+
   const triggers = [
     ...clause("at", (one) => (/^every\b/.test(one) ? time(one) : /^\d/.test(one) ? t("at {time}", { time: time(one) }) : t("at {daylight}", { daylight: time(one) }))),
     ...clause("when", trigger),
@@ -312,7 +328,7 @@ export function explain({ t, values, paths }, rule, pointAt, resolve) {
     ...(rule.random ? [t("The times vary by up to {time}.", { time: duration(rule.random) })] : []),
     ...(rule.when && rule.initially === "act" ? [t("A first value counts too.")] : []),
     ...(rule.hands ? [t("A change by hand stays for {time}.", { time: duration(rule.hands) })] : []),
-    ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it.")] : []),
+    ...(rule.level === "safety" ? [t("This is a safety rule: nobody can override it."), ...afterHold()] : []),
   ];
   return { text: sentences.join(" "), follower: followsWeek ? called(followers[0][0]) : "", inputs: [...inputs], results: [...results], outputs: [...outputs, ...results] };
 }

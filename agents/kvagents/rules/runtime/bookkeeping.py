@@ -67,7 +67,7 @@ class Bookkeeper:
             self._outbox.add_state(member.rule, self.stored_form(member, self._engine.saved(path)))
             self._outline.note_state(member.rule, self._engine.saved(path), member.link)
             member.check_at = None
-        hold_writes = self._safety.writes(member.rule for member in self._members.values())
+        hold_writes = self._safety.writes(self._members.values())
         for path, trouble in self._engine.troubles().items():
             member = self._members[path]
             if holds := hold_writes.get(path):

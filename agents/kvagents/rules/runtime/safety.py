@@ -12,6 +12,7 @@ import anyio
 from kvagents.rules.engine.engine import Engine
 from kvagents.rules.model.running import Trouble
 from kvagents.rules.parsing.rule import Rule
+from kvagents.rules.runtime.member import Member
 from kvnode.client import ABSENT
 from kvnode.core.path import Path
 from kvnode.model.holds import HOLDS, SafetyHold
@@ -52,14 +53,14 @@ class Safety:
             self._present.get(str(path[-1]), {}).pop(path, None)
             self._renamed.discard(path)
 
-    def writes(self, rules: Iterable[Rule]) -> dict[Path, dict[Path, Any]]:
+    def writes(self, members: Iterable[Member]) -> dict[Path, dict[Path, Any]]:
         """Return the writes that bring the holds up to date, by rule."""
-        concerned = list(filter(self._has_holds, rules))
+        concerned = [member for member in members if self._has_holds(member.rule)]
         # A rule may have the name under which a renamed one still holds. Then the stronger decides.
         owners: dict[Path, Rule] = {}
-        for rule in sorted(concerned, key=lambda rule: rule.priority):
+        for rule in sorted((member.rule for member in concerned), key=lambda rule: rule.priority):
             owners |= {hold.path: rule for hold in self._engine.holds(rule.path)}
-        return {rule.path: self._writes_of(rule, owners) for rule in concerned}
+        return {member.rule.path: self._writes_of(member, owners) for member in concerned}
 
     def _has_holds(self, rule: Rule) -> bool:
         """Return True if a rule wants a hold, or the tree has one of it."""
@@ -71,15 +72,20 @@ class Safety:
         holder = self._engine.state(rule.path).holder
         return self._present.get(rule.author, {}) | self._present.get(holder, {})
 
-    def _writes_of(self, rule: Rule, owners: Mapping[Path, Rule]) -> dict[Path, Any]:
+    def _writes_of(self, member: Member, owners: Mapping[Path, Rule]) -> dict[Path, Any]:
+        rule = member.rule
+        wall = member.link.wall()
         if rule.is_on_trial and self._engine.state(rule.path).active:
             return {}  # ending its hold now would let a wish through, just before the trial takes the device
         present = self._present_of(rule)
         writes: dict[Path, Any] = dict.fromkeys(present.keys() - owners.keys(), ABSENT)
-        for path in writes.keys() & self._renamed:
-            if self._engine.is_enforced(present[path]):
+        for path in list(writes):
+            awaits_driver = path in self._renamed and self._engine.is_enforced(present[path])
+            awaits_else = self._engine.must_outlast_rule(rule.path, present[path], wall)
+            if awaits_driver or (awaits_else and member.pending.refusal is None):
                 del writes[path]
-        for hold in self._engine.holds(rule.path):
+        for wanted in self._engine.holds(rule.path):
+            hold = self._engine.announced(rule.path, wanted, wall)
             if owners[hold.path] is rule and not self._is_placed(hold, rule, owners):
                 writes[hold.path] = hold.entry()
         now = anyio.current_time()
@@ -97,7 +103,7 @@ class Safety:
         if present is None or present.value != hold.value:
             return False
         if present.rank == hold.rank:
-            return True
+            return present.then == hold.then
         device = next(write.device for write in rule.writes if write.command == hold.src)
         others = [path for path in chain(wanted, *self._present.values()) if path[-1] != hold.holder]
         return not any(path.is_below(HOLDS / device) or path.is_below(HOLDS / hold.src) for path in others)

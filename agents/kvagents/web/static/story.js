@@ -3,7 +3,7 @@
 import { ask, load, place } from "./api.js";
 import { nameOf, spokenNames } from "./devices.js";
 import { changed, live } from "./live.js";
-import { attempt, awaited, href, icon } from "./parts.js";
+import { attempt, awaited, command as sendCommand, href, icon } from "./parts.js";
 import { shown, split } from "./paths.js";
 import { may, session } from "./session.js";
 import { about, ago, clock, commandPaths, plain, spoken, weekday, when, withUnit } from "./values.js";
@@ -95,14 +95,27 @@ export function logbookList(lines, devices, own) {
 }
 
 /**
+ * A safety hold, what follows it, and the button that keeps the held value for afterwards.
+ * @type {(path: string, what: About, record: any, held: any) => any}
+ */
+function safetyHold(path, what, record, held) {
+  const isKnown = record.afterwards !== undefined;
+  const mayKeep = what.writes && held !== undefined && plain(record.afterwards) !== plain(held);
+  return html`<p class="holder notice">${icon("lock")}${t("Held for safety by {who}.", { who: who(record.safety) })}
+      ${isKnown ? t("When that ends, it will be {value}.", { value: valueOf(path, record.afterwards) }) : nothing}</p>
+    ${mayKeep ? html`<div class="holder actions"><button @click=${() => sendCommand(path, what, held)}>${t("Keep it {value} afterwards", { value: valueOf(path, held) })}</button></div>` : nothing}`;
+}
+
+/**
  * Who decides an output now, and the buttons that hold and release it.
  * @param {string} path
  * @param {About} what
+ * @param {any} held the value of the safety hold, if that is known
  */
-export function holder(path, what) {
+export function holder(path, what, held) {
   const record = live.get(commandPaths(what.source)[1] ?? "")?.value;
   if (what.source?.accepts !== "level" || (record && !("choice" in record))) return nothing;
-  if (record?.safety) return html`<p class="holder notice">${icon("lock")}${t("Held for safety by {who}.", { who: who(record.safety) })}</p>`;
+  if (record?.safety) return safetyHold(path, what, record, record.via ? undefined : held);
   const present = awaited(path) ?? live.get(path);
   const hold = () => attempt(() => ask(`holds/${place(path)}`, { method: "PUT", body: present?.value, query: { for: "2h" } }));
   const release = () => attempt(() => ask(`holds/${place(path)}`, { method: "DELETE" }));
@@ -148,6 +161,12 @@ export class Story {
     this.#logged = logged?.rows ?? [];
     this.#lines = [...changes, ...given].sort((a, b) => Date.parse(b.time) - Date.parse(a.time)).slice(0, MOST_LINES);
     changed();
+  }
+
+  /** The value of the safety hold in force. */
+  get held() {
+    const decision = this.#cause?.decision;
+    return decision?.level === "safety" ? (decision.value ?? undefined) : undefined;
   }
 
   /** The inputs of the rule behind the value. */

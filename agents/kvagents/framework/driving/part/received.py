@@ -23,6 +23,12 @@ class Received:
     knows_holds: bool = False
     """True once the tree has said whether there is a safety hold."""
 
+    @property
+    def valid_wish(self) -> Command | None:
+        """The wish, unless a newer write has replaced it or it is outdated."""
+        wish = self.wish
+        return wish if wish is not None and wish is self.newest and wish.dot != self.outdated else None
+
     def note_write(self, command: Command) -> None:
         """Note a write, before it is judged."""
         self.newest = command
@@ -54,7 +60,7 @@ class Received:
     def take_hold(self, hold: SafetyHold | None) -> bool:
         """Note the safety hold, or that there is none. Return True if that is a change."""
         self.knows_holds = True
-        if hold == self.hold:
+        if hold == self.hold and (hold and hold.then) == (self.hold and self.hold.then):
             return False
         self.hold = hold
         return True

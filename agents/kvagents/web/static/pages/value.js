@@ -319,7 +319,7 @@ export default function value(kv) {
         ${last ? html`<p class="quiet small outcome">${t("Last command")}: ${t(last.outcome)}${last.message ? `: ${values.explained(last.message)}` : ""}</p>` : nothing}
       </div>
       ${large.some((part) => part.path === path) || (isOfDoor && what.writes) ? nothing : ownControl(what)} ${device ? large.map((part) => largeControl(device, part, roomTemperature(device, house?.devices ?? []).text)) : nothing}
-      ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what)}
+      ${device && isMovable(device) ? blindButtons(device) : nothing} ${holder(path, what, story.held)}
     </section>`;
   }
 
