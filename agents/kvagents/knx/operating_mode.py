@@ -8,7 +8,6 @@ from typing import Any
 
 import anyio
 
-from kvagents.knx.bus import KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Payload
 from kvagents.knx.point import ServedPoint
@@ -34,13 +33,6 @@ class ServedMode(ServedPoint):
 
     def _note(self, write: ModeWrite) -> None:
         points_on(self._bus, self.point.bus).mode_writes[room_of(self.point)] = write
-
-
-def may_be_set_back(setpoint: KnxPoint, bus: KnxConnection) -> bool:
-    """Return False if the thermostat of a setpoint is known to be in neither standby nor night mode."""
-    modes = [runner for runner in points_on(bus, setpoint.bus) if runner.point.datapoint.number == "20.102"]
-    own_modes = [mode for mode in modes if isinstance(mode, ServedPoint) and room_of(mode.point) == room_of(setpoint)]
-    return not any(mode.reported_value in ("comfort", "building_protection") for mode in own_modes)
 
 
 def room_of(point: KnxPoint) -> Path:

@@ -7,12 +7,13 @@ from typing import Final
 import anyio
 
 from kvagents.framework.driving.driver_interface import Loss
+from kvagents.knx.reported_setpoint import silent
 from kvagents.knx.setpoint_origins import Origin, with_origin
 from kvagents.knx.setpoint_protection import Protection
-from kvagents.knx.setpoint_search import ROUNDING_K, Control, is_same
+from kvagents.knx.setpoint_search import ROUNDING_K, is_same
 from kvagents.knx.setpoint_seeker import Seeker
 from kvagents.knx.setpoint_turns import Turns
-from kvagents.knx.thermostat_point import ThermostatPoint, silent, unreported
+from kvagents.knx.thermostat_point import ThermostatPoint, unreported
 from kvnode.data.errors import Severity
 from kvnode.model.holds import RESTORES
 
@@ -37,8 +38,6 @@ class Loans:
         origin = Origin(part.slots.last_value.value, command.dot if command else "held", device.setpoint)
         if command is not None or part.slots.is_locked:  # anything else repeats a value
             device.origins = with_origin(device.origins, origin)
-            if origin not in device.origins and device.control is Control.CELSIUS and device.last_position is None:
-                device.last_position = goal  # an earlier run has sent it, and was interrupted
         await self._seeker.reach(goal)
 
     def is_undoing(self) -> bool:
@@ -60,7 +59,7 @@ class Loans:
         """Put back what the agent has changed. Returns True if that need not result in the `goal`."""
         device = self._device
         origin = self._origin_of_write()
-        if origin is None or (origin.position is None and device.control is Control.CELSIUS):
+        if origin is None:
             if not self._seeker.is_at(goal):
                 await self._seeker.reach(goal)
                 self._doubt_undoing()
@@ -87,7 +86,7 @@ class Loans:
         if control is None:
             raise unreported(device.status_address or device.point.address)
         began_at = anyio.current_time()
-        present = device.setpoint if control is Control.CELSIUS else device.reported_position(control)
+        present = device.reported_position(control)
         expects_change = position not in (present, device.last_position)
         with self._seeker.commanding(expected, control):
             if not await self._turns.turn(position, expects_change=expects_change) and expects_change:
@@ -97,6 +96,5 @@ class Loans:
 
     def _doubt_undoing(self) -> None:
         device = self._device
-        if not device.shows_position():
-            message = f"restore has left the thermostat at {device.setpoint:g} °C: check that this suits its mode"
-            device.link.failed(device.point.path / RESTORE, "read_back", message, Severity.WARNING)
+        message = f"restore has left the thermostat at {device.setpoint:g} °C: check that this suits its mode"
+        device.link.failed(device.point.path / RESTORE, "read_back", message, Severity.WARNING)

@@ -5,8 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from kvagents.framework import Failed
-from kvagents.knx.point import ANSWER_S
-from kvagents.knx.setpoint_search import Control
 from kvagents.knx.thermostat_point import FROST_CELSIUS, PROTECTION, ThermostatPoint, is_protective
 from kvnode.data.errors import Severity
 
@@ -34,16 +32,6 @@ class Protection:
         is_known = device.point.path in device.link.outputs.absent
         has_jumped = device.former_setpoint is not None and self.may_be_protecting(device.former_setpoint)
         return (is_known or has_jumped) and self.may_be_protecting(goal)
-
-    async def leave_protection(self, goal: float) -> None:
-        """Raise :class:`Failed`, unless the thermostat takes temperatures, and had only been turned down."""
-        device = self._device
-        if device.control is Control.CELSIUS and device.unconfirmed != goal:
-            await device.write(Control.CELSIUS, goal)
-            device.unconfirmed = goal
-            await device.await_report(lambda: not self.may_be_protecting(goal), ANSWER_S)
-        if self.may_be_protecting(goal):
-            raise self.await_end_of_protection(goal)
 
     def await_end_of_protection(self, goal: float) -> Failed:
         """Count the thermostat as away, so that it gets the wish or hold in force when the window is shut."""

@@ -1,7 +1,7 @@
 """Brings a thermostat to a temperature by watching its answers. It has no I/O of its own.
 
 A KNX thermostat reports its present setpoint, but often takes something else: a shift in kelvin, a count of steps,
-single steps, or a comfort setpoint that the night mode lowers. Each of these is a *control* with a *position*::
+or single steps. Each of these is a *control* with a *position*::
 
     setpoint = base + gain * position
 
@@ -14,10 +14,6 @@ position that should give the goal, and looks at the setpoint:
   shows which. In the second case the control is put back, or it would take effect at the next change of mode.
 * It has moved too far, or the wrong way. If an earlier answer has fitted, something else has done that, and the search
   ends. Otherwise its assumptions were wrong, and it starts once more without them. A single step is taken back.
-
-A temperature is first sent as it is. A search follows only if the answer shows that there is a base. If nothing
-moves, the comfort setpoint may have been at that very temperature. A position just short of the goal reveals this,
-and cannot take a thermostat without a base further from the goal, or past it.
 
 For example, a thermostat at 21 °C has a count of 0, and 23 °C is wanted. A count of 1 gives 21.5 °C, so 4 is next.
 """
@@ -48,7 +44,6 @@ class Control(Enum):
     STEPS = "1.007"
     COUNT = "6.010"
     KELVIN = "9.002"
-    CELSIUS = "9.001"
 
     @property
     def is_stepped(self) -> bool:
@@ -85,12 +80,6 @@ class Assumptions:
     """The last one that anyone has written. The thermostat may have dropped it since."""
     follows: bool = False
     """True if the setpoint is known to follow the control in the present mode."""
-    is_plain: bool = False
-    """True if the thermostat is known to take the setpoint itself in the present mode."""
-    former_setpoint: float | None = None
-    """The setpoint before the last change that no command has caused."""
-    may_be_set_back: bool = False
-    """True if a mode may keep the setpoint away from the comfort setpoint."""
     min_shift_k: float = -math.inf
     max_shift_k: float = math.inf
 
@@ -117,9 +106,6 @@ class SetpointSearch:
         self._has_moved = False
         self._may_start_over = control is not Control.STEPS
         self._found_shift_k: float | None = None
-        self.is_plain = False
-        """True once the thermostat has turned out to take the setpoint itself."""
-        self._has_arrived = False
 
     @property
     def follows(self) -> bool:
@@ -129,66 +115,24 @@ class SetpointSearch:
     async def reach(self, goal: float) -> None:
         """Come as close to `goal` as the thermostat allows. Raises :class:`Unreached` and :class:`Disturbed`."""
         try:
-            if self._assumptions.position is None and self._control is Control.CELSIUS:
-                self.is_plain = await self._send_as_it_is(goal)
-            elif self._assumptions.position is None:
-                self._found_shift_k = -await self._locate(goal)
-            if not self.is_plain:
-                await self._approach(goal)
+            if self._assumptions.position is None:
+                self._found_shift_k = -await self._locate()
+            await self._approach(goal)
             self._check_arrival(goal)
         except Unreached:
-            await self._go_back(goal)
+            await self._go_back()
             raise
-        self._has_arrived = True
 
     @property
     def origin(self) -> float | None:
         """The position at which the search has found the control, if that is known by now."""
         if self._assumptions.position is not None:
             return self._assumptions.position
-        if self._control is Control.CELSIUS and self._has_arrived:
-            reduction_k = 0.0 if self.is_plain else self._position - self._thermostat.setpoint
-            return round(self._start + reduction_k, 2)
         if self._found_shift_k is None:
             return None
         if not self._found_shift_k:
             return 0.0
         return None if self._gain is None else round(self._found_shift_k / self._gain, 2)
-
-    async def _send_as_it_is(self, goal: float) -> bool:
-        """Send a temperature. Returns False if the answer shows a base, so that it has to be corrected."""
-        known = self._assumptions
-        self._position = goal
-        may_be_there = goal in (known.last_position, known.former_setpoint) and not known.is_plain
-        if is_same(goal, self._start) or self._is_known_to_stay(goal):
-            await self._turn(goal, expects_change=False)
-        elif not await self._turn(goal) and abs(goal - self._start) > ROUNDING_K:
-            if may_be_there:
-                return False  # the control was at the goal already, and a mode has moved the setpoint
-            was_lost = bool(await self._turn(goal))
-            if not was_lost and not await self._reveals_base(goal):
-                raise Unreached("it is at its limit, or does not follow in its present mode")
-        if known.is_plain and self._is_on_the_way(goal):
-            return True
-        return abs(goal - self._thermostat.setpoint) <= ROUNDING_K
-
-    async def _reveals_base(self, goal: float) -> bool:
-        """Write a position between the goal and the setpoint. Returns True if the setpoint moves away from both."""
-        known = self._assumptions
-        if not known.may_be_set_back or abs(goal - self._start) > LARGEST_REDUCTION_K:
-            return False
-        distance = _clamp(self._start - goal, -1.0, 1.0)
-        self._position = round(goal + distance, 2)
-        moved_k = await self._turn(self._position, expects_change=known.last_position is None)
-        return self._fits(distance, moved_k)
-
-    def _is_known_to_stay(self, goal: float) -> bool:
-        """Return True if a plain thermostat may round the goal away, or has stopped at its limit before."""
-        known = self._assumptions
-        if not known.is_plain or known.last_position is None:
-            return False
-        refused_k = math.copysign(1, goal - self._start) * (known.last_position - self._start)
-        return abs(goal - self._start) < ROUNDING_K or refused_k >= 2 * ROUNDING_K
 
     def _is_on_the_way(self, goal: float) -> bool:
         return min(self._start, goal) <= self._thermostat.setpoint <= max(self._start, goal)
@@ -202,11 +146,10 @@ class SetpointSearch:
         self._has_moved = True
         return moved_k
 
-    async def _locate(self, goal: float) -> float:
-        """Write a position, in order to know it. Returns by how much the setpoint has moved."""
-        is_absolute = self._control is Control.CELSIUS
-        self._position = goal if is_absolute else 0.0
-        return await self._turn(self._position, expects_change=is_absolute)
+    async def _locate(self) -> float:
+        """Clear the shift, in order to know it. Returns by how much the setpoint has moved."""
+        self._position = 0.0
+        return await self._turn(self._position, expects_change=False)
 
     async def _approach(self, goal: float) -> None:
         stalls = 0
@@ -221,12 +164,8 @@ class SetpointSearch:
             if self._is_rounded(error_k):
                 break
             visited.add(self._position)
-            is_untested = self._control is Control.CELSIUS and not self.follows
-            if not is_untested and await self._move(target, goal):
+            if await self._move(target):
                 stalls = 0
-            elif self._is_at_plain_limit(goal):
-                self.is_plain = True
-                break
             elif self.follows:
                 stalls += 1
                 stride = 1.0  # the telegram may have been lost, or the thermostat may refuse what is out of range
@@ -241,11 +180,6 @@ class SetpointSearch:
         """Return True if a thermostat has been sent the right number, and has made a nearby one of it."""
         return self._has_fitted and not self._control.is_stepped and abs(error_k) < ROUNDING_K
 
-    def _is_at_plain_limit(self, goal: float) -> bool:
-        """Return True if a temperature has stopped short of the goal, and no correction has had an effect."""
-        is_uncorrected = self._control is Control.CELSIUS and self._position == goal and not self._has_fitted
-        return is_uncorrected and self._has_moved and self._is_on_the_way(goal)
-
     def _aim(self, goal: float, stride: float) -> float:
         """Return the position that should give the goal, as far as the limits and the `stride` allow."""
         error_k = goal - self._thermostat.setpoint
@@ -255,9 +189,6 @@ class SetpointSearch:
             return self._position + math.copysign(1, error_k)
         lowest = self._assumptions.min_shift_k / self._gain
         highest = self._assumptions.max_shift_k / self._gain
-        if self._control is Control.CELSIUS:
-            lowest = goal - LARGEST_REDUCTION_K
-            highest = goal + LARGEST_REDUCTION_K
         target = _clamp(self._position + error_k / self._gain, lowest, highest)
         distance = _clamp(target - self._position, -stride, stride)
         if self._control.is_stepped:
@@ -265,7 +196,7 @@ class SetpointSearch:
             return _clamp(self._position + steps, -MAX_COUNT, MAX_COUNT)
         return round(self._position + distance, 2)
 
-    async def _move(self, target: float, goal: float) -> bool:
+    async def _move(self, target: float) -> bool:
         """Write a position, and learn from the answer. Returns False if the setpoint has not moved."""
         distance = target - self._position
         if self._control is Control.STEPS:
@@ -280,7 +211,7 @@ class SetpointSearch:
         elif self._may_start_over:
             self._may_start_over = False
             self._gain = None if self._control.is_stepped else 1.0
-            await self._locate(goal)
+            await self._locate()
         elif self._control is Control.STEPS and abs(moved_k) > LARGEST_STEP_K:
             raise Unreached("one step has made it jump, as if it had left its mode")
         else:
@@ -303,7 +234,7 @@ class SetpointSearch:
     async def _probe(self, *, away_from: float) -> None:
         """Find out whether the setpoint follows the control at all, by one step away from the goal."""
         distance = -math.copysign(1, away_from)
-        origin = self._thermostat.setpoint if self._control is Control.CELSIUS else self._position
+        origin = self._position
         moved_k = await self._turn(origin + distance)
         if moved_k * distance <= 0:
             self._has_moved = False
@@ -314,11 +245,11 @@ class SetpointSearch:
     def _check_arrival(self, goal: float) -> None:
         setpoint = self._thermostat.setpoint
         miss_k = abs(goal - setpoint)
-        is_further = miss_k > abs(goal - self._start) + RESOLUTION_K and not self.is_plain
+        is_further = miss_k > abs(goal - self._start) + RESOLUTION_K
         if is_further or (miss_k >= 2 * ROUNDING_K and not self._is_on_the_way(goal)):
             raise Unreached(f"it comes no closer than {setpoint:g} °C")
 
-    async def _go_back(self, goal: float) -> None:
+    async def _go_back(self) -> None:
         """Put the control where it was. If that is unknown, look for the position that gives the old setpoint."""
         origin = self._assumptions.position
         if self._control is Control.STEPS and origin is not None:
@@ -329,15 +260,8 @@ class SetpointSearch:
         elif self._has_moved and self._has_fitted:
             with suppress(Unreached):
                 await self._approach(self._start)
-        elif self._written != self._likely_origin(goal):
-            await self._turn(self._likely_origin(goal), expects_change=False)
-
-    def _likely_origin(self, goal: float) -> float:
-        """Guess where the control was. A thermostat that takes the setpoint itself may just be slow."""
-        last = self._assumptions.last_position
-        if self._control is Control.CELSIUS and (last is None or self._assumptions.is_plain):
-            return goal
-        return last or 0.0
+        elif self._written != (likely_origin := self._assumptions.last_position or 0.0):
+            await self._turn(likely_origin, expects_change=False)
 
 
 def _clamp(value: float, lowest: float, highest: float) -> float:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import Final
 
 import anyio
 
 from kvagents.framework import Failed
 from kvagents.knx.datapoints import address_text
+from kvagents.knx.reported_setpoint import silent
 from kvagents.knx.setpoint_origins import after_move
 from kvagents.knx.setpoint_protection import Protection
 from kvagents.knx.setpoint_search import ROUNDING_K, Assumptions, Control, Disturbed, SetpointSearch, Unreached, is_same
 from kvagents.knx.setpoint_turns import Turns
-from kvagents.knx.thermostat_point import Observations, ThermostatPoint, silent, unreported
+from kvagents.knx.thermostat_point import Observations, ThermostatPoint, unreported
 
 
 class Seeker:
@@ -25,15 +25,11 @@ class Seeker:
         self._device: Final = device
         self._protection: Final = Protection(device)
         self._turns: Final = Turns(device)
-        self._is_plain = False
-        """True if the last search has shown that the thermostat takes the setpoint itself."""
-        self._unreached_goal: float | None = None
-        """The goal of the last search, if that has failed. A retry does not look for a base again."""
 
     async def reach(self, goal: float) -> None:
         """Bring the thermostat to a goal, unless it is there. Raises :class:`Failed` and :class:`Superseded`."""
         if self._protection.has_jumped_to_protection(goal):
-            await self._protection.leave_protection(goal)
+            raise self._protection.await_end_of_protection(goal)
         if not self.is_at(goal):
             await self._search(goal)
         elif self._device.point.output is not None and self._device.point.output.rules.repeat_s is not None:
@@ -42,8 +38,6 @@ class Seeker:
     def is_at(self, goal: float) -> bool:
         """Return True if there is nothing to send for this goal."""
         device = self._device
-        if device.unconfirmed not in (None, goal):
-            return False
         is_rounded = goal == device.last_goal and abs(goal - device.setpoint) < ROUNDING_K
         return is_rounded or is_same(goal, device.setpoint)
 
@@ -77,10 +71,7 @@ class Seeker:
                 finally:
                     self._note_origin(search.origin)
         except Unreached as reason:
-            self._unreached_goal = goal
             raise self._failure(goal, str(reason), began_at) from None
-        self._unreached_goal = None
-        self._is_plain = search.is_plain
         if search.follows and not device.is_overruled():
             device.last_goal = goal
 
@@ -122,31 +113,25 @@ class Seeker:
             return silent(device.point.state_address)
         if self._protection.may_be_protecting(goal):
             return self._protection.await_end_of_protection(goal)
-        control = "setpoint" if device.point.shift is None else "shift"
-        attempt = f"to {goal:g} °C through its {control} at {address_text(device.point.address)}"
+        attempt = f"to {goal:g} °C through its shift at {address_text(device.point.address)}"
         message = f"the thermostat is at {device.setpoint:g} °C, and cannot be set {attempt}: {reason}"
-        if device.point.shift is None:
-            message += f"; that address was left at {device.last_position:g} °C"
-            if device.last_position == goal:
-                message += "; if it takes the comfort setpoint, set its read flag in ETS"
         return Failed("out_of_range", message)
 
     def _assumptions(self, control: Control) -> Assumptions:
         device = self._device
-        shift = device.point.shift
+        shift = device.shift
         follows = device.last_goal is not None
         if control is Control.STEPS:
             return Assumptions(position=0.0, follows=follows)
         has_arrived = device.last_goal is not None and is_same(device.last_goal, device.setpoint)
         position = device.last_position if has_arrived else None
-        assumptions = Assumptions(position=position, last_position=device.last_position, follows=follows)
-        if shift is None:
-            if device.unconfirmed is not None and not follows:
-                is_retry = device.unconfirmed == self._unreached_goal
-                return Assumptions(may_be_set_back=device.may_be_set_back and not is_retry)
-            if device.shows_position() or (follows and self._is_plain):
-                return replace(assumptions, position=None, is_plain=True)
-            return replace(assumptions, former_setpoint=device.former_setpoint, may_be_set_back=device.may_be_set_back)
         if (reported := device.reported_position(control)) is not None:
             position = reported
-        return replace(assumptions, position=position, gain=shift.step, min_shift_k=shift.min, max_shift_k=shift.max)
+        return Assumptions(
+            position=position,
+            gain=shift.step,
+            last_position=device.last_position,
+            follows=follows,
+            min_shift_k=shift.min,
+            max_shift_k=shift.max,
+        )

@@ -6,18 +6,10 @@ from typing import Final
 
 import anyio
 
+from kvagents.knx.reported_setpoint import QUIET_S, READ_S, SLOWEST_S, USUAL_S
 from kvagents.knx.setpoint_protection import NEARBY_K, Protection
 from kvagents.knx.setpoint_search import LARGEST_REDUCTION_K, ROUNDING_K, Control, Disturbed
-from kvagents.knx.thermostat_point import READ_S, Observations, ThermostatPoint, is_protective
-
-SLOWEST_S: Final = 10.0
-"""The wait for a changed setpoint, until the thermostat has shown how quick it is."""
-CYCLE_S: Final = 35.0
-"""The same for a temperature that is sent as it is. Some devices report only every half minute."""
-USUAL_S: Final = 2.0
-"""The same after a write that may well change nothing."""
-QUIET_S: Final = 0.15
-"""An answer can take several telegrams, and is complete this long after the first."""
+from kvagents.knx.thermostat_point import Observations, ThermostatPoint, is_protective
 
 
 class Superseded(Exception):
@@ -41,19 +33,14 @@ class Turns:
         device = self._device
         command = device.command
         assert command is not None
-        needs_undoing = not command.changes and device.unconfirmed is None
+        needs_undoing = not command.changes
         if not needs_undoing and device.has_value_to_deliver():
             raise Superseded
         command.changes.clear()
         command.before = device.setpoint
         position_before = device.reported_position(command.control)
         patience_s = self._patience_s_for(command, expects_change=expects_change)
-        is_as_it_is = command.control is Control.CELSIUS and position == command.goal
-        device.unconfirmed = position if is_as_it_is else None
-        command.writes += 1
         await device.write(command.control, position)
-        if is_as_it_is and expects_change and command.writes == 1:
-            patience_s = CYCLE_S
         moved_k = await self._await_answer(command, patience_s)
         reported = device.reported_position(command.control)
         command.is_operated |= device.is_overruled()
@@ -64,17 +51,16 @@ class Turns:
             if not lowest - ROUNDING_K <= reported <= highest + ROUNDING_K:
                 raise Disturbed
         is_jump = abs(moved_k) > (NEARBY_K if self._protection.may_be_protecting(command.goal) else LARGEST_REDUCTION_K)
-        if is_jump and is_protective(device.setpoint) and command.control is not Control.CELSIUS:
+        if is_jump and is_protective(device.setpoint):
             raise Disturbed
         return moved_k
 
     async def _await_answer(self, command: Observations, patience_s: float) -> float:
         device = self._device
         sent_at = anyio.current_time()
-        await device.await_report(lambda: bool(command.changes) or command.is_operated, min(patience_s, SLOWEST_S))
-        await device.await_cycle(lambda: bool(command.changes) or command.is_operated, patience_s - SLOWEST_S)
+        await device.await_report(lambda: bool(command.changes) or command.is_operated, patience_s)
         if not command.changes:
-            command.unanswered_s = min(patience_s, SLOWEST_S)
+            command.unanswered_s = patience_s
             return 0.0
         answered_at = anyio.current_time()
         may_be_owed_answer = command.unanswered_s > 0 and answered_at > sent_at + READ_S / 2

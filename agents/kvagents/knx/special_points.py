@@ -19,6 +19,7 @@ from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.listening import Effect
 from kvagents.knx.operating_mode import ServedMode
 from kvagents.knx.point import ANSWER_S, ServedPoint
+from kvagents.knx.reported_setpoint import ReportedSetpoint
 from kvagents.knx.running_points import points_on
 from kvagents.knx.setpoint import ServedSetpoint
 from kvnode.client import KvError
@@ -246,8 +247,10 @@ def served(point: KnxPoint, link: Link, bus: KnxConnection) -> ServedPoint | Tim
     """Return the runner for a point."""
     if point.travel is not None:
         return TimedBlind(point, link, bus)
-    if point.shift is not None or _is_reported_setpoint(point):
+    if point.shift is not None:
         return ServedSetpoint(point, link, bus)
+    if _is_reported_setpoint(point):
+        return ReportedSetpoint(point, link, bus)
     if point.datapoint.number == "20.102" and point.output is not None:
         return ServedMode(point, link, bus)
     return ResettingPoint(point, link, bus) if point.reset_after_s else ServedPoint(point, link, bus)

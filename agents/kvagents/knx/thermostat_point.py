@@ -5,29 +5,23 @@ The setpoints that a search passes through stay out of the tree, where they woul
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import anyio
 from xknx.dpt.payload import DPTArray
 
 from kvagents.framework import Failed, Link
-from kvagents.framework.driving.driver_interface import DriverInterface, PartState
 from kvagents.knx.bus import Heard, KnxConnection
 from kvagents.knx.config import KnxPoint
 from kvagents.knx.datapoints import Datapoint, address_text
-from kvagents.knx.operating_mode import may_be_set_back
-from kvagents.knx.point import ServedPoint
+from kvagents.knx.reported_setpoint import READ_S, ReportedSetpoint
 from kvagents.knx.setpoint_origins import Origin, read_origins
-from kvagents.knx.setpoint_search import ROUNDING_K, Control, is_same
+from kvagents.knx.setpoint_search import Control
 from kvagents.knx.state_reader import StateReader
-from kvnode.model.outcomes import Outcome
 
-READ_S: Final = 0.5
-"""The wait for the answer to a read request, and for a report before one is requested."""
 FRESH_S: Final = 5.0
 """An older report is requested again before a search, since many thermostats do not send their changes."""
 FROST_CELSIUS: Final = 10.0
@@ -50,35 +44,28 @@ class Observations:
     has_answer: bool = False
     unanswered_s: float = 0.0
     """For how long the last write was awaited in vain. A slow thermostat may still owe that answer."""
-    writes: int = 0
     is_operated: bool = False
     """True if a telegram has shown that someone else has moved the control."""
 
 
-class ThermostatPoint(ServedPoint):
+class ThermostatPoint(ReportedSetpoint):
     """All that is known of a thermostat, from its telegrams and from earlier commands."""
 
     def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection) -> None:
         super().__init__(point, link, bus)
         self.link: Final = link
-        self.control: Control | None = Control.CELSIUS
+        assert point.shift is not None
+        self.shift: Final = point.shift
+        self.control = None if point.shift.datapoint is None else Control(point.shift.datapoint.number)
         self.status_address: int | None = None
-        if point.shift is not None:
-            self.control = None if point.shift.datapoint is None else Control(point.shift.datapoint.number)
-            if point.shift.state_address != point.address and self.control is not Control.STEPS:
-                self.status_address = point.shift.state_address
+        if point.shift.state_address != point.address and self.control is not Control.STEPS:
+            self.status_address = point.shift.state_address
         self.status: tuple[Control, float] | None = None
-        self._heard_at: Final[dict[int, float]] = {}
         self.last_position: float | None = None
         self.last_goal: float | None = None
         """The goal of the last search, if the setpoint has followed it and nothing has changed it since."""
-        self.unconfirmed: float | None = None
-        """A temperature that was sent as it is, and that a slow thermostat may yet report."""
         self.former_setpoint: float | None = None
         """The setpoint before the last change, if no command has caused that."""
-        self._changed_at = -math.inf
-        self.delay_s = 0.0
-        """The longest time that an answer has taken, up to `SLOWEST_S`."""
         self.command: Observations | None = None
 
     def begin(self) -> Callable[[], None]:
@@ -99,11 +86,6 @@ class ThermostatPoint(ServedPoint):
             raise unreported(self.point.state_address)
         return float(self.point.datapoint.decode(self._reported))
 
-    @property
-    def may_be_set_back(self) -> bool:
-        """False if it is known to be in neither standby nor night mode."""
-        return may_be_set_back(self.point, self._bus)
-
     def _hear_position(self, heard: Heard) -> None:
         if not isinstance(heard.payload, DPTArray) or self.control is Control.STEPS:
             return
@@ -121,35 +103,22 @@ class ThermostatPoint(ServedPoint):
             self.last_position = position
             self.last_goal = None
 
-    def _hear(self, heard: Heard) -> None:
-        before = self._reported
-        super()._hear(heard)
-        if heard.payload is None:
-            return
-        self._note_heard(self.point.state_address)
-        if before is None or is_same(self.setpoint, self.point.datapoint.decode(before)):
-            return
-        self._changed_at = anyio.current_time()
-        self.unconfirmed = None
+    def _note_change(self, before: float) -> None:
+        super()._note_change(before)
         self.former_setpoint = None
         if self.command is not None:
             self.command.changes.append(self.setpoint)
             return
-        self.former_setpoint = self.point.datapoint.decode(before)
+        self.former_setpoint = before
         self.last_goal = None
         if self.status_address is not None:
             self._heard_at.pop(self.status_address, None)  # a change of mode may have cleared the shift
-
-    def _note_heard(self, address: int) -> None:
-        self._heard_at[address] = anyio.current_time()
-        if self._heard is not None:
-            self._heard.set()
 
     def _publish(self, value: Any) -> None:
         if self.command is not None:
             return
         has_waiting_command = self.point.path in self.link.outputs.absent and self.has_value_to_deliver()
-        if not is_protective(value) or value == self.last_position:
+        if not is_protective(value):
             self._end_protection()
         if has_waiting_command and self._feed is not None and self.point.input is not None:
             with suppress(Failed):  # a reading would cancel the command, as a change at the device does
@@ -171,18 +140,12 @@ class ThermostatPoint(ServedPoint):
             self.command.is_operated = True
         super()._note_wall_switch(asked)
 
-    def shows_position(self) -> bool:
-        """Return True if the thermostat reports the very temperature that it was last sent."""
-        if self.control is not Control.CELSIUS or self.last_position is None:
-            return False
-        return abs(self.last_position - self.setpoint) < ROUNDING_K
-
     def reported_position(self, control: Control) -> float | None:
         """Return the position according to the status. Some thermostats take a count, but report kelvin."""
-        if self.status is None or self.point.shift is None:
+        if self.status is None:
             return None
         unit, number = self.status
-        step = self.point.shift.step
+        step = self.shift.step
         if unit is control or number == 0:
             return number
         if step is None:
@@ -203,30 +166,6 @@ class ThermostatPoint(ServedPoint):
         self.link.outputs.away(self.point.path, None)
         self.link.works(self.point.path / PROTECTION)
 
-    @property
-    def part(self) -> PartState:
-        """The state of its output."""
-        return cast("DriverInterface", self.link.outputs.drivers[self.point.path]).part
-
-    def has_value_to_deliver(self) -> bool:
-        """Return True if a value waits, other than the one that is being written."""
-        is_driven = self.point.path in self.link.outputs.drivers
-        return is_driven and self.part.delivery not in (None, self.part.writing)
-
-    def is_overruled(self) -> bool:
-        """Return True if a wall switch has ended the command, be it at another part of the thermostat."""
-        part = self.part
-        if part.writing is None or part.delivery is not None:
-            return False
-        result = part.result(part.writing.command)
-        return result is not None and result.outcome is Outcome.OVERRULED
-
-    async def await_cycle(self, has_come: Callable[[], bool], patience_s: float) -> None:
-        """Wait for a periodic report, unless there is a newer value to send."""
-        with anyio.move_on_after(patience_s):
-            while not has_come() and not self.has_value_to_deliver():
-                await self.wait(has_come, READ_S)
-
     async def write(self, control: Control, position: float) -> None:
         """Send a position of the control."""
         if control is Control.STEPS:
@@ -236,40 +175,12 @@ class ThermostatPoint(ServedPoint):
         await self._send(payload)
         self.last_position = position
 
-    async def await_report(self, has_come: Callable[[], bool], patience_s: float) -> None:
-        """Wait for a report, and request it at growing intervals."""
-        deadline = anyio.current_time() + patience_s
-        pause_s = READ_S
-        while not await self.wait(has_come, min(pause_s, deadline - anyio.current_time())):
-            await self._ask()
-            if anyio.current_time() >= deadline:
-                await self.wait(has_come, READ_S)
-                return
-            pause_s *= 2
-
     async def refresh(self, address: int) -> None:
         """Read an address, unless it has just reported."""
         since = anyio.current_time() - FRESH_S
         if self.point.read_s is not None and not self.has_heard(address, since=since):
             await self._bus.read(address)
             await self.wait(lambda: self.has_heard(address, since=since), READ_S)
-
-    def has_heard(self, address: int, *, since: float) -> bool:
-        """Return True if an address has had a value since that time."""
-        return self._heard_at.get(address, -math.inf) >= since
-
-    async def wait(self, is_done: Callable[[], bool], limit_s: float) -> bool:
-        """Wait for the telegram that fulfils a condition. Returns False if none has come in time."""
-        with anyio.move_on_after(limit_s):
-            while not is_done():
-                self._heard = anyio.Event()
-                await self._heard.wait()
-        return is_done()
-
-
-def silent(address: int) -> Failed:
-    """Return the error for an address that has not answered a command."""
-    return Failed("no_answer", f"{address_text(address)} does not report a new state")
 
 
 def unreported(address: int) -> Failed:

@@ -6,15 +6,13 @@ import random
 
 import anyio
 import pytest
-from xknx.telegram.apci import GroupValueResponse
 
-from kvagents.knx.datapoints import Datapoint
 from kvagents.knx.setpoint_search import RESOLUTION_K
-from kvagents.knx.simulated_thermostat import COMMAND, Thermostat
+from kvagents.knx.simulated_thermostat import Thermostat
 from kvagents.rules.agent import Rules
 from kvnode.client import ABSENT
 from tests.agents.knx.test_points import wire
-from tests.agents.knx.test_setpoints import MODE, RESTORE, SCHEDULE, SHIFTS, Room, every_control, room_with
+from tests.agents.knx.test_setpoints import RESTORE, SCHEDULE, SHIFTS, Room, every_control, every_shift, room_with
 from tests.support.virtual_node import anyio_backend, running
 
 __all__ = ["anyio_backend", "wire"]
@@ -36,7 +34,7 @@ async def test_a_setpoint_waits_for_its_mode(wire, dpt, has_status, delay_s, is_
         assert dpt != "9.001" or room.writes == [20]
 
 
-@every_control
+@every_shift
 async def test_restore_undoes_a_loan_across_a_change_of_mode_and_a_restart(wire, dpt, has_status):
     room = Room(wire, Thermostat(dpt, reports_shift=has_status, shift_k=1))
     async with room.served():
@@ -50,7 +48,7 @@ async def test_restore_undoes_a_loan_across_a_change_of_mode_and_a_restart(wire,
         assert (room.thermostat.setpoint, room.kv.errors()) == (22, [])
 
 
-@every_control
+@every_shift
 async def test_nested_loans_are_undone_one_by_one(wire, dpt, has_status):
     async with room_with(wire, dpt, has_status) as room:
         await room.ask(19, SCHEDULE)
@@ -61,7 +59,7 @@ async def test_nested_loans_are_undone_one_by_one(wire, dpt, has_status):
         assert room.kv.errors() == []
 
 
-@every_control
+@every_shift
 @pytest.mark.parametrize("keeps_shift", [True, False])
 async def test_a_loan_from_the_night_is_undone_by_day_or_reported(wire, dpt, has_status, keeps_shift):
     async with room_with(wire, dpt, has_status, mode="night", keeps_shift=keeps_shift) as room:
@@ -100,7 +98,7 @@ async def test_a_loan_is_undone_if_the_thermostat_sees_the_window_too(wire, dpt,
         assert (room.thermostat.setpoint, room.kv.errors()) == (21, [])
 
 
-@pytest.mark.parametrize(("is_replaced", "comfort"), [(False, 21), (True, 19)])
+@pytest.mark.parametrize(("is_replaced", "comfort"), [(False, 21), (True, 16)])
 async def test_a_rule_restores_what_it_has_found_or_what_another_has_set(wire, is_replaced, comfort):
     async with room_with(wire, "9.001", False) as room:
         kv = room.kv
@@ -120,7 +118,8 @@ async def test_a_rule_restores_what_it_has_found_or_what_another_has_set(wire, i
             await room.change_mode("night")
             kv.put("home.window", False)
             await anyio.sleep(30)
-            assert (room.thermostat.comfort, kv.errors()) == (comfort, [])
+            await room.change_mode("comfort")
+            assert (room.thermostat.setpoint, kv.errors()) == (comfort, [])
 
 
 async def test_a_step_that_ends_the_night_is_taken_back_and_reported(wire):
@@ -153,83 +152,47 @@ async def test_a_setpoint_can_be_taken_back_before_it_is_reported(wire):
         assert room.writes == [25, 21]
 
 
-async def test_the_comfort_temperature_can_be_had_at_night(wire):
-    async with room_with(wire, "9.001", False) as room:
-        await room.change_mode("night")
-        assert await room.ask(21) == (21, "done")
+@pytest.mark.parametrize("author", [None, SCHEDULE])
+@pytest.mark.parametrize("habits", [{}, {"sends_changes": False}, {"night_reduction_k": -3}], ids=str)
+@pytest.mark.parametrize("wish", [21, 22, 18.5])
+async def test_a_temperature_that_is_sent_at_night_is_not_corrected(wire, author, habits, wish):
+    async with room_with(wire, "9.001", False, mode="night", **habits) as room:
+        shown, outcome = await room.ask(wish, author, wait_s=120)
+        assert (set(room.writes), room.kv.at("v")) == ({wish}, shown)
+        assert outcome in ("adjusted", "failed")
+        message = room.kv.at("@.commands.knx.t.set")["last"]["message"]
+        assert f"reports {shown}; its mode or its limit may be the reason" in message
+        await room.change_mode("comfort")
+        room.say(room.thermostat.states())
+        await anyio.sleep(60)
+        assert (room.thermostat.setpoint, room.kv.errors()) == (wish, [])
 
 
 @pytest.mark.parametrize("author", [None, SCHEDULE])
-@pytest.mark.parametrize("habits", [{}, {"sends_changes": False}, {"night_reduction_k": -3}], ids=str)
-async def test_a_comfort_temperature_that_was_never_seen_can_be_had_in_a_known_night_mode(wire, author, habits):
-    async with Room(wire, Thermostat("9.001", mode="night", **habits)).with_mode().served() as room:
-        room.say({MODE: Datapoint("20.102").encode("economy")}, GroupValueResponse)
-        assert await room.ask(21, author, wait_s=90) == (21, "done")
-        assert room.kv.errors() == []
+async def test_a_temperature_that_is_sent_during_frost_protection_applies_after_it(wire, author):
+    async with room_with(wire, "9.001", False) as room:
+        await room.change_mode("frost")
+        assert await room.ask(22, author, wait_s=120) == (7, "adjusted")
+        await room.change_mode("comfort")
+        assert (room.thermostat.setpoint, set(room.writes), room.kv.errors()) == (22, {22}, [])
 
 
-@pytest.mark.parametrize(
-    "habits", [{}, {"sends_changes": False}, {"night_reduction_k": -3}, {"night_reduction_k": 1}], ids=str
-)
-@pytest.mark.parametrize(("author", "delay_s"), [(None, 0.05), (SCHEDULE, 0.05), (None, 8)])
-async def test_an_unseen_comfort_temperature_is_reached_in_an_unknown_mode(wire, habits, author, delay_s):
-    async with room_with(wire, "9.001", False, mode="night", **habits) as room:
-        room.delay_s = delay_s
-        night = room.thermostat.setpoint
-        assert await room.ask(21, author, wait_s=90) == (21, "done")
-        assert await room.ask(night, RESTORE) == (night, "done")
-        assert (room.thermostat.comfort, room.kv.errors()) == (21, [])
-
-
-@pytest.mark.parametrize("is_readable", [True, False])
-@pytest.mark.parametrize("after_s", [15, 40])
-async def test_an_unseen_comfort_temperature_can_be_asked_for_twice(wire, is_readable, after_s):
-    async with room_with(wire, "9.001", False, mode="night") as room:
-        room.is_readable = is_readable
-        await room.ask(21, wait_s=after_s)
-        assert await room.ask(21, wait_s=90) == (21, "done")
-
-
-async def test_a_comfort_temperature_that_was_set_at_the_dial_is_reached_at_night(wire):
-    async with room_with(wire, "9.001", False, sends_changes=False) as room:
-        await room.ask(23)
-        room.thermostat.comfort = 21
-        await room.change_mode("night")
-        assert await room.ask(21, wait_s=90) == (21, "done")
-
-
-@pytest.mark.parametrize(("limit", "wish", "probe"), [(24, 27, 26), (24, 24.8, 24), (18, 15, 16)])
-async def test_looking_for_a_base_does_not_move_a_plain_thermostat_at_its_limit(wire, limit, wish, probe):
+@pytest.mark.parametrize(("limit", "wish"), [(24, 27), (24, 24.8), (18, 15)])
+async def test_a_plain_thermostat_that_is_found_at_its_limit_gets_only_the_wish(wire, limit, wish):
     async with room_with(wire, "9.001", False, comfort=limit, range_celsius=(18, 24)) as room:
-        assert await room.ask(wish, wait_s=120) == (limit, "failed")
-        assert (room.writes, set(room.setpoints)) == ([wish, wish, probe, wish], {limit})
+        assert await room.ask(wish, wait_s=120) == (limit, "adjusted")
+        assert room.writes == [wish, wish]
 
 
 @pytest.mark.parametrize("period_s", [50, 300])
-async def test_a_plain_thermostat_that_rarely_reports_is_probed_once_and_ends_at_the_wish(wire, period_s):
+async def test_a_plain_thermostat_that_rarely_reports_ends_at_the_wish(wire, period_s):
     async with room_with(wire, "9.001", False, sends_changes=False) as room, anyio.create_task_group() as tasks:
         room.is_readable = False
         tasks.start_soon(room.report_every, period_s)
         await anyio.sleep(1)
         assert await room.ask(24, SCHEDULE, wait_s=400) == (24, "done")
-        assert ([value for value in room.writes if value != 24], room.kv.errors()) == ([23], [])
+        assert (set(room.writes), room.kv.errors()) == ({24}, [])
         tasks.cancel_scope.cancel()
-
-
-async def test_a_comfort_temperature_that_can_be_read_can_be_had_at_night(wire):
-    class Readable(Thermostat):
-        def states(self):
-            return super().states() | {COMMAND: Datapoint("9.001").encode(self.comfort)}
-
-    async with Room(wire, Readable("9.001", mode="night", sends_changes=False)).served() as room:
-        assert await room.ask(21, wait_s=90) == (21, "done")
-
-
-async def test_a_plain_thermostat_that_is_found_at_its_limit_gets_only_the_wish(wire):
-    async with Room(wire, Thermostat("9.001", comfort=24, range_celsius=(18, 24))).with_mode().served() as room:
-        room.say({MODE: Datapoint("20.102").encode("comfort")}, GroupValueResponse)
-        assert await room.ask(27, wait_s=120) == (24, "failed")
-        assert room.writes == [27, 27]
 
 
 def random_room(wire, dice: random.Random) -> Room:
@@ -257,15 +220,17 @@ def random_room(wire, dice: random.Random) -> Room:
 @pytest.mark.parametrize(
     "seed", [*range(20), *(pytest.param(seed, marks=pytest.mark.proof) for seed in range(20, 500))]
 )
-async def test_a_command_leaves_the_thermostat_no_further_from_the_wish_or_opens_an_error(wire, seed):
+async def test_a_shift_ends_no_further_from_the_wish_or_opens_an_error_and_a_temperature_is_never_altered(wire, seed):
     dice = random.Random(seed)
     async with random_room(wire, dice).served() as room, anyio.create_task_group() as tasks:
         thermostat = room.thermostat
         if dice.random() < 0.3:
             room.is_readable = dice.random() < 0.5
             tasks.start_soon(room.report_every, dice.choice([10, 30]))
+        asked = set()
         for _ in range(3):
             wish = dice.randrange(160, 250, dice.choice([1, 5, 10])) / 10
+            asked.add(wish)
             if dice.random() < 0.3:
                 await room.change_mode(dice.choice(["comfort", "night", "frost"]))
                 await anyio.sleep(dice.uniform(10, 40))
@@ -281,6 +246,10 @@ async def test_a_command_leaves_the_thermostat_no_further_from_the_wish_or_opens
                 await anyio.sleep(55)
             story = f"{untouched} was set to {wish}, and went through {room.setpoints} after {room.writes}"
             is_no_further = abs(thermostat.setpoint - wish) <= abs(untouched.setpoint - wish) + RESOLUTION_K
-            assert is_no_further or room.kv.errors(), story
+            if thermostat.dpt == "9.001":
+                assert set(room.writes) <= asked, story
+                assert abs(thermostat.setpoint - wish) <= 1 or room.outcome != "done", story
+            else:
+                assert is_no_further or room.kv.errors(), story
             assert room.outcome != "overruled", story
         tasks.cancel_scope.cancel()

@@ -117,7 +117,7 @@ def room_with(wire: Wire, dpt: str, has_status: bool, **habits: Any) -> Any:
     return Room(wire, Thermostat(dpt, reports_shift=has_status, **habits)).served()
 
 
-@every_control
+@every_shift
 @pytest.mark.parametrize("habits", [{}, {"step_k": 0.1, "keeps_shift": False}, {"sends_changes": False}], ids=str)
 async def test_a_room_gets_its_temperature_by_day_and_night(wire, dpt, has_status, habits):
     async with room_with(wire, dpt, has_status, shift_k=-1, **habits) as room:
@@ -181,13 +181,13 @@ async def test_a_wrong_step_is_corrected(wire, given, real, has_status):
         assert await room.ask(20) == (20, "done")
 
 
-@every_control
+@every_shift
 @pytest.mark.parametrize("author", [SCHEDULE, None])
 async def test_a_temperature_waits_for_the_window(wire, dpt, has_status, author):
     async with room_with(wire, dpt, has_status) as room:
         await room.change_mode("frost")
         assert await room.ask(22, author, wait_s=150 if author else 20) == (7, "failed")
-        assert set(room.writes) == ({22} if dpt == "9.001" else set())
+        assert room.writes == []
         assert ["frost protection" in message for message in room.kv.errors()] == [True]
         await room.change_mode("comfort")
         assert (room.thermostat.setpoint, room.outcome, room.kv.errors()) == (22, "done", [])
@@ -200,7 +200,7 @@ async def test_a_cold_room_can_be_set(wire, dpt, has_status):
             assert await room.ask(celsius) == (celsius, "done")
 
 
-@every_control
+@every_shift
 @pytest.mark.parametrize("mode", ["night", "frost"])
 async def test_a_control_without_effect_is_put_back(wire, dpt, has_status, mode):
     async with room_with(wire, dpt, has_status, night_celsius=12, frost_celsius=12) as room:
@@ -279,9 +279,8 @@ async def test_a_newer_command_turns_a_search_round(wire):
 
 
 @pytest.mark.parametrize("author", [SCHEDULE, None])
-@pytest.mark.parametrize("dpt", ["1.007", "9.001"])
-async def test_a_search_is_finished_after_a_restart(wire, dpt, author):
-    room = Room(wire, Thermostat(dpt, reports_shift=False, mode="night"))
+async def test_a_search_is_finished_after_a_restart(wire, author):
+    room = Room(wire, Thermostat("1.007", reports_shift=False, mode="night"))
     async with room.served():
         await room.ask(20, author, wait_s=0)
         while not room.setpoints:  # noqa: ASYNC110  # the time is virtual

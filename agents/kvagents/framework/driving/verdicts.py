@@ -175,6 +175,10 @@ def _as_final(part: PartState, delivery: Delivery, result: Result) -> Result:
     else:
         has_gone_the_wrong_way = (wanted - before) * (reported - before) < 0
         is_adjusted = not has_gone_the_wrong_way
+    if part.traits.habits.kind == "setpoint" and not is_rounded_or_limited(
+        before=wanted, wanted=wanted, reported=reported
+    ):
+        result = replace(result, message=f"{result.message}; its mode or its limit may be the reason")
     return result if is_adjusted else replace(result, outcome=Outcome.FAILED)
 
 

@@ -1,0 +1,164 @@
+"""Runs a setpoint that is written at one address and reported at another.
+
+The temperature is sent as it is, and the outcome is what the thermostat then shows. Nothing is corrected: night mode
+may lower the reported setpoint, and a correction for that would still be there in the morning.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+from typing import Any, Final, cast
+
+import anyio
+
+from kvagents.framework import Failed, Link
+from kvagents.framework.driving.driver_interface import DriverInterface, PartState
+from kvagents.knx.bus import Heard, KnxConnection
+from kvagents.knx.config import KnxPoint
+from kvagents.knx.datapoints import address_text
+from kvagents.knx.operating_mode import room_of
+from kvagents.knx.point import ServedPoint
+from kvagents.knx.running_points import points_on
+from kvagents.knx.setpoint_search import ROUNDING_K, is_same
+from kvnode.model.outcomes import Outcome
+
+READ_S: Final = 0.5
+"""The wait for the answer to a read request, and for a report before one is requested."""
+QUIET_S: Final = 0.15
+"""An answer can take several telegrams, and is complete this long after the first."""
+USUAL_S: Final = 2.0
+"""The wait for a changed setpoint after a write that may well change nothing."""
+SLOWEST_S: Final = 10.0
+"""The same after any other write, until the thermostat has shown how quick it is."""
+CYCLE_S: Final = 35.0
+"""The same for a temperature that is sent as it is. Some devices report only every half minute."""
+
+
+class ReportedSetpoint(ServedPoint):
+    """Sends a thermostat its temperature, after any change of its mode, and waits for its report."""
+
+    def __init__(self, point: KnxPoint, link: Link, bus: KnxConnection) -> None:
+        super().__init__(point, link, bus)
+        self._heard_at: Final[dict[int, float]] = {}
+        self._changed_at = -math.inf
+        self.delay_s = 0.0
+        """The longest time that an answer has taken, up to `SLOWEST_S`."""
+
+    def _hear(self, heard: Heard) -> None:
+        before = self.reported_value
+        super()._hear(heard)
+        if heard.payload is None:
+            return
+        self._note_heard(self.point.state_address)
+        if before is not None and not is_same(self.reported_value, before):
+            self._note_change(before)
+
+    def _note_change(self, before: float) -> None:
+        """Note that the thermostat has left the setpoint `before`."""
+        self._changed_at = anyio.current_time()
+
+    def _note_heard(self, address: int) -> None:
+        self._heard_at[address] = anyio.current_time()
+        if self._heard is not None:
+            self._heard.set()
+
+    async def _set(self, value: Any) -> Any:
+        """Send a temperature, and return the setpoint that the thermostat then shows."""
+        payload = self._encode(value)
+        goal = self.point.datapoint.decode(payload)
+        await self._await_mode()
+        if self.is_overruled():
+            return self.reported_value
+        before = self.reported_value
+        sent_at = anyio.current_time()
+
+        def has_answered() -> bool:
+            return self.reported_value != before or self.is_overruled()
+
+        await self._send(payload)
+        expects_change = before is None or abs(goal - before) > ROUNDING_K
+        await self.await_report(has_answered, SLOWEST_S if expects_change else USUAL_S)
+        if expects_change and not has_answered() and not self.has_value_to_deliver():
+            await self._await_cycle(has_answered, sent_at + CYCLE_S)
+            if not has_answered() and not self.has_value_to_deliver():
+                await self._send(payload)  # the telegram may have been lost
+                await self.await_report(has_answered, USUAL_S)
+        if self.reported_value is not None and is_same(goal, self.reported_value):
+            return value
+        if self.has_heard(self.point.state_address, since=sent_at):
+            return self.reported_value
+        if expects_change and not self.has_value_to_deliver():
+            raise silent(self.point.state_address)
+        return None
+
+    async def _await_mode(self) -> None:
+        """Wait until the setpoint has followed a mode that has just been sent."""
+        writes = points_on(self._bus, self.point.bus).mode_writes
+        if not writes:
+            return
+        await anyio.sleep(QUIET_S)  # a rule may name the mode after the setpoint
+        sent_at = max(write.time for write in writes.values())  # any mode may be a central one
+        until = sent_at + USUAL_S
+        own = writes.get(room_of(self.point))
+        if own is not None and anyio.current_time() < own.time + SLOWEST_S:
+            sent_at = own.time
+            until = sent_at + (SLOWEST_S if own.is_change else USUAL_S)
+        await anyio.sleep_until(sent_at + self.delay_s + QUIET_S)
+        if anyio.current_time() < until:
+            await self.await_report(lambda: self._changed_at >= sent_at, until - anyio.current_time())
+            await anyio.sleep(READ_S)
+        if anyio.current_time() < sent_at + 2 * SLOWEST_S:
+            self._heard_at.clear()  # so that setpoint and shift are read anew
+
+    @property
+    def part(self) -> PartState:
+        """The state of its output."""
+        return cast("DriverInterface", self._link.outputs.drivers[self.point.path]).part
+
+    def has_value_to_deliver(self) -> bool:
+        """Return True if a value waits, other than the one that is being written."""
+        is_driven = self.point.path in self._link.outputs.drivers
+        return is_driven and self.part.delivery not in (None, self.part.writing)
+
+    def is_overruled(self) -> bool:
+        """Return True if a wall switch has ended the command, be it at another part of the thermostat."""
+        part = self.part
+        if part.writing is None or part.delivery is not None:
+            return False
+        result = part.result(part.writing.command)
+        return result is not None and result.outcome is Outcome.OVERRULED
+
+    async def _await_cycle(self, has_come: Callable[[], bool], deadline: float) -> None:
+        """Wait for a periodic report, unless there is a newer value to send."""
+        with anyio.CancelScope(deadline=deadline):
+            while not has_come() and not self.has_value_to_deliver():
+                await self.wait(has_come, READ_S)
+
+    async def await_report(self, has_come: Callable[[], bool], patience_s: float) -> None:
+        """Wait for a report, and request it at growing intervals."""
+        deadline = anyio.current_time() + patience_s
+        pause_s = READ_S
+        while not await self.wait(has_come, min(pause_s, deadline - anyio.current_time())):
+            await self._ask()
+            if anyio.current_time() >= deadline:
+                await self.wait(has_come, READ_S)
+                return
+            pause_s *= 2
+
+    def has_heard(self, address: int, *, since: float) -> bool:
+        """Return True if an address has had a value since that time."""
+        return self._heard_at.get(address, -math.inf) >= since
+
+    async def wait(self, is_done: Callable[[], bool], limit_s: float) -> bool:
+        """Wait for the telegram that fulfils a condition. Returns False if none has come in time."""
+        with anyio.move_on_after(limit_s):
+            while not is_done():
+                self._heard = anyio.Event()
+                await self._heard.wait()
+        return is_done()
+
+
+def silent(address: int) -> Failed:
+    """Return the error for an address that has not answered a command."""
+    return Failed("no_answer", f"{address_text(address)} does not report a new state")
