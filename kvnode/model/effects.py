@@ -14,6 +14,8 @@ from kvnode.core.path import Path
 
 INBOX: Final = Path(("@", "inbox"))
 ANSWER: Final = "answer"
+OPENINGS: Final = "openings"
+"""The list of effects in a status that sums up which values lead to an open entrance. These include devices."""
 
 
 class Effect(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -19,6 +19,7 @@ ACCESS = (
     "kvnode/building/access/device_rights.py",
     "kvnode/building/access/guests.py",
     "kvnode/building/access/household.py",
+    "kvnode/model/household.py",
     "kvnode/building/access/policy.py",
     "kvnode/building/access/renamed_grants.py",
     "kvnode/node/clients/counter_rights.py",

@@ -30,14 +30,16 @@ from kvagents.framework import (
     Withheld,
 )
 from kvagents.homekit.bridge import IDENTITIES, Driver
-from kvagents.homekit.selection import MOST, Spec, Thing, select
-from kvnode.client import Change, parse_address
+from kvagents.homekit.selection import MOST, LeftOut, Spec, Thing, select
+from kvnode.client import Change, Uptodate, parse_address
 from kvnode.core.path import Path, Pattern
+from kvnode.data.errors import Severity
 from kvnode.model.about import ABOUT
 from kvnode.model.groups import Group, Member, reading_of
+from kvnode.model.household import Household
 from kvnode.model.points import TYPES
 from kvnode.model.quality import FRESH, Verdict
-from kvnode.model.sources import SOURCES
+from kvnode.model.sources import SOURCES, STATUS
 from kvnode.service.needs import ListeningPort, Need
 
 PORT: Final = 27570
@@ -116,11 +118,13 @@ class _Session:
         self._groups: dict[Path, Group] = {}
         self._select_at = anyio.current_time() + QUIET_S
         self._drop_at = math.inf
+        self._knows_rules = False
 
     async def run(self) -> None:
         with ExitStack() as stack:
             for top in (SOURCES, ABOUT, TYPES):
                 stack.callback(self._link.subscribe(top, self._hear, below=True))
+            stack.callback(self._link.subscribe(STATUS / "rules", self._on_rules_status, below=True))
             stack.callback(self._driver.offer, ())
             while not self._choose(anyio.current_time()):  # noqa: ASYNC110  # it waits for a pause in the declarations
                 await anyio.sleep(SHORTEST_ROUND_S)
@@ -136,6 +140,18 @@ class _Session:
         if isinstance(item, Change):
             self._points.take(item.path, item.value)
             self._select_at = min(self._select_at, anyio.current_time() + QUIET_S)
+
+    def _on_rules_status(self, item: WatchItem) -> None:
+        """Choose anew at once if the effects of the rules have changed, since a scene may now open a door."""
+        self._knows_rules |= isinstance(item, Uptodate)
+        if not isinstance(item, Change):
+            return
+        household = Household(self._points)
+        before = [*household.effects(), *household.published_openings()]
+        self._points.take(item.path, item.value)
+        if self._knows_rules and before != [*household.effects(), *household.published_openings()]:
+            self._select_at = anyio.current_time()
+            self._inputs.wake()
 
     def _round(self, now: float) -> bool:
         """Bring the accessories and the stored identity up to date. Return False if another identity replaces it."""
@@ -154,12 +170,15 @@ class _Session:
 
     def _choose(self, now: float) -> bool:
         """Offer the accessories anew if that is due, and return True if so."""
-        if now < min(self._select_at, self._drop_at):
+        if now < min(self._select_at, self._drop_at) or not self._knows_rules:
             return False
         self._select_at = math.inf
         self._drop_at = min(self._drop_at, now + LINGER_S)
-        things, unnamed = select(self._points, self._spec, self._driver.aids)
-        if now < self._drop_at and not self._driver.aids <= {thing.aid for thing in things}:
+        things, left_out = select(self._points, self._spec, self._driver.aids)
+        offered = {function.number for tile in self._driver.tiles.values() for function in tile.thing.functions}
+        is_unsafe = any(function.number in offered for function in left_out)
+        may_return = self._driver.aids - {thing.aid for thing in things} - {function.number for function in left_out}
+        if now < self._drop_at and may_return and not is_unsafe:
             return False
         self._drop_at = math.inf
         shown = [point.path for thing in things[:MOST] for point in thing.points]
@@ -168,9 +187,23 @@ class _Session:
         for path in (*shown, *members):
             self._inputs.add(str(path), path)
         self._driver.offer(things[:MOST])
-        self._link.facts(not_in_doors=[str(path) for path in unnamed] or None)
+        self._report_left_out(left_out)
         self._report(things)
         return True
+
+    def _report_left_out(self, left_out: list[LeftOut]) -> None:
+        """List all that ``doors`` lacks. Warn of scenes and groups, whose absence nothing else would explain."""
+        link = self._link
+        link.facts(not_in_doors=list(dict.fromkeys(str(function.path) for function in left_out)) or None)
+        self._driver.left_out = [str(function) for function in left_out]
+        indirect = [function for function in left_out if function.opening is not None]
+        if not indirect:
+            link.works(link.path / "not_in_doors")
+            return
+        more = f", and {len(indirect) - 1} more may open an entrance too" if len(indirect) > 1 else ""
+        advice = f"to show it, add {indirect[0].path} to doors; to keep it out, add it to exclude"
+        message = f"{indirect[0]}, so Apple Home does not get it{more}: {advice}"
+        link.failed(link.path / "not_in_doors", "not_in_doors", message, Severity.WARNING)
 
     def _report(self, things: list[Thing]) -> None:
         link = self._link

@@ -48,6 +48,8 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
         self.points: Final = Points()
         self.tiles: dict[int, Tile] = {}
         self.aids: set[int] = set()
+        self.left_out: list[str] = []
+        """A sentence for each thing that ``doors`` does not name."""
         self._saved = saved
         self._link: Final = link
         self._host: Final = spec.host
@@ -126,13 +128,13 @@ class Driver(AccessoryDriver):  # type: ignore[misc]  # the library has no types
                 connection.transport.abort()
         self.http_server.async_stop()
 
-    async def _setup(self, _: Question) -> AsyncIterator[dict[str, str]]:
+    async def _setup(self, _: Question) -> AsyncIterator[dict[str, Any]]:
         if self.state.paired:
             raise Failed("paired", "this bridge is paired; invite other people in the Home app")
         code = self.state.pincode.decode()
         number = _BRIDGE_ON_IP | int(code.replace("-", ""))
         digits = "".join(_BASE_36[number // 36**place % 36] for place in reversed(range(9)))
-        yield {"code": code, "link": f"X-HM://{digits}{self.state.setup_id}"}
+        yield {"code": code, "link": f"X-HM://{digits}{self.state.setup_id}", "left_out": self.left_out}
 
     async def _announce(self) -> None:
         """The name in mDNS is the same on every host, so phones follow it to another one."""

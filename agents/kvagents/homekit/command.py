@@ -5,7 +5,7 @@ from typing import Final
 
 import asyncclick as click
 
-from kvagents.framework.cli.console import AgentGroup, Console, failures_as, load_kind
+from kvagents.framework.cli.console import AgentGroup, Console, failures_as, load_kind, warn
 
 homekit: Final = AgentGroup("homekit", help="Add the house to Apple's Home app.", examples=("kv homekit pair",))
 
@@ -24,4 +24,6 @@ async def _pair(console: Console, name: str) -> None:
             setup = await anext(parts)
     code = io.StringIO()
     segno.make_qr(setup["link"], error="m").terminal(out=code, compact=True, border=2)
+    for sentence in setup.get("left_out", ()):
+        warn(f"left out until doors names it: {sentence}")
     console.answer(setup, f"{code.getvalue()}scan this under Add Accessory in the Home app, or type {setup['code']}")

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from unicodedata import category
 
 from kvagents.homekit import services
@@ -22,6 +22,7 @@ from kvnode.core.path import Path, Pattern
 from kvnode.model.device_model import Device, Devices, Part, PartRole
 from kvnode.model.device_model.roles import role_of
 from kvnode.model.device_model.thermostats import has_range
+from kvnode.model.household import Consequence, Household, Opening
 from kvnode.model.points import Point, Points
 from kvnode.model.with_groups import WithGroups
 
@@ -83,11 +84,24 @@ class Thing:
         return {path for function in self.functions for path in function.paths}
 
 
-def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thing], list[Path]]:
-    """Return the accessories, those `shown` already first, and the entrances that are not named."""
+class LeftOut(NamedTuple):
+    """A function that ``doors`` would have to name by its `path`. Without an `opening`, it is itself an entrance."""
+
+    path: Path
+    number: int
+    label: str
+    opening: Opening | None = None
+
+    def __str__(self) -> str:
+        return f"{self.label} {self.opening or 'is an entrance'}"
+
+
+def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thing], list[LeftOut]]:
+    """Return the accessories, those `shown` already first, and all that may let someone in and is not named."""
     named = {pattern.prefix for pattern in spec.patterns if pattern.is_exact} | set(spec.doors)
     chosen: list[tuple[Device, list[Function]]] = []
-    unnamed: list[Path] = []
+    withheld: list[LeftOut] = []
+    household = Household(points)
     devices = WithGroups(points).devices()
     for device in devices.values():
         if device.path not in named and points.group(device.path) is not None:
@@ -97,15 +111,20 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
             device = replace(device, parts=tuple(parts))
         functions = []
         for part, function in _functions(points, device, spec.doors):
-            if not named.isdisjoint(function.paths):
-                functions.append(function)
-            elif _repeats_the_main_event(device, part) and function.number not in shown:
+            is_named = not named.isdisjoint(function.paths)
+            if not is_named and not _is_wanted(device, part, function, spec, shown):
                 continue
-            elif _is_everyday(device, part) and _is_selected(spec, {device.path, *function.paths}):
-                if device.is_entrance and function.service.name in _OPENERS:
-                    unnamed.append(device.path if device.path in function.paths else part.path)
-                else:
-                    functions.append(function)
+            path = device.path if device.path in function.paths else part.path
+            is_entrance = device.is_entrance and function.service.name in _OPENERS
+            if is_entrance and not is_named:
+                withheld.append(LeftOut(path, function.number, str(path)))
+            elif is_entrance or not (opening_values := _opening_values(household, device, function.service)):
+                functions.append(function)
+            elif function.paths.isdisjoint(spec.doors):
+                label = f"{function.label} of {path}" if part.point.options else str(path)
+                withheld.append(LeftOut(path, function.number, label, next(iter(opening_values.values()))))
+            else:
+                functions.append(_as_opener(points, function, opening_values))
         if functions:
             chosen.append((device, functions))
     namesakes = Counter(device.name.casefold() for device, _ in chosen)
@@ -119,7 +138,49 @@ def select(points: Points, spec: Spec, shown: Collection[int]) -> tuple[list[Thi
         while thing.aid in numbered:
             thing = replace(thing, aid=thing.aid + 1)
         numbered[thing.aid] = thing
-    return sorted(numbered.values(), key=lambda thing: thing.aid not in shown), unnamed
+    return sorted(numbered.values(), key=lambda thing: thing.aid not in shown), withheld
+
+
+def _is_wanted(device: Device, part: Part, function: Function, spec: Spec, shown: Collection[int]) -> bool:
+    """Return True for a function that the patterns select, and that belongs into a room."""
+    if _repeats_the_main_event(device, part) and function.number not in shown:
+        return False
+    return _is_everyday(device, part) and _is_selected(spec, {device.path, *function.paths})
+
+
+def _opening_values(household: Household, device: Device, service: Service) -> dict[Any, Opening]:
+    """Return the values with which a phone may open another device that is an entrance. None stands for any."""
+    values = {}
+    for trait in service.traits:
+        point = trait.target
+        if point is None or point.command is None:
+            continue
+        for value in _values_of(service, trait, point):
+            openings = household.openings([Consequence(point.command, value)])
+            if others := [opening for opening in openings if opening.entrance.path != device.path]:
+                values[value] = others[0]
+    return values
+
+
+def _values_of(service: Service, trait: Trait, point: Point) -> tuple[Any, ...]:
+    """Return the values that a characteristic can command."""
+    if point.is_event:
+        return (True,)
+    if service.name == "Switch" and trait.point is None:  # one option of a choice of scenes
+        return (trait.write(True),)
+    return (True, False) if point.kind is not None and point.kind.type == "boolean" else (None,)
+
+
+def _as_opener(points: Points, function: Function, opening_values: Collection[Any]) -> Function:
+    """Turn a scene or a switch into a lock, on which only unlocking opens. Lamps and the like stay as they are."""
+    service = function.service
+    point = service.main
+    if service.name not in ("Switch", "LockMechanism") or point.kind_name == "lock":
+        return function
+    opens_on = next(iter(opening_values))
+    is_option = isinstance(opens_on, str)
+    lock = services.opener(point, opens_on, springs_back=is_option or point.is_event)
+    return _function(points, lock, set(function.paths), opens_on if is_option else "", function.label)
 
 
 def _has_hidden_member(points: Points, devices: Devices, path: Path, spec: Spec) -> bool:

@@ -316,6 +316,16 @@ def lock(point: Point, contact: Point | None = None) -> Service:
     return Service("LockMechanism", point, [state, wish])
 
 
+def opener(point: Point, opens_on: Any, *, springs_back: bool) -> Service:
+    """A scene or a switch that makes a rule open an entrance. It is shown as a lock, for which Apple asks first."""
+    if springs_back:
+        wish = Trait("LockTargetState", target=point, write=lambda locks: None if locks else opens_on, rest=1)
+    else:
+        wish = _setting("LockTargetState", point, lambda now: _truth(now) != opens_on, lambda locks: locks != opens_on)
+    state = Trait("LockCurrentState", wish.point, wish.read, rest=_UNKNOWN_LOCK, unknown=_UNKNOWN_LOCK)
+    return Service("LockMechanism", point, [state, wish])
+
+
 def alarm(point: Point) -> Service:
     """An alarm system: a choice with Home Assistant's names for its states."""
     modes = {name: number for name, number in _ARMED.items() if name in point.options}

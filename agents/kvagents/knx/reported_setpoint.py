@@ -78,7 +78,9 @@ class ReportedSetpoint(ServedPoint):
 
         await self._send(payload)
         expects_change = before is None or abs(goal - before) > ROUNDING_K
-        await self.await_report(has_answered, SLOWEST_S if expects_change else USUAL_S)
+        is_shown = before is not None and is_same(goal, before)
+        await self.await_report(has_answered, max(USUAL_S, self.answer_s) if is_shown else SLOWEST_S)
+        self.note_delay(self._changed_at - sent_at)
         if expects_change and not has_answered() and not self.has_value_to_deliver():
             await self._await_cycle(has_answered, sent_at + CYCLE_S)
             if not has_answered() and not self.has_value_to_deliver():
@@ -91,6 +93,15 @@ class ReportedSetpoint(ServedPoint):
         if expects_change and not self.has_value_to_deliver():
             raise silent(self.point.state_address)
         return None
+
+    @property
+    def answer_s(self) -> float:
+        """The time that an answer may take, judging by the earlier ones."""
+        return min(2 * self.delay_s + READ_S, SLOWEST_S)
+
+    def note_delay(self, delay_s: float) -> None:
+        """Note how long an answer has taken."""
+        self.delay_s = min(max(self.delay_s, delay_s), SLOWEST_S)
 
     async def _await_mode(self) -> None:
         """Wait until the setpoint has followed a mode that has just been sent."""

@@ -70,12 +70,12 @@ class Turns:
             command.before = command.changes.pop(0)
             answered_at = anyio.current_time()
         command.has_answer = True
-        device.delay_s = min(max(device.delay_s, answered_at - sent_at), SLOWEST_S)
+        device.note_delay(answered_at - sent_at)
         await anyio.sleep(QUIET_S)
         return device.setpoint - command.before
 
     def _patience_s_for(self, command: Observations, *, expects_change: bool) -> float:
-        measured_s = min(2 * self._device.delay_s + READ_S, SLOWEST_S)
+        measured_s = self._device.answer_s
         if command.has_answer:
             return measured_s
         is_shifted = self._device.status is not None and self._device.status[1] != 0

@@ -66,6 +66,7 @@ def _description(device: Device, part: Part) -> dict[str, Any]:
         "part": part.name,
         "role": str(part.role),
         "entrance": device.is_entrance or None,
+        "opens": [value for path, value in device.openers if path == part.path] or None,
         "confirm": device.needs_confirmation or None,
         "adults": device.is_for_adults or None,
         "reported": (point.source is None and is_reported(point)) or None,

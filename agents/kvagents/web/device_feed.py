@@ -45,7 +45,7 @@ class DeviceFeed(Feed):
         if not path:
             if not self.scope.others:
                 return index.devices
-            return index.outline.without_scratch(WithGroups(index.points).devices(self.scope.others))
+            return index.outline.applied_to(WithGroups(index.points).devices(self.scope.others))
         device = index.devices.owner(path) or index.devices.get(path) or lone_device(index.points, path)
         return {} if device is None else {device.path: device}
 

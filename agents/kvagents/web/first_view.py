@@ -61,7 +61,7 @@ async def first_view(kv: Client) -> FirstView:
     rows = [stream_row(str(change.path), change) for change in entries]
     for path, change in (values | order).items():
         rows.append(stream_row(str(path), change, index.judge(path, change, now).row()))
-    devices = Outline(index.statuses).without_scratch(find_devices(index))
+    devices = Outline(index.statuses).applied_to(find_devices(index))
     return FirstView(rows, [device_row(device) for device in devices.values()])
 
 

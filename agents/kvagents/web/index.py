@@ -111,7 +111,10 @@ class Index:
             self.outline = Outline(self.points.statuses)
         if not self._loaded.is_set() or is_heartbeat:
             return
-        if self.points.revision != revision or self.outline.scratch != outline.scratch:
+        if self.points.revision != revision or (self.outline.scratch, self.outline.openers) != (
+            outline.scratch,
+            outline.openers,
+        ):
             self._is_described_anew.set()
         may_concern_any = change.path.is_below(TYPES) or self.outline.differs_in_weeks(outline)
         concerned = {*concerned, *self.outline.changed_timers(outline)}
@@ -123,7 +126,7 @@ class Index:
         self.wording = Wording(self.points, self.devices)
 
     def _found_devices(self) -> Devices:
-        return self.outline.without_scratch(WithGroups(self.points).devices())
+        return self.outline.applied_to(WithGroups(self.points).devices())
 
     async def _keep_finding_devices(self) -> None:
         while True:

@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from kvnode.core.path import Path, PathError
 from kvnode.model.device_model import Device, Devices
+from kvnode.model.effects import OPENINGS
 from kvnode.model.quality import AgentStatus
 from kvnode.model.sources import STATUS, state_of
 
@@ -39,7 +40,11 @@ class Outline:
         self._readers: Final[dict[str, list[Reader]]] = {}
         self._weeks: Final[dict[str, str]] = {}
         self._timers: Final[dict[str, list[datetime]]] = {}
+        self.openers: Final[dict[str, list[Any]]] = {}
+        """The values that make a rule open an entrance, by path."""
         for entry in entries:
+            for line in _items(entry, OPENINGS, dict):
+                self.openers.setdefault(str(line.get("path")), []).append(line.get("on"))
             for line in _items(entry, "timers", dict):
                 if isinstance(line.get("due"), datetime) and entry["state"] == "running":
                     self._timers.setdefault(str(line.get("path")), []).append(line["due"])
@@ -74,11 +79,15 @@ class Outline:
                     changed.add(Path.parse(text))
         return changed
 
-    def without_scratch(self, devices: Devices) -> Devices:
-        """Take the scratch values out of everyday use, unless someone has named or placed them."""
-        if not self.scratch:
+    def applied_to(self, devices: Devices) -> Devices:
+        """Mark the devices that open an entrance, and take unnamed scratch values out of everyday use."""
+        if not self.scratch and not self.openers:
             return devices
-        return Devices(replace(one, main=None) if self._is_scratch(one) else one for one in devices.values())
+        return Devices(map(self._applied_to_device, devices.values()))
+
+    def _applied_to_device(self, device: Device) -> Device:
+        openers = tuple((part.path, value) for part in device.parts for value in self.openers.get(str(part.path), ()))
+        return replace(device, main=None if self._is_scratch(device) else device.main, openers=openers)
 
     def _is_scratch(self, device: Device) -> bool:
         if len(device.parts) > 1 or str(device.parts[0].path) not in self.scratch:

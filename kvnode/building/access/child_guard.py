@@ -14,9 +14,10 @@ import msgspec
 
 from kvnode.core.path import Path
 from kvnode.model.device_model import Device, Part
+from kvnode.model.household import Consequence, Household
 from kvnode.security.rights import Rights
 
-from .household import Consequence, Household, refusal
+from .household import refusal
 
 RULE_STATES: Final = Path(("@", "rules"))
 

@@ -10,12 +10,13 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from kvnode.core.path import Path, Pattern, Wildcard
+from kvnode.model.household import Household, closes, paths_in
 from kvnode.security.rights import READ, WRITE, Rights, Rule, grantees_of, is_excepted, rights_of, rules_in
 from kvnode.security.statements import GRANT, USER
 from kvnode.security.trustset import TrustSet
 
 from .guests import with_rooms
-from .household import Household, closes, commands_reached, paths_in, refusal
+from .household import commands_reached, refusal
 
 _ANY_RULE: Final = Path(("agent", "rules", "house", "+"))
 _ANY_TOPIC: Final = Path(("mqtt", "+", "+", "+"))
@@ -137,6 +138,9 @@ class Reach:
         """Return the scenes, helpers, weeks and groups of a bus with which the user gives a command."""
         household = self._household
         writes = [(path, effect.on) for effect in household.effects() for path in paths_in([effect.path])]
+        for effect in household.published_openings():
+            points = map(household.points.point, paths_in([effect.path]))
+            writes += [(point.command or point.path, effect.on) for point in points]
         writes += [(path, None) for path in household.fanning_out()]
         causes = [
             cause
@@ -148,7 +152,8 @@ class Reach:
 
     def _leads_to(self, cause: Path, value: object, command: Path) -> bool:
         household = self._household
-        for write in household.consequences(cause, value):
+        consequences = household.consequences(cause, value)
+        for write in (*consequences, *(opening.write for opening in household.openings(consequences))):
             for device in household.affected_by(write.path):
                 only_closes = device.is_entrance and closes(household, write)
                 if command in commands_reached(device, write.path) and not only_closes:

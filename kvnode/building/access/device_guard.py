@@ -16,6 +16,7 @@ from kvnode.model.about import ABOUT, About
 from kvnode.model.device_model import Device, Part, PartRole, find_devices
 from kvnode.model.device_model.roles import is_reported
 from kvnode.model.effects import ANSWER, INBOX, effects_in
+from kvnode.model.household import BRANCH_DEPTH, Consequence, Household
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES
 from kvnode.node.clients.validation import checked_path
@@ -23,7 +24,7 @@ from kvnode.security.rights import WRITE, Rights
 
 from .child_guard import RULE_STATES, RuleStates, overruled_rule, refusal_of_value
 from .device_index import DESCRIPTIONS, DeviceIndex, unpacked, value_at
-from .household import BRANCH_DEPTH, Consequence, Household, refusal_of, refusal_to_delete
+from .household import refusal_of, refusal_to_delete
 
 _ALARMS: Final = ("leak", "smoke", "problem")
 """Safety rules may find the sensors of these kinds by their room and name."""

@@ -11,10 +11,9 @@ from kvnode.core.effects import Notify
 from kvnode.core.path import Path
 from kvnode.core.tree import Tree
 from kvnode.model.about import ABOUT
+from kvnode.model.household import Household
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES, STATUS
-
-from .household import Household
 
 DESCRIPTIONS: Final = (ABOUT, SOURCES)
 INDEXED: Final = (*DESCRIPTIONS, STATUS / "rules")

@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from kvnode.core.path import Path, PathError
+from kvnode.model.household import Household
 from kvnode.security.rights import READ, WRITE, Elements, Rights, Rule
 
 from .device_index import DESCRIPTIONS
-from .household import Household
 
 
 class DeviceRights(Rights):

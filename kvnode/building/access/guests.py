@@ -11,13 +11,14 @@ from typing import Final
 
 from kvnode.core.path import Path, PathError
 from kvnode.model.holds import HOLDS
+from kvnode.model.household import BRANCH_DEPTH, Household
 from kvnode.model.outcomes import COMMANDS
 from kvnode.model.sources import STATUS
 from kvnode.security.rights import READ, Elements, Rights, Visit
 
 from .device_index import DESCRIPTIONS
 from .device_rights import DeviceRights, with_devices
-from .household import BRANCH_DEPTH, Household, is_open_to
+from .household import is_open_to
 
 _RECORDERS: Final = (("series",), ("akumuli",))
 """A client finds the agents that know the past by their statuses."""

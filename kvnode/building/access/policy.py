@@ -10,6 +10,7 @@ from kvnode.core.effects import Notify
 from kvnode.core.path import Path
 from kvnode.model.effects import ANSWER, INBOX
 from kvnode.model.hosts import HOSTS
+from kvnode.model.household import Household
 from kvnode.model.sources import SOURCES
 from kvnode.node.clients.gate import denied
 from kvnode.node.clients.rows import RowEncoder
@@ -23,7 +24,6 @@ from .device_guard import forbidden, refusal_of_answer
 from .device_index import DESCRIPTIONS, DeviceIndex, unpacked
 from .device_rights import DeviceRights
 from .guests import with_rooms
-from .household import Household
 from .status_excerpts import ExcerptEncoder
 
 

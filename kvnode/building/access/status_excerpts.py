@@ -15,13 +15,14 @@ from kvnode.codec.client import encode_part
 from kvnode.codec.values import pack
 from kvnode.core.entry import Siblings, Version
 from kvnode.core.path import Path
+from kvnode.model.effects import OPENINGS
+from kvnode.model.household import paths_in
 from kvnode.model.sources import STATUS
 from kvnode.node.clients.rows import RowEncoder
 from kvnode.node.driver import Driver
 from kvnode.security.rights import Rights
 
 from .device_index import DeviceIndex, unpacked
-from .household import paths_in
 
 _STATUS_KEY: Final = STATUS.key
 _PUBLIC_FIELDS: Final = ("agent", "state", "since", "seen", "every", "errors", "answers", "explains", "zone")
@@ -79,6 +80,8 @@ class ExcerptEncoder(RowEncoder):
         for field in _LISTS_OF_VALUES:
             if isinstance(status.get(field), list):
                 excerpt[field] = list(filter(self._is_readable, status[field]))
+        if isinstance(status.get(OPENINGS), list):
+            excerpt[OPENINGS] = [_without_entrances(line) for line in filter(self._is_readable, status[OPENINGS])]
         return excerpt
 
     def _may_concern_user(self, row: Any) -> bool:
@@ -91,3 +94,8 @@ class ExcerptEncoder(RowEncoder):
     def _is_readable(self, item: Any) -> bool:
         text = item.get("path") if isinstance(item, dict) else item
         return any(map(self._rights().reads, paths_in([text])))
+
+
+def _without_entrances(opening: Any) -> dict[str, Any]:
+    """Keep what a page needs to ask first, without the names of the rule and of the entrances."""
+    return {key: opening[key] for key in ("path", "on") if isinstance(opening, dict) and key in opening}

@@ -15,7 +15,7 @@ from kvnode.cli.trust.admin import held_by
 from kvnode.core.path import Path
 
 if TYPE_CHECKING:
-    from kvnode.building.access.household import Household
+    from kvnode.model.household import Household
     from kvnode.security.rights import Rights
 
 

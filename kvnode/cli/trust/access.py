@@ -9,12 +9,12 @@ from typing import Any
 
 from kvnode.building.access.access_list import SUBTREES, AccessList, Kind, access_list
 from kvnode.building.access.device_index import INDEXED
-from kvnode.building.access.household import Household
 from kvnode.building.access.renamed_grants import Moves, changed_rights
 from kvnode.cli.errors import complain
 from kvnode.client import Client, KvError, Reading, Refused
 from kvnode.client.points import load_subtree, visible
 from kvnode.core.path import Path
+from kvnode.model.household import Household
 from kvnode.model.points import Points
 from kvnode.security.people import people_called
 from kvnode.security.statements import NODE

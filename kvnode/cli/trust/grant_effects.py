@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 
 from kvnode.building.access.access_list import AccessList, Kind
 from kvnode.building.access.detours import Reach, Way, members_of, paths_excepted, paths_used
-from kvnode.building.access.household import Household
 from kvnode.core.path import Pattern
+from kvnode.model.household import Household
 from kvnode.security.rights import FAMILY, READ, WRITE, rights_of
 from kvnode.security.statements import USER
 from kvnode.security.trustset import TrustSet

@@ -67,6 +67,8 @@ class Device:
     needs_confirmation: bool = False
     is_for_adults: bool = False
     wiring: DoorWiring | None = None
+    openers: tuple[tuple[Path, object], ...] = ()
+    """Its parts that make a rule open an entrance, each with the value that does so. None stands for any."""
 
     @property
     def is_everyday(self) -> bool:

@@ -296,7 +296,8 @@ def test_a_lamp_that_has_ignored_a_command_is_not_given_the_benefit_of_the_doubt
     ],
 )
 def test_a_way_into_the_house_is_shown_only_where_it_is_named(sources):
-    assert selected(sources) == ([], [Path.parse(*sources)])
+    shown, (left_out,) = selected(sources)
+    assert (shown, left_out.path) == ([], Path.parse(*sources))
     (thing,) = things(sources, doors=list(sources))
     assert services_of(thing)[0] in ("LockMechanism", "GarageDoorOpener", "SecuritySystem")
 
@@ -307,7 +308,7 @@ def test_patterns_choose_and_full_paths_insist():
         "home.b.lamp": out("light"),
         "home.c.chip": {"kind": "temperature", "category": "diagnostic"},
         "home.a.power": {"kind": "power"},
-        "home.a.door_opener": out("switch"),
+        "home.a.door_opener": out("switch", set=Path(("open",))),
         "shed.lamp": out("light"),
     }
     assert [thing.name for thing in things(sources, pattern="home.#", exclude="home.b.#")] == ["Lamp"]

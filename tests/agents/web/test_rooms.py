@@ -92,6 +92,22 @@ def test_unlocking_and_opening_a_gate_ask_first(tab, web, commands):
     web.wait_for("home.front.lock.set", False)
 
 
+def test_a_scene_that_opens_a_door_asks_first(tab, web):
+    status = "@.status.agent.rules.doors"
+    opening = {"path": "home.den.guests", "on": True}
+    web.write({"@.about.home.den.guests": {"kind": "switch", "name": "Guests"}, "home.den.guests": False})
+    web.write({status: {"agent": "rules/doors", "state": "stopped", "openings": [opening]}})
+    page = tab.open()
+    page.get_by_role("switch", name="Guests").click()
+    expect(page.get_by_role("dialog")).to_contain_text("This may let someone into the house.")
+    button(page.get_by_role("dialog"), "Continue").click()
+    web.wait_for("home.den.guests", True)
+    page.get_by_role("switch", name="Guests").click()
+    web.wait_for("home.den.guests", False)
+    paths = (status, "@.about.home.den.guests", "home.den.guests")
+    web.ask("POST", "batch", {"writes": [{"path": path, "delete": True} for path in paths]})
+
+
 def test_the_overview_answers_whether_all_is_well_and_opens_its_lists(tab, web):
     page = tab.open()
     answers = page.locator(".overview b")

@@ -76,5 +76,5 @@ def test_the_agent_lists_the_followers_of_a_week_and_its_scratch_values():
 
 def test_a_scratch_value_has_no_card_unless_it_has_a_name():
     points, outline = house()
-    devices = outline.without_scratch(find_devices(points))
+    devices = outline.applied_to(find_devices(points))
     assert [str(path) for path, device in devices.items() if not device.is_everyday] == ["home.cellar.start"]

@@ -23,10 +23,11 @@ from kvnode.building.access.authors import marked
 from kvnode.building.access.child_guard import refusal_of_value
 from kvnode.building.access.detours import paths_used
 from kvnode.building.access.device_rights import with_devices
-from kvnode.building.access.household import Household, refusal_to_delete
+from kvnode.building.access.household import refusal_to_delete
 from kvnode.client import Client, Del, KvError, Put
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.model.household import Household
 from kvnode.model.login_policy import LoginPolicy
 from kvnode.security.identity import set_of
 from kvnode.security.last_use import place_of

@@ -18,6 +18,7 @@ from kvnode.client.points import PointState
 from kvnode.core.path import Path, PathError
 from kvnode.model.about import ABOUT
 from kvnode.model.device_model import Device, Devices, Part
+from kvnode.model.household import Consequence, Household
 from kvnode.model.kinds import kind
 from kvnode.model.literals import Domain, Misfit, week_of
 from kvnode.model.points import Points
@@ -58,6 +59,12 @@ class _House(NamedTuple):
     taken: Collection[Path]
     root: Path
     shared: Mapping[str, Any]
+    household: Household
+
+    def lets_in(self, device: Device) -> bool:
+        """Return True for an entrance, and for a device that may open one through its members or through a rule."""
+        commands = [Consequence(part.point.command, None) for part in device.parts if part.point.command is not None]
+        return device.is_entrance or bool(self.household.openings(commands))
 
     def free(self, parent: Path, name: str) -> Path:
         """Return an unused path for a name."""
@@ -82,11 +89,15 @@ async def _read_house(client: Client) -> _House:
         points.take(path, value)
     entries = await values_below(client, RULES)
     running = await values_below(client, STATUS / "rules")
+    for path, status in running.items():
+        points.take(path, status)
     names = [path[2] for path in entries if len(path) > 2] + [path[4] for path in running if len(path) > 4]
     root = RULES / ("house" if "house" in names or not names else names[0],)
     shared = entries.get(root)
     taken = {*entries, *points.abouts, *points.sources}
-    return _House(WithGroups(points).devices(), taken, root, shared if isinstance(shared, dict) else {})
+    return _House(
+        WithGroups(points).devices(), taken, root, shared if isinstance(shared, dict) else {}, Household(points)
+    )
 
 
 def _slug(text: str) -> str:
@@ -108,7 +119,7 @@ async def scene(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     left_out = []
     for device in neighbours:
         is_repeated = any(member == other.path for member in device.members for other in neighbours)
-        if is_repeated or device.is_entrance or not (parts := _scene_parts(device)):
+        if is_repeated or house.lets_in(device) or not (parts := _scene_parts(device)):
             continue
         own = _scene_values({name: await client.point(part.path) for name, part in parts.items()})
         values |= own
@@ -174,7 +185,7 @@ async def week(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     device = house.device(arguments.get("path"))
     part = next((part for part in device.parts if str(part.path) == arguments["path"]), device.parts[0])
     point = part.point
-    if point.command is None or device.is_entrance:
+    if point.command is None or house.lets_in(device):
         raise Failed("bad_request", f"{device.name} cannot follow a week")
     about: dict[str, Any] = {
         "kind": WEEK,
@@ -206,7 +217,7 @@ async def remote(client: Client, arguments: dict[str, Any]) -> dict[str, Any]:
     """Let the keys of `remote` switch `lamp`, and dim it if both can. Raises Failed."""
     house = await _read_house(client)
     sender, lamp = house.device(arguments.get("remote")), house.device(arguments.get("lamp"))
-    if lamp.is_entrance or Domain.of(lamp.parts[0].point).type != "boolean" or lamp.parts[0].point.command is None:
+    if house.lets_in(lamp) or Domain.of(lamp.parts[0].point).type != "boolean" or lamp.parts[0].point.command is None:
         raise Failed("bad_request", f"{lamp.name} cannot be switched by a remote")
     rules = dict(_remote_rules(sender, lamp))
     if not rules:

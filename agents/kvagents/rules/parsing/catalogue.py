@@ -86,6 +86,11 @@ class Catalogue:
         self.is_complete: Final = self._provided is not None
         """True if it knows all values of the house, because ``kv apply`` has recorded the undeclared ones."""
 
+    @property
+    def index(self) -> Points:
+        """The declarations themselves."""
+        return self._index
+
     def point(self, path: Path) -> Point:
         """Describe the value at any path."""
         return self._index.point(path)

@@ -15,6 +15,8 @@ from kvagents.rules.parsing.rule import ANSWER, ANSWERED, FIELD, Rule, Send, Ste
 from kvagents.rules.parsing.weeks import followers
 from kvnode.core.path import Path
 from kvnode.model.effects import Effect
+from kvnode.model.household import Consequence, Household
+from kvnode.model.points import Points
 
 MAX_WORD: Final = 40
 """A longer text is a message, which no rule compares."""
@@ -30,16 +32,51 @@ def effects_of(rule: Rule) -> Iterator[Effect]:
     for week in rule.weeks:
         yield Effect(rule.author, str(week), tuple((str(write.path), None) for write in followers(rule, week)))
     for path in rule.plain_values:
-        if path not in rule.triggers:
-            continue
-        names = {name for name, source in rule.inputs.items() if source == path}
-        if path in rule.when.values():
-            names |= {"value", f"{FIELD}action"}
-        begins_on = _guard_of(rule.condition, names) or _guard_of(rule.only_if, names) or _matched_action(rule)
-        is_switched = rule.condition is not None and _name_of(rule.condition.tree) in names
-        ends_on = False if is_switched else None
-        steps = [*_guarded(rule.do, names, begins_on), *_guarded(rule.otherwise, names, ends_on)]
-        yield from _effects(rule, path, steps)
+        if path in rule.triggers:
+            yield from _effects_of_trigger(rule, path)
+
+
+def openings_of(rules: Collection[Rule], points: Points) -> list[Effect]:
+    """Sum up which values that people can set may open an entrance, by way of any number of these rules."""
+    effects = [effect for rule in rules for effect in _all_effects(rule, points)]
+    household = Household(points)
+    written = {Consequence(Path.parse(path), value) for effect in effects for path, value in effect.sets}
+    if not household.openings(written, ()):
+        return []
+    openings = []
+    for effect in effects:
+        writes = [Consequence(Path.parse(path), value) for path, value in effect.sets]
+        sets = [(str(opening.write.path), opening.write.value) for opening in household.openings(writes, effects)]
+        if sets:
+            openings.append(Effect(effect.rule, effect.path, tuple(dict.fromkeys(sets)), effect.on))
+    return openings
+
+
+def _all_effects(rule: Rule, points: Points) -> Iterator[Effect]:
+    """Like :func:`effects_of`, but also for devices that take commands, and for the members of a selection."""
+    if rule.is_on_trial:
+        return
+    paths: set[Path] = set()
+    for trigger in rule.triggers:
+        if isinstance(trigger, Path):
+            paths.add(trigger)
+        else:
+            paths.update(filter(trigger.matches, points.sources.keys() | points.abouts.keys()))
+    for path in sorted(paths, key=lambda path: path.key):
+        source = points.sources.get(path)
+        if source is None or source.set is not None:
+            yield from _effects_of_trigger(rule, path)
+
+
+def _effects_of_trigger(rule: Rule, path: Path) -> Iterator[Effect]:
+    names = {name for name, source in rule.inputs.items() if source == path}
+    if path in rule.when.values():
+        names |= {"value", f"{FIELD}action"}
+    begins_on = _guard_of(rule.condition, names) or _guard_of(rule.only_if, names) or _matched_action(rule)
+    is_switched = rule.condition is not None and _name_of(rule.condition.tree) in names
+    ends_on = False if is_switched else None
+    steps = [*_guarded(rule.do, names, begins_on), *_guarded(rule.otherwise, names, ends_on)]
+    yield from _effects(rule, path, steps)
 
 
 def effects_of_answers(rule: Rule, asked_at: Path) -> Iterator[Effect]:

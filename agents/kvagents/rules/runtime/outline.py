@@ -18,10 +18,11 @@ import msgspec
 from kvagents.framework import Link
 from kvagents.framework.planning.expression import Expression
 from kvagents.rules.model.state import PendingSteps
-from kvagents.rules.parsing.effects import effects_of
+from kvagents.rules.parsing.effects import effects_of, openings_of
 from kvagents.rules.parsing.rule import Rule, Send, Write
 from kvagents.rules.parsing.weeks import followers
 from kvnode.core.path import Path
+from kvnode.model.points import Points
 
 MAX_LISTED: Final = 100
 MAX_FOUND: Final = 1_000
@@ -94,10 +95,14 @@ class Outline:
         link.facts(weeks=weeks[:MAX_LISTED] or None, scratch=scratch[:MAX_LISTED] or None)
 
 
-def publish_effects(rules: Iterable[Rule], link: Link) -> None:
+def publish_effects(rules: Iterable[Rule], points: Points, link: Link) -> None:
     """List the effects of all planned rules. They stay when a rule stops, since it acts on its helpers later."""
-    effects = [effect for rule in sorted(rules, key=lambda rule: rule.path.key) for effect in effects_of(rule)]
-    link.facts(effects=msgspec.to_builtins(effects[:MAX_FOUND]) or None)
+    ordered = sorted(rules, key=lambda rule: rule.path.key)
+    effects = [effect for rule in ordered for effect in effects_of(rule)]
+    link.facts(
+        effects=msgspec.to_builtins(effects[:MAX_FOUND]) or None,
+        openings=msgspec.to_builtins(openings_of(ordered, points)[:MAX_FOUND]) or None,
+    )
 
 
 def timers_of(rule: Rule, state: Mapping[str, Any]) -> list[dict[str, Any]]:

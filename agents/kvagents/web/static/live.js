@@ -7,7 +7,7 @@ import { EventSocket } from "./event_socket.js";
  *   conflict?: boolean, expired?: boolean, until?: string, cut?: boolean, deleted?: boolean,
  *   quality?: import("./values.js").Quality, reason?: string, status?: Record<string, any>, point?: Description, follows?: string, timer?: string, explanation?: Explanation, week?: import("./week.js").Week, parts?: {path: string, point: Description}[]}} Row
  * @typedef {{headline?: string, names?: Record<string, string>, advice?: string, detail: string, page: string, subject: string}} Explanation
- * @typedef {{device: string, name: string, area?: string, part: string, role: string, entrance?: boolean, confirm?: boolean, adults?: boolean, reported?: boolean, kind?: string, unit?: string,
+ * @typedef {{device: string, name: string, area?: string, part: string, role: string, entrance?: boolean, opens?: any[], confirm?: boolean, adults?: boolean, reported?: boolean, kind?: string, unit?: string,
  *   min?: number, max?: number, step?: number, digits?: number, options?: string[], event?: boolean, source?: any,
  *   group?: boolean, shown?: {unit: string, scale: number, offset: number}}} Description
  * @typedef {{path?: string, pattern?: string, depth?: number, system?: boolean, patterns?: string[], devices?: boolean, others?: string[]}} Scope

@@ -199,7 +199,8 @@ const WAIT_MS = 15000;
  * @param {About} what
  * @param {any} value
  */
-function opening(path, { letsIn, kindName, part }, value) {
+function opening(path, { letsIn, opensOn, kindName, part }, value) {
+  if (opensOn.some((one) => one === null || String(one).toLowerCase() === String(value).toLowerCase())) return t("Continue");
   if (!letsIn || ["stop", "close"].includes(part)) return undefined;
   if (kindName === "lock") return value === false ? t("Unlock") : undefined;
   const opens = kindName === "move" ? value === false : typeof value === "number" ? kindName === "cover" && value > Number(live.get(path)?.value ?? 0) : value === true;

@@ -100,6 +100,7 @@ export function about(path) {
     part: point?.part ?? "",
     isEvent: !!point?.event,
     letsIn: !!point?.entrance && point.role === "control",
+    opensOn: point?.opens ?? [],
     asksFirst: !!point?.confirm,
     isForAdults: !!point?.adults,
     // Most sirens stop by themselves, and do not report that.

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from kvnode.building.access.household import Household, refusal
+from kvnode.building.access.household import refusal
 from kvnode.core.path import Path
+from kvnode.model.household import Household
 from kvnode.model.points import Points
 from kvnode.model.sources import Source, source_of
 from kvnode.security.rights import Rights
