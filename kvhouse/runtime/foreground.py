@@ -54,20 +54,20 @@ _SHARED: Final = (
     "uvloop",
 )
 """Most programs need these modules. Importing them before the fork saves memory and time."""
-_SHARED_KINDS: Final = frozenset({"knx", "modbus", "mqtt", "rules", "series"})
-"""The steward imports a kind to plan it, and its agent would do so again. These are safe to import before a fork."""
 
 
 def _import_shared(request: Request) -> None:
+    """Import the common modules, and the kinds that allow it. Otherwise the steward and the agent would each do so."""
     from kvagents.framework.running import registry
     from kvhouse.host.hosts import saved_settings
+    from kvnode.data.system.kind_files import kinds_to_preload
 
     for name in _SHARED:
         with suppress(ModuleNotFoundError):  # uvloop is not available everywhere
             import_module(name)
     if settings := saved_settings(request, request.host):
         kinds = {agent.partition("/")[0] for agent in settings.agents}
-        for kind in sorted(kinds & _SHARED_KINDS):
+        for kind in kinds_to_preload(kinds):
             with suppress(registry.RegistryError):  # the steward reports that
                 registry.load(kind)
 

@@ -27,6 +27,10 @@ REMEMBERED_S: Final = 600.0
 """The report ends this long after the last refusal."""
 MAX_FOLLOWED: Final = 100
 MAX_NAMED: Final = 3
+_ALL_TOPICS: Final = "mqtt.#"
+"""Each host of a house runs a broker, which follows the topics that the view has. It may have none."""
+_BROKERS_RECORDS: Final = (("@", "mqtt", "wills"), ("@", "mqtt", "brokers"), ("@", "mqtt", "parts"))
+"""These come with any topic. If a client lacks one, the refusal of its message names that topic."""
 
 
 class UnmetNeeds:
@@ -87,7 +91,9 @@ class ViewCheck:
     def _note_write(self, path: tuple[str | int, ...], author: str | None) -> None:
         """While the line is down, a broker also publishes the wills of other sites, which are not needed here."""
         is_will = (author or "").partition(" ")[0] == "will"
-        if not is_will and not any(pattern.matches(path) for pattern in self._view):
+        if is_will or path[:3] in _BROKERS_RECORDS:
+            return
+        if not any(pattern.matches(path) for pattern in self._view):
             self._note_refusal(checked_path(path))
 
     def _note_refusal(self, path: Path) -> None:
@@ -103,7 +109,7 @@ class ViewCheck:
             except PathError:
                 return  # the stream refuses it
             is_outside = prefix[:1] != ("@",) and not reaches(self._view, prefix)
-            if is_outside and len(self._followed) < MAX_FOLLOWED:
+            if is_outside and text != _ALL_TOPICS and len(self._followed) < MAX_FOLLOWED:
                 self._followed.add((request.id, text))
                 self._has_missed.set()
 
@@ -128,8 +134,6 @@ def _subject_of(path: Path) -> Path:
             return Path(("agent", kind, name))
         case ("@", "mqtt", "retained", *topic):
             return Path(("mqtt", *topic))
-        case ("@", "mqtt", *_):
-            return Path(("mqtt",))
         case ("@", "sources", _, *_):
             return Path(path[2:])
     return path

@@ -1,7 +1,7 @@
 """Expands the `view` setting into all the patterns that a node holds.
 
-The setting names values and agents. The tables here add the entries that such programs use whatever their
-configuration is. They are not read from the installed agents, since a view must not change when a library is missing.
+The setting names values and agents. The tables here add the entries that every agent uses. Each kind of agent
+declares its own further ones; see :mod:`kvnode.data.system.kind_files`.
 """
 
 from __future__ import annotations
@@ -12,33 +12,12 @@ from typing import Final
 from kvnode.core.path import Path, Pattern, typed
 from kvnode.core.view import SYSTEM_PATTERNS
 from kvnode.data.errors import ErrorBook
+from kvnode.data.system.kind_files import view_declarations
 
 _PER_AGENT: Final = ("@.status.agent", "@.errors", "@.acknowledged", "@.claims", "@.commands", "@.ask", "@.newcomers")
 _PER_VALUE: Final = ("@.sources", "@.about", "@.holds", "@.commands.+.+", "@.inbox", "@.messages")
 _ANY_AGENT: Final = ("@.buses.#", "@.trial.#", "@.types.#", "@.house", "@.locale")
 _MESSAGES: Final = ("home.notify.#", "agent.notify.#", "@.inbox.home.notify.#", "@.messages.home.notify.#")
-_STATUSES: Final = "@.status.agent.#"
-"""A value is fresh only while its agent runs, and that may be on any host."""
-_BY_KIND: Final = {
-    "akumuli": (_STATUSES,),
-    "battery": (_STATUSES,),
-    "cal": (_STATUSES,),
-    "ems": (_STATUSES,),
-    "esphome": ("@.esphome.discovered.{name}",),
-    "hass": (_STATUSES, "mqtt.homeassistant.#", "mqtt.kvnode.#"),
-    "heat": (_STATUSES, "@.heat.#"),
-    "homekit": (_STATUSES, "@.homekit.{name}"),
-    "inv": ("inv.#", "@.presence.{name}"),
-    "job": (_STATUSES, "@.jobs.{name}"),
-    "mqtt": ("@.mqtt.bridges.#", "@.mqtt.discovered.{name}"),
-    "notify": (_STATUSES, "@.errors.#", "@.acknowledged.#", "@.allowed.notify.#", "@.notify.{name}"),
-    "pid": (_STATUSES,),
-    "rules": (_STATUSES, "@.rules.{name}", "@.tried.{name}"),
-    "satellite": ("@.console.satellite.{name}",),
-    "schedule": (_STATUSES, "agent.ems.#"),
-    "series": (_STATUSES,),
-}
-_ALL_TOPICS: Final = "mqtt.#"
 _BROKER: Final = (
     "@.mqtt.wills.#",
     "@.mqtt.brokers.#",
@@ -65,13 +44,13 @@ def expand_view(name: str, texts: Sequence[str], stored: Iterable[str] = ()) -> 
     view += [*SYSTEM_PATTERNS, Pattern.below(ErrorBook(Path(("node", name))).top).text]
     view += _for_agents(own)
     view += _for_broker(view)
-    view += filter(_is_for_agents, stored)
+    view += _kept_for_agents(list(stored), own)
     return tuple(Pattern(text) for text in dict.fromkeys(view))
 
 
 def _for_agents(own: Sequence[Pattern]) -> Iterator[str]:
     texts = [pattern.text for pattern in own]
-    agents = [text.removeprefix("agent.") for text in texts if text.startswith("agent.")]
+    agents = _agents_in(texts)
     has_programs = bool(agents) or any(text.startswith("@.house.") for text in texts)
     if has_programs or any(pattern.matches(("home", "notify")) for pattern in own):
         yield from _MESSAGES
@@ -81,15 +60,32 @@ def _for_agents(own: Sequence[Pattern]) -> Iterator[str]:
     for text in texts:
         if not text.startswith(("agent.", "@.")):
             yield from (f"{place}.{text}" for place in _PER_VALUE)
-    names_topics = any(text.startswith("mqtt.") for text in texts)
     for agent in agents:
         yield from (f"{place}.{agent}" for place in _PER_AGENT)
-        given_kind, _, name = agent.partition(".")
-        for kind, needs in _BY_KIND.items():
-            if given_kind in (kind, "+", "#"):
-                yield from (need.format(name=name or "#") for need in needs)
-        if given_kind == "mqtt" and not names_topics:
-            yield _ALL_TOPICS
+        yield from _declared_for(agent, own) or ()
+
+
+def _agents_in(texts: Iterable[str]) -> list[str]:
+    """Return the part after ``agent.`` of each pattern that has one, such as ``gpio.attic.#``."""
+    return [text.removeprefix("agent.") for text in texts if text.startswith("agent.")]
+
+
+def _declared_for(agent: str, own: Sequence[Pattern]) -> list[str] | None:
+    """Return the patterns that an agent's kind declares, or None if that kind cannot be asked."""
+    kind, _, below = agent.partition(".")
+    declarations = view_declarations(None if kind in ("+", "#") else kind)
+    if all(declared.view is None for declared in declarations):
+        return None
+    below = below or "#"
+    name = "+" if below == "#" else below.removesuffix(".#")
+    texts = []
+    for declared in declarations:
+        texts += [text.replace("{name}.#", below).replace("{name}", name) for text in declared.view or ()]
+        for subtree in map(Pattern, declared.default_view):
+            is_named = any(pattern.prefix.is_below(subtree.prefix) for pattern in own)
+            if not is_named and len(declarations) == 1:
+                texts.append(subtree.text)
+    return texts
 
 
 def _for_broker(view: Sequence[str]) -> list[str]:
@@ -104,5 +100,12 @@ def _for_broker(view: Sequence[str]) -> list[str]:
     ]
 
 
-def _is_for_agents(text: str) -> bool:
-    return text.startswith(("@.", "agent.")) or any(text in needs for needs in (_MESSAGES, *_BY_KIND.values()))
+def _kept_for_agents(stored: Sequence[str], own: Sequence[Pattern]) -> list[str]:
+    """Return the stored patterns that have come with agents. If a kind cannot be asked, that may be any of them."""
+    declared = set(_MESSAGES)
+    for agent in _agents_in(stored):
+        texts = _declared_for(agent, own)
+        if texts is None:
+            return list(stored)
+        declared.update(texts)
+    return [text for text in stored if text.startswith(("@.", "agent.")) or text in declared]
