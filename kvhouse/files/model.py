@@ -38,6 +38,19 @@ class Host:
         return self._has_node_option("view")
 
     @property
+    def view(self) -> list[str]:
+        """The patterns of the view that the files give its node. Empty for the whole tree."""
+        if not self.has_view:
+            return []
+        given = self.servers["node"].value["view"]
+        return [str(text) for text in given] if isinstance(given, list) else [str(given)]
+
+    @property
+    def is_distant(self) -> bool:
+        """True if it would not take over the house's rules within seconds when it is cut off."""
+        return self.is_remote or not self.may_lead
+
+    @property
     def is_remote(self) -> bool:
         """True if the rest of the house should not depend on the line to this host."""
         return self.has_view or self._has_node_option("metered")
@@ -64,6 +77,8 @@ class House:
     """Those of the `values` that are gone. Rules may name them, and have an error while they do."""
     reworded: dict[Path, dict[str, Any]] = field(default_factory=dict)
     """The attributes of each entry that were typed as texts, with the booleans and numbers that they stand for."""
+    outside_views: dict[tuple[Path, str], list[Path]] = field(default_factory=dict)
+    """The paths that keep a rule or group off the host with its sensors, because that host's view lacks them."""
     folder: FilePath = field(default=FilePath(), compare=False)
     texts: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
     """The text of each file in the `folder`, by its name."""

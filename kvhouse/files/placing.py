@@ -3,6 +3,7 @@
 An agent that is listed under one host is *pinned* there. One that is listed under none *roams* among all hosts that may
 lead, unless it is a controller whose outputs are all pinned to one host: then it runs there, so that a host that is cut
 off goes on controlling its own devices. The same holds for single rules, which move to an agent named after the host.
+A rule that switches no device follows its sensors instead; see :mod:`kvhouse.files.sensing_rules`.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import Any, Final
 from kvagents.framework.planning.use import WRITES, Role, Tie
 from kvagents.framework.running.survey import Survey, survey
 from kvhouse.files.model import Host, House
+from kvhouse.files.sensing_rules import SensingRules
 from kvnode.core.path import Path
 
 HOUSE_RULES: Final = Path(("agent", "rules", "house"))
@@ -134,8 +136,33 @@ def _move_rules(house: House, found: Survey, outputs: Mapping[Path, set[Path]]) 
             continue
         if len(hosts) > 1 or (house.hosts[name].is_remote and name not in hosts):
             moving[name] |= tops
+    for name, tops in _beside_sensors(house, found):
+        if hosts != [name]:
+            moving[name] |= tops
     for name, tops in moving.items():
         _move(house, tops, name)
+
+
+def _beside_sensors(house: House, found: Survey) -> Iterator[tuple[str, set[Path]]]:
+    """Yield the rules without outputs that belong on a distant host. Rules that set the same value stay together."""
+    if HOUSE_RULES not in found.plans or not any(host.is_distant for host in house.hosts.values()):
+        return
+    rules = SensingRules(house, found, HOUSE_RULES)
+    waiting = [tops for tops, _ in _connected({top: {top, *paths} for top, paths in rules.written().items()})]
+    has_moved = True
+    while has_moved:  # further rules may follow a value that a moved one computes
+        staying = []
+        for tops in waiting:
+            name = rules.host_of(tops)
+            if name is None or HOUSE_RULES.parent / (name,) in found.plans:
+                staying.append(tops)
+            elif lacked := rules.lacked(tops, name):
+                house.outside_views |= {(top, name): lacked for top in tops}
+            else:
+                rules.note_move(tops, name)
+                yield name, tops
+        has_moved = len(staying) < len(waiting)
+        waiting = staying
 
 
 def _connected(outputs: Mapping[Path, set[Path]]) -> Iterator[tuple[set[Path], set[Path]]]:

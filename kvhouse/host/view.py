@@ -10,11 +10,9 @@ _REPORTERS = ("host", "house", "broker", "web")
 
 def view_of(host: Host) -> list[str]:
     """Return the view in a host's files, with its agents and the entries of its servers. Empty for the whole tree."""
-    node = host.servers.get("node")
-    given = None if node is None else (node.value or {}).get("view")
-    if not given:
+    texts = host.view
+    if not texts:
         return []
-    texts = [str(text) for text in given] if isinstance(given, list) else [str(given)]
     texts += sorted(Pattern.below(root).text for root in host.agents)
     places = ["@.house.hosts", "@.house.health", "@.status.agent.broker", "@.status.agent.web"]
     places += ["@.mqtt.brokers", "@.mqtt.callers", "@.mqtt.certificates", "@.mqtt.logins"]

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kvagents.framework.planning.config import Problem
-from kvagents.framework.planning.use import Use
 from kvagents.framework.running.survey import Survey
 from kvhouse.files.model import House
+from kvhouse.files.providers import outside
 from kvhouse.host.view import view_of
-from kvnode.core.path import Path, PathError, Pattern
-from kvnode.core.view import reaches
+from kvnode.core.path import Path, PathError
 from kvnode.node.config.view import expand_view
 
 
@@ -25,17 +24,7 @@ def outside_views(house: House, found: Survey) -> Iterator[Problem]:
             continue
         lacking: dict[Path, str] = {}
         for use in found.uses:
-            if use.entry[:3] in host.agents and (path := _lacking(view, use)) is not None:
+            if use.entry[:3] in host.agents and (path := outside(view, use)) is not None:
                 lacking.setdefault(use.entry, str(path))
         for entry, text in lacking.items():
             yield Problem(entry, f"this runs on {host.name}, whose view lacks {text}; add that to the view")
-
-
-def _lacking(view: tuple[Pattern, ...], use: Use) -> Path | None:
-    """Return a path of a use that is outside the view. A wildcard may match less there than elsewhere."""
-    prefix = use.pattern.prefix
-    if prefix[:1] in (("@",), ("agent",)):
-        return None
-    if use.members is not None:
-        return min((member for member in use.members if not reaches(view, member)), key=str, default=None)
-    return None if reaches(view, prefix) else prefix
