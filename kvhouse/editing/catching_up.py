@@ -10,7 +10,7 @@ from typing import Final
 from kvhouse.files.compiling import House, compile_house
 from kvhouse.files.errors import Invalid
 from kvhouse.files.folder import merge, write_texts
-from kvhouse.files.revisions import Revision, hashes_of
+from kvhouse.files.revisions import Revision, hashes_of, revisions_after
 from kvhouse.host.hosts import PROGRAMS, Options, name_of
 from kvhouse.planning.kept_files import KeptFiles, Missed
 from kvnode.cli.errors import CliError, Exit, complain
@@ -60,12 +60,16 @@ def catch_up(kept: KeptFiles, house: House) -> CatchUp:
         return CatchUp()
     texts = {name: text for name, text in house.texts.items() if name not in plan.remove}
     texts |= {name: applied[name] for name in plan.write}
+    after = house
     if plan.write or plan.remove:
         try:
             after = compile_house(merge({str(kept.folder / name): text for name, text in texts.items()}))
         except Invalid as error:
             why = f"the edits in {kept.folder} do not fit the files that were applied on {latest.host}"
             raise CliError(f"nothing was exported: {why}: {error}", Exit.REFUSED) from None
+    if undone := _with_undone_changes(kept, after, base):
+        _report_contested(kept, house, undone)
+    if plan.write or plan.remove:
         _write(kept, plan, texts)
         if kept.note is not None:
             for permission in _new_permissions(kept.note.host, house, after):
@@ -103,12 +107,32 @@ def _new_permissions(host: str, before: House, after: House) -> Iterator[str]:
 def _report_contested(kept: KeptFiles, house: House, names: Sequence[str]) -> None:
     """Raise CliError if the folder is known to lack something."""
     files = ", ".join(str(kept.folder / name) for name in names)
-    how = f"move {'it' if len(names) == 1 else 'them'} out of the folder, export again, and repeat your edits"
+    them = "it" if len(names) == 1 else "them"
+    has_base = kept.base(house.texts) is not None
     if missed := kept.missed(house):
-        why = f"{_behind(kept, missed)}, and bringing it up to date would overwrite your edits in {files}"
-        raise CliError(f"nothing was exported: {why}; {how}", Exit.REFUSED)
-    if kept.note is None and kept.base(house.texts) is None:
-        complain(f"not replaced by the applied version, because of edits: {files}")
+        if has_base:
+            why = f"bringing it up to date would overwrite your edits in {files}"
+            then = "repeat your edits"
+        else:  # as after an upgrade from a release that kept no revisions
+            why = f"no record shows whether {files} can be replaced without a loss"
+            then = "compare the old with the new"
+        how = f"move {them} out of the folder, export again, and {then}"
+        raise CliError(f"nothing was exported: {_behind(kept, missed)}, and {why}; {how}", Exit.REFUSED)
+    if kept.note is None and not has_base:
+        complain(f"not replaced, because no record shows that this text was ever applied: {files}")
+
+
+def _with_undone_changes(kept: KeptFiles, house: House, base: Revision | None) -> list[str]:
+    """Return the edited files that were changed elsewhere and changed back, if `house` still lacks something.
+
+    They may have got the first change by a copy, and would bring it back.
+    """
+    if base is None or not kept.missed(house):
+        return []
+    own, applied = hashes_of(house.texts), kept.versions[0].latest.files
+    later = revisions_after(base, kept.versions)
+    edited = [name for name in sorted(own) if own[name] != applied.get(name) == base.files.get(name)]
+    return [name for name in edited if any(revision.files.get(name) != applied.get(name) for revision in later)]
 
 
 def _behind(kept: KeptFiles, missed: Sequence[Missed]) -> str:

@@ -1,9 +1,19 @@
-"""Asks Git whether a folder has held a revision, which tells a revert from a copy that was never brought up to date."""
+"""Asks Git whether a folder has held a revision, which tells a revert from a copy that was never brought up to date.
+
+Content alone proves nothing, because a revert restores that of an older commit. So the applied versions of a file are
+matched with its commits in order, and the history must have the folder's base before the revision in question::
+
+    applied   A B A    the folder is based on B
+    commits   A        the last A was missed: this commit is the first one
+    commits   A B      the same
+    commits   A B A B  the folder has held the last A, and went back to B on purpose
+"""
 
 from __future__ import annotations
 
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from itertools import groupby
 from pathlib import Path as FilePath
 from typing import Final
 
@@ -11,22 +21,42 @@ MAX_COMMITS: Final = 500
 TIMEOUT_S: Final = 10.0
 _LOG: Final = ("log", "--no-show-signature", "--format=", "--raw", "--no-abbrev", "--no-renames", "--topo-order", "-m")
 
-
-def has_committed(folder: FilePath, files: Mapping[str, str], after: Mapping[str, str]) -> bool:
-    """Return True if each file whose hash differs from that in `after` has been committed since. Blocks."""
-    changed = {name: hash_ for name, hash_ in files.items() if after.get(name) != hash_}
-    return bool(changed) and all(_follows(_hashes(folder, name), new, after.get(name)) for name, new in changed.items())
+Version = str | None
+"""The hash of a file, or None while it does not exist."""
 
 
-def _follows(hashes: list[str], new: str, old: str | None) -> bool:
-    return new in hashes[hashes.index(old) :] if old in hashes else new in hashes
+def has_held_last(folder: FilePath, revisions: Sequence[Mapping[str, str]], base: int) -> bool:
+    """Return True if the last of these revisions was committed after the one at the index `base`. Blocks.
+
+    Each revision has the hashes of its files.
+    """
+    before, after = revisions[base], revisions[-1]
+    changed = [name for name in sorted({*before, *after}) if before.get(name) != after.get(name)]
+    for name in changed:
+        applied = [files.get(name) for files in revisions]
+        if not is_committed_since(applied, base, _commits(folder, name)):
+            return False
+    return bool(changed)
 
 
-def _hashes(folder: FilePath, name: str) -> list[str]:
+def is_committed_since(applied: Sequence[Version], base: int, commits: Sequence[Version]) -> bool:
+    """Return True if the commits of a file have its applied version at `base`, and later the last one. Pure."""
+    position = 0
+    for version, run in groupby(range(len(applied)), key=lambda index: applied[index]):
+        if version in commits[position:]:
+            position = commits.index(version, position) + 1
+        elif not {base, len(applied) - 1}.isdisjoint(run):
+            return False
+    return True
+
+
+def _commits(folder: FilePath, name: str) -> list[Version]:
     """Return the committed versions of a file, oldest first. Without Git or a repository, there are none."""
     command = ["git", "--literal-pathspecs", *_LOG, f"--max-count={MAX_COMMITS}", "--reverse", "--", name]
     try:
         done = subprocess.run(command, cwd=folder, capture_output=True, timeout=TIMEOUT_S, check=True)
     except (OSError, subprocess.SubprocessError):
         return []
-    return [line.split()[3].decode()[:12] for line in done.stdout.splitlines() if line.startswith(b":")]
+    changes = [line.split() for line in done.stdout.splitlines() if line.startswith(b":")]
+    hashes = [change[3].decode()[:12] for change in changes]
+    return [None, *(hash_ if hash_.strip("0") else None for hash_ in hashes)]

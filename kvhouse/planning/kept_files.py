@@ -13,7 +13,7 @@ import msgspec
 
 from kvhouse.files import revisions
 from kvhouse.files.folder_note import SUFFIX, FolderNote, note_on
-from kvhouse.files.git_log import has_committed
+from kvhouse.files.git_log import has_held_last
 from kvhouse.files.model import House
 from kvhouse.files.revisions import AppliedFiles, Revision, Subjects, hashes_of, meaning_of, subjects_of
 from kvhouse.host.agreeing import is_as_applied
@@ -27,7 +27,7 @@ from kvnode.client.points import visible
 from kvnode.codec.values import pack
 from kvnode.data.clock import SYSTEM
 from kvnode.model.applied import FILES, RECORD, record_of
-from kvnode.model.health import STALE_FILES
+from kvnode.model.own_files import OwnFiles
 
 
 class Missed(NamedTuple):
@@ -73,7 +73,7 @@ class KeptFiles:
         meanings = set(map(meaning_of, _values(tree.record)))
         stored = filter(None, map(AppliedFiles.from_value, _values(row)))
         versions = [version for version in stored if version.meaning in meanings]
-        is_stale = any(value.get(STALE_FILES) for value in _values(report))
+        is_stale = OwnFiles.BEHIND in map(OwnFiles.in_report, _values(report))
         return cls(folder, host, tree.record, row, is_readable, versions, note, is_stale)
 
     @property
@@ -92,7 +92,9 @@ class KeptFiles:
         else:
             held = [revision for revision in newest_first if revision.id == self.note.revision]
         equal = [revision for revision in newest_first if revision.files == hashes]
-        return next(iter([*current, *held, *equal]), None)
+        if current:
+            return current[0]
+        return next((revision for revision in newest_first if revision in held or revision in equal), None)
 
     def missed(self, house: House) -> list[Missed]:
         """Return the changes that were applied from other folders, and that an apply of this one would undo."""
@@ -124,9 +126,25 @@ class KeptFiles:
         return {name: (host, hash_) for name, hash_ in subjects_of(self.record.value, {}).items()}
 
     def _is_in_git(self, base: Revision | None) -> bool:
-        unseen = [version.latest for version in self.versions if version.latest != base]
-        before = {} if base is None else base.files
-        return bool(unseen) and all(has_committed(self.folder, revision.files, before) for revision in unseen)
+        """Return True if the folder's history shows that it has held each applied version since its base."""
+        unseen = [version for version in self.versions if version.latest != base]
+        if base is None or not unseen:
+            return False
+        for version in unseen:
+            ids = [revision.id for revision in version.revisions]
+            files = [revision.files for revision in version.revisions]
+            if base.id not in ids:  # it was applied on the other side of a cut
+                ids.insert(-1, base.id)
+                files.insert(-1, base.files)
+            if not has_held_last(self.folder, files, ids.index(base.id)):
+                return False
+        return True
+
+    def is_ahead(self, house: House) -> bool:
+        """Return True if the folder is known to have all that was applied, so that any difference is its own edit."""
+        if self.versions:
+            return not self.missed(house)
+        return self.record is not None and not self.record.conflict and self.record.node == self.host
 
     @asynccontextmanager
     async def replacing(self, texts: Mapping[str, str], record: Mapping[str, Any]) -> AsyncIterator[list[Put | Del]]:
@@ -173,9 +191,8 @@ def claim_folder(layout: Layout, folder: FilePath) -> None:
         note.save("" if former is None else former.revision)
 
 
-async def note_base(link: CommandSession, tree: Tree, house: House) -> None:
+async def note_base(link: CommandSession, kept: KeptFiles, tree: Tree, house: House) -> None:
     """Note the revision that a host's own files are based on. Store them, if it has applied them before release 1.0."""
-    kept = await KeptFiles.read(link, tree, house.folder)
     if kept.note is None or tree.record is None or not kept.is_readable:
         return
     base = kept.base(house.texts)

@@ -21,13 +21,13 @@ from kvhouse.host.hosts import root_of
 from kvhouse.host.lineup import Lineup
 from kvnode.cli.errors import complain
 from kvnode.client import Change, Client, Del, KvError, Put, Reading, connect
-from kvnode.client.house import how_to_update_files
+from kvnode.client.house import how_to_apply_files, how_to_update_files
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
 from kvnode.data.errors import ERRORS, ErrorBook, ErrorRecord
 from kvnode.model.applied import RECORD
-from kvnode.model.health import STALE_FILES
+from kvnode.model.own_files import OwnFiles
 from kvnode.model.sources import SOURCES, STATUS, Source
 
 PATIENCE_S: Final = 10.0
@@ -149,7 +149,10 @@ async def report_hosts(client: Client, hosts: Collection[str]) -> None:
             async for row in rows:
                 if (error := ErrorRecord.from_value(row.value)) is not None and error.is_open:
                     complain(f"warning: {error.message if host in error.message else f'{host}: {error.message}'}")
-        if (await acknowledgement(client, host) or {}).get(STALE_FILES):
+        files = OwnFiles.in_report(await acknowledgement(client, host))
+        if files is OwnFiles.AHEAD:
+            complain(f"the files on {host} have further edits; {await how_to_apply_files(client, host)}")
+        elif files is OwnFiles.BEHIND:
             how = await how_to_update_files(client, host)
             complain(f"{host} has the changes, but its own copy of the files differs; {how}")
 
@@ -158,13 +161,13 @@ async def acknowledge(
     programs: Lineup,
     record: Reading | None,
     mistakes: Mapping[Path, str],
-    are_files_stale: bool | None = None,
+    files: OwnFiles | None = None,
     *,
     has_read: bool,
 ) -> None:
     """Say which record a host has acted on, and keep an open error for each mistake.
 
-    Unless the host `has_read` its files in this round, their error stays as it is. `are_files_stale` is None if that
+    Unless the host `has_read` its files in this round, their error stays as it is. `files` is None if their state
     is not known.
     """
     book, now = ErrorBook(Path(("house", programs.host))), SYSTEM.now()
@@ -182,8 +185,7 @@ async def acknowledge(
         agents = sorted(name for name, one in programs.programs.items() if one.name)
         before = await acknowledgement(client, programs.host)
         followed: dict[str, Any] = {"record": record and str(record.dot), "agents": agents}
-        if (before or {}).get(STALE_FILES) if are_files_stale is None else are_files_stale:
-            followed[STALE_FILES] = True
+        followed |= (files or OwnFiles.in_report(before)).for_report()
         if followed != before:
             writes.append(Put(HOSTS / (programs.host,), followed))
         if writes:

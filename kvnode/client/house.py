@@ -55,5 +55,15 @@ async def read_wording(client: Client) -> Wording:
 
 async def how_to_update_files(client: Client, host: str) -> str:
     """Say how a host gets the applied files. One with a view does not hold them."""
-    has_view = any(child.path[-1] == host for child in await client.children("@.partial"))
-    return f"copy the applied files to {host}" if has_view else f"run kv export on {host}"
+    return f"copy the applied files to {host}" if await _has_view(client, host) else f"run kv export on {host}"
+
+
+async def how_to_apply_files(client: Client, host: str) -> str:
+    """Say how the edits in a host's files take effect. One with a view cannot apply them."""
+    if await _has_view(client, host):
+        return "to put them into effect, copy them to a host without a view, and run kv apply there"
+    return f"to put them into effect, run kv apply on {host}"
+
+
+async def _has_view(client: Client, host: str) -> bool:
+    return any(child.path[-1] == host for child in await client.children("@.partial"))

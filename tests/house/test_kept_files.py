@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from kvhouse.editing.catching_up import plan_catch_up
 from kvhouse.files.folder_note import FolderNote
-from kvhouse.files.git_log import has_committed
+from kvhouse.files.git_log import has_held_last, is_committed_since
 from kvhouse.files.revisions import (
     MAX_REVISIONS,
     AppliedFiles,
@@ -33,6 +33,7 @@ from kvnode.codec.values import pack
 from kvnode.security.rights import Rights, rules_in
 from tests.support.houses import RealHouse, real_house
 from tests.support.nodes import wait_for
+from tests.support.releases import environment_of, unpacked_for_a_house
 
 __all__ = ["real_house"]
 
@@ -128,16 +129,38 @@ def commit(folder: Path, text: str) -> dict[str, str]:
     return hashes_of({"rules.yaml": text})
 
 
+@pytest.mark.parametrize(
+    ("applied", "base", "commits", "is_trusted"),
+    [
+        ("AB", 0, "ABA", True),
+        ("AB", 0, "BA", False),
+        ("ABA", 1, "A", False),
+        ("ABA", 1, "AB", False),
+        ("ABA", 1, "ABAB", True),
+        ("ABAB", 2, "ABA", False),
+        ("ABC", 0, "ACA", True),
+        ("AAB", 1, "ABA", True),
+    ],
+)
+def test_commits_count_only_after_the_folders_base(applied, base, commits, is_trusted):
+    assert is_committed_since(list(applied), base, list(commits)) == is_trusted
+
+
 @pytest.mark.needs("git")
 def test_git_tells_a_revert_here_from_one_that_was_missed(tmp_path):
-    assert not has_committed(tmp_path, hashes_of({"rules.yaml": MORNING}), {})
+    assert not has_held_last(tmp_path, [{}, hashes_of({"rules.yaml": MORNING})], 0)
     git(tmp_path, "init")
     first = commit(tmp_path, MORNING)
+    assert has_held_last(tmp_path, [{}, first], 0)
+    assert not has_held_last(tmp_path, [first, {}, first], 1)
     second = commit(tmp_path, MORNING + NIGHT)
-    assert not has_committed(tmp_path, first, after=second)
+    assert not has_held_last(tmp_path, [first, second, first], 1)
     git(tmp_path, "revert", "--no-edit", "HEAD")
-    assert has_committed(tmp_path, first, after=second)
-    assert has_committed(tmp_path, second, after=first)
+    assert has_held_last(tmp_path, [first, second], 0)
+    assert not has_held_last(tmp_path, [first, {}], 0)
+    git(tmp_path, "rm", "rules.yaml")
+    git(tmp_path, "commit", "--message", "Remove")
+    assert has_held_last(tmp_path, [first, {}], 0)
 
 
 # -- real hosts ----------------------------------------------------------------------------------------------------
@@ -329,3 +352,83 @@ def test_a_house_that_was_applied_without_its_files_stores_them_at_its_start(rea
         client.delete("@.files")
     with real_house.up("--compact"):
         until_applied(real_house, "house.yaml", "heron")
+
+
+@pytest.mark.proof
+@pytest.mark.integration
+@pytest.mark.needs("git")
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("how", ["exported", "copied", "copied and edited"])
+def test_a_revert_on_one_host_is_not_undone_from_the_other(real_house, how):
+    attic, cellar = two_hosts(real_house.root)
+    for host in (attic, cellar):
+        git(host.folder, "init")
+        commit(host.folder, MORNING)
+    with both_running(attic, cellar):
+        commit(attic.folder, MORNING + NIGHT)
+        attic.apply()
+        until_applied(cellar, "rules.yaml", NIGHT)
+        if how == "exported":
+            cellar.kv("export")
+        else:
+            cellar.write(MORNING + NIGHT + (NOON if "edited" in how else ""), "rules.yaml")
+        git(attic.folder, "revert", "--no-edit", "HEAD")
+        attic.apply()
+        cellar.until("@.files", lambda files: NIGHT not in files["texts"]["rules.yaml"])
+        assert "bring back agent.rules.house.night" in cellar.kv("apply", "--yes", code=4)
+        if "edited" in how:
+            assert "would overwrite your edits in rules.yaml" in cellar.kv("export", code=4)
+            (cellar.folder / "rules.yaml").write_text(MORNING)
+        cellar.kv("export")
+        assert texts_in(cellar.folder) == texts_in(attic.folder)
+        cellar.apply()
+        assert rules_of(cellar) == ["morning"]
+
+
+@pytest.mark.proof
+@pytest.mark.integration
+@pytest.mark.timeout(900)
+def test_the_advice_for_a_folder_that_is_ahead_puts_its_edit_into_effect(real_house):
+    attic, cellar = two_hosts(real_house.root)
+    with both_running(attic, cellar):
+        until_applied(cellar, "rules.yaml", MORNING)
+    cellar.write("agents: {series: {}}\n", "series.yaml")
+    with running(attic), running(cellar):
+        assert "the tree differs" in cellar.log
+        advice = cellar.kv("doctor", code=None)
+        assert "run kv apply on cellar" in advice
+        assert "kv export" not in advice
+        assert "copy this folder to attic, and run kv apply on that copy" in cellar.kv("apply", "--yes", code=4)
+        attic.kv("apply", shutil.copytree(cellar.folder, attic.root / "copy"), "--yes")
+        assert cellar.kv("plan") == "no changes"
+        assert "run kv export on attic" in attic.kv("doctor", code=None)
+        attic.kv("export")
+        assert texts_in(attic.folder) == texts_in(cellar.folder)
+
+
+@pytest.mark.proof
+@pytest.mark.integration
+@pytest.mark.needs("git:history")
+@pytest.mark.timeout(900)
+def test_after_an_upgrade_nothing_is_said_of_edits_that_were_not_made(real_house, tmp_path, monkeypatch):
+    attic, cellar = two_hosts(real_house.root)
+    for host in (attic, cellar):
+        host.write("agents: {mqtt: {}, series: {}}\n", "agents.yaml")
+    with monkeypatch.context() as earlier:
+        for name, value in environment_of(unpacked_for_a_house("0.9.0", tmp_path)).items():
+            earlier.setenv(name, value)
+        with both_running(attic, cellar):
+            assert "0.9.0" in attic.kv("--version")
+            attic.write(MORNING + NIGHT, "rules.yaml")
+            attic.apply()
+    with running(attic), running(cellar):
+        assert attic.kv("plan") == "no changes"
+        assert "the tree differs" not in attic.log
+        assert "the tree differs" in cellar.log
+        until_applied(cellar, "rules.yaml", NIGHT)
+        said = cellar.kv("export", code=4)
+        assert "move it out of the folder" in said
+        assert "edit" not in said
+        (cellar.folder / "rules.yaml").unlink()
+        cellar.kv("export")
+        assert texts_in(cellar.folder) == texts_in(attic.folder)

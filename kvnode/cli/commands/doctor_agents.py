@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kvnode.cli.checks.entry_checks import KEYS, WITH_PATTERNS, configuration_warnings, star_mistakes, system_mistakes
 from kvnode.cli.commands.doctor_grants import grant_findings
 from kvnode.client import Refused
-from kvnode.client.house import how_to_update_files
+from kvnode.client.house import how_to_apply_files, how_to_update_files
 from kvnode.client.points import visible
 from kvnode.core.path import Path
 from kvnode.data.errors import ACKNOWLEDGED, ERRORS, Acknowledgement, ErrorRecord, Severity, acknowledgement_of
@@ -18,9 +18,10 @@ from kvnode.data.text.plural import counted
 from kvnode.data.text.spelling import did_you_mean
 from kvnode.data.text.times import age
 from kvnode.model.applied import RECORD
-from kvnode.model.health import HEALTH, PROGRAM_FAILED, STALE_FILES, HostHealth
+from kvnode.model.health import HEALTH, PROGRAM_FAILED, HostHealth
 from kvnode.model.holds import Decision, far_rules
 from kvnode.model.outcomes import COMMANDS
+from kvnode.model.own_files import OwnFiles
 from kvnode.model.sources import STATUS, is_device_status, state_of
 from kvnode.security.statements import SETTING
 from kvnode.service.installation import Installation
@@ -69,7 +70,11 @@ async def _missing_hosts(client: Client) -> AsyncIterator[Finding]:
 async def _stale_files(client: Client) -> AsyncIterator[Finding]:
     for host in await hosts_of_house(client):
         followed = await visible(client, RECORD / ("hosts", host))
-        if followed is not None and isinstance(followed.value, dict) and followed.value.get(STALE_FILES):
+        files = OwnFiles.in_report(followed and followed.value)
+        if files is OwnFiles.AHEAD:
+            what = f"the house's files on {host} had changes that were not applied when it last read them"
+            yield ADVICE, "configuration", what, await how_to_apply_files(client, host)
+        elif files is OwnFiles.BEHIND:
             what = f"the house's files on {host} differed from the applied ones when it last read them"
             yield ADVICE, "configuration", what, f"{await how_to_update_files(client, host)}, and then run kv apply"
 

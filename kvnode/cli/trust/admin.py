@@ -33,6 +33,7 @@ _ELSEWHERE: Final = (
     "run this on the host and as the user that secured the cluster; kv cluster members lists the admins; "
     "if that host is down, make a key here with kv cluster recover"
 )
+_FOLDER_ELSEWHERE: Final = _ELSEWHERE.replace("run this on", "apply a copy of this folder on")
 
 
 def now_us() -> int:
@@ -104,25 +105,34 @@ def load_admin() -> Identity:
     return found
 
 
-async def without_key_advice(client: Client) -> str:
-    """Return what a user without the admin key can do. In a house, the health reports say which hosts have one."""
+async def without_key_advice(client: Client, *, folder_on: str | None = None) -> str:
+    """Return what a user without the admin key can do. In a house, the health reports say which hosts have one.
+
+    For a command that applies a folder, `folder_on` is the host that has it, or empty for another machine.
+    """
     from kvnode.client import KvError
     from kvnode.model.health import HEALTH, HostHealth
 
+    elsewhere = _ELSEWHERE if folder_on is None else _FOLDER_ELSEWHERE
     try:
         async with client.tree(HEALTH) as rows:
             reports = {str(row.path[-1]): HostHealth.from_value(row.value) async for row in rows}
         status = await client.status()
     except KvError:
-        return _ELSEWHERE
+        return elsewhere
     holders = sorted(host for host, report in reports.items() if report is not None and report.has_admin_key)
     if not holders or "peers" not in status:
-        return _ELSEWHERE
+        return elsewhere
     heard = {client.node, *(peer["name"] for peer in status["peers"] if peer.get("reachable"))}
     heard -= {host for host, seen in status.get("hosts", {}).items() if seen["role"] == "unheard"}
     if usable := [host for host in holders if host in heard]:
-        where = f"on {' or '.join(usable)}, as the user that secured the cluster"
-        return f"run this {where}; or make another key here with kv cluster recover"
+        if folder_on is None:
+            how = f"run this on {' or '.join(usable)}"
+        elif folder_on in usable:
+            how = f"run this on {folder_on}"
+        else:
+            how = f"copy this folder to {' or '.join(usable)}, and run kv apply on that copy"
+        return f"{how}, as the user that secured the cluster; or make another key here with kv cluster recover"
     return f"{holders[0]} has it, but is down; make one here with kv cluster recover, which asks for the recovery code"
 
 
