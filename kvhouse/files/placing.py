@@ -141,6 +141,8 @@ def _move_rules(house: House, found: Survey, outputs: Mapping[Path, set[Path]]) 
             moving[name] |= tops
     for name, tops in moving.items():
         _move(house, tops, name)
+    if moving and not any(path.is_below(HOUSE_RULES) for path in house.entries):
+        house.entries[HOUSE_RULES] = {}  # it stays for the rules that are made on the page
 
 
 def _beside_sensors(house: House, found: Survey) -> Iterator[tuple[str, set[Path]]]:

@@ -13,7 +13,6 @@ pytestmark = pytest.mark.slow
 
 VIEW = "node: {view: [home.cabin]}"
 HOUSE = """
-zone: UTC
 hosts:
   north: {gpio.north: {}}
   cabin: {%s, gpio.cabin: {}, mqtt.cabin: {}}
@@ -81,7 +80,7 @@ def test_an_alarm_follows_a_value_that_is_computed_at_the_cabin() -> None:
     "rule",
     [
         f"while: not known(door), {TELL}",
-        f'at: "08:00", if: door, {TELL}',
+        f'at: "08:00", zone: UTC, if: door, {TELL}',
         f"when: armed, if: door, {TELL}",
         f"while: door and home.hall.door, {TELL}",
         f"use: {{some: any home.+.door}}, while: some, {TELL}",
@@ -95,7 +94,7 @@ def test_a_rule_that_would_do_less_there_stays_and_its_cost_is_named(setting: st
 
 
 def test_rules_that_set_the_same_helper_stay_together() -> None:
-    moved, costs = planned(mark="when: door, do: {visited: true}", clear='at: "08:00", do: {visited: false}')
+    moved, costs = planned(mark="when: door, do: {visited: true}", clear="when: armed, do: {visited: false}")
     assert (moved, costs) == ([], ["mark can miss changes of home.cabin.door"])
 
 
