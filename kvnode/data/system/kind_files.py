@@ -4,7 +4,7 @@ A node holds the same view whichever libraries are installed, and the supervisor
 a kind declares both in the file ``kind.toml`` beside its module, in a table with its name::
 
     [boiler]
-    view = ["@.boilers.{name}.#"]
+    view = ["boilers.{name}.#"]
     preload = true
 
 A kind that declares no ``view`` there is imported, and its class is asked.
