@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from dataclasses import replace
 from typing import Any, ClassVar, Final, Literal
 
 import anyio
+from anyio.abc import TaskGroup
 
 from kvagents.framework import (
     AgentKind,
@@ -19,6 +21,7 @@ from kvagents.framework import (
     Option,
     Output,
     Plan,
+    Problem,
     Role,
     Tie,
     Withheld,
@@ -27,9 +30,10 @@ from kvagents.framework import (
     plan_bindings,
 )
 from kvagents.framework.toolbox.counter import Totals
-from kvagents.gpio.backends import SIMULATED, missing_chip, open_chip
+from kvagents.gpio.backends import SIMULATED, ambiguous_chip, missing_chip, open_chip
 from kvagents.gpio.chip import Chip, GpioLine, find, translating_errors
 from kvagents.gpio.config import OUTPUTS, Pin, read_pin
+from kvagents.gpio.polled_line import LEVEL_POLL_S, PULSE_POLL_S, request_line
 from kvagents.gpio.sensing import count, press, read
 from kvagents.gpio.switching import Timed, define_level, write
 from kvnode.core.path import Path
@@ -65,6 +69,17 @@ class Gpio(AgentKind[Pin]):
     def plan(self, config: Config) -> Plan[Pin]:
         """Turn the configuration entries into bindings."""
         return plan_bindings(config, checker_for("agent-gpio"), read_pin, HINT)
+
+    async def prepare(self, config: Config, plan: Plan[Pin], link: Link, tasks: TaskGroup) -> Plan[Pin]:
+        """Warn of each label that several chips of this host have."""
+        chips = {pin.chip_path: pin.chip for pin in plan.bindings.values()}
+        texts = {name: ambiguous_chip(name) for name in set(chips.values())}
+        warnings = [
+            Problem(path, texts[name], "chip", "same_label", is_warning=True)
+            for path, name in chips.items()
+            if texts[name]
+        ]
+        return replace(plan, problems=(*plan.problems, *warnings))
 
     def flows(self, spec: Pin) -> Iterable[Input | Output | None]:
         """The line's value, and a counter's rate."""
@@ -110,8 +125,9 @@ class Gpio(AgentKind[Pin]):
         chip: Chip = link.shared
         with translating_errors(spec.chip):
             line = await find(chip, spec.line)
+        poll_s = LEVEL_POLL_S if spec.mode == "read" else PULSE_POLL_S
         with translating_errors(f"line {spec.line} of {spec.chip}", line.used_by):
-            async with chip.request(line.number, spec.settings, "kvnode gpio") as requested:
+            async with request_line(chip, line.number, spec.settings, "kvnode gpio", poll_s) as requested:
                 if spec.mode == "write":
                     await define_level(chip, line, requested, spec)
                 elif spec.mode in ("button", "count"):

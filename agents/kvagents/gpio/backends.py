@@ -24,6 +24,20 @@ def missing_chip(name: str) -> str:
     return ""
 
 
+def ambiguous_chip(name: str) -> str:
+    """Say which chip is used, if several have this label. Otherwise the text is empty."""
+    if name.startswith(SIMULATED):
+        return ""
+    with suppress(Failed, OSError):
+        from kvagents.gpio.kernel import devices_named
+
+        used, *others = devices_named(name)
+        if others:
+            what = f"{len(others) + 1} chips have the label {name}: {used} is used, not {' or '.join(others)}"
+            return f"{what}; give the device instead of the label"
+    return ""
+
+
 def open_chip(name: str) -> AbstractAsyncContextManager[Chip]:
     """Open the chip of that label or device, or a simulated one. Raises OSError or :class:`Failed`."""
     if name.startswith(SIMULATED):

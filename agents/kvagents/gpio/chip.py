@@ -10,7 +10,11 @@ from typing import Final, Protocol
 
 from kvagents.framework import Failed, Lost, first_error
 
-GONE: Final = frozenset({errno.ENODEV, errno.ENXIO, errno.EIO, errno.ECONNRESET, errno.EPIPE, errno.ECONNREFUSED})
+GONE: Final = frozenset({errno.ENODEV, errno.ECONNRESET, errno.EPIPE, errno.ECONNREFUSED})
+"""The errors of a chip that has been removed, or whose simulator has stopped."""
+UNANSWERED: Final = frozenset({errno.ENXIO, errno.EIO, errno.ETIMEDOUT, 121})
+"""The errors of a failed transfer to an expander. 121 is Linux's EREMOTEIO."""
+POLLED: Final = "polled"
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +34,10 @@ class LineSettings:
 
     is_output: bool = False
     edges: str = "both"
-    """Edges to report: ``rising``, ``falling`` or ``both``. With ``none`` and no bias, the line keeps its direction."""
+    """Edges to report: ``rising``, ``falling`` or ``both``.
+
+    With :data:`POLLED`, an input reports none. With ``none`` and no bias, the line also keeps its direction.
+    """
     active_low: bool = False
     bias: str | None = None
     drive: str = "push-pull"
@@ -102,10 +109,10 @@ async def find(chip: Chip, wanted: int | str) -> LineInfo:
 
 
 @contextmanager
-def translating_errors(what: str, user: str = "", *, is_write: bool = False) -> Iterator[None]:
+def translating_errors(what: str, user: str = "") -> Iterator[None]:
     """Translate an OS error about a chip or line into an agent error.
 
-    A write to an expander can fail on its bus. That does not take the chip's other lines away, such as a door bell.
+    Only a chip that is gone is :class:`Lost`. Any other fault stays with its line, so the others keep their commands.
     """
     try:
         yield
@@ -115,9 +122,10 @@ def translating_errors(what: str, user: str = "", *, is_write: bool = False) -> 
             raise
         if error.errno == errno.EBUSY:
             raise Failed("busy", f"{what} is used by {user or 'another program'}") from None
-        is_glitch = is_write and error.errno == errno.EIO
-        if error.errno in GONE and not is_glitch:
+        if error.errno in GONE:
             raise Lost("unplugged", f"{what} is gone: {error.strerror or error}") from None
+        if error.errno in UNANSWERED:
+            raise Failed("no_answer", f"{what} does not answer: {error.strerror or error}") from None
         if error.errno in (errno.EACCES, errno.EPERM):
             raise Failed("denied", f"{what} cannot be opened: add the user to the group gpio; see kv doctor") from None
         raise Failed("gpio", f"{what}: {error.strerror or error}") from None

@@ -11,6 +11,7 @@ import asyncclick as click
 
 from kvagents.framework.cli.console import AgentGroup, Console, DurationParam, failures_as, parameters
 from kvagents.framework.cli.listing import Report, Rows, listing, watching
+from kvnode.cli.errors import complain
 
 if TYPE_CHECKING:
     from kvagents.gpio.chip import Chip, GpioLine, LineInfo, LineSettings
@@ -35,9 +36,11 @@ gpio: Final = AgentGroup(
 async def _opened(name: str) -> AsyncGenerator[Chip]:
     """Open a chip, turning failures into command errors."""
     from kvagents.framework import Lost
-    from kvagents.gpio.backends import open_chip
+    from kvagents.gpio.backends import ambiguous_chip, open_chip
     from kvagents.gpio.chip import translating_errors
 
+    if warning := ambiguous_chip(name):
+        complain(warning)
     with failures_as(click.ClickException, unreachable=(Lost,)), translating_errors(name):
         async with open_chip(name) as chip:
             yield chip
@@ -49,10 +52,11 @@ async def _requested(
 ) -> AsyncGenerator[tuple[LineInfo, GpioLine]]:
     """Find a line by number or name, and hold it for the duration of the block."""
     from kvagents.gpio.chip import find, translating_errors
+    from kvagents.gpio.polled_line import request_line
 
     found = await find(opened, line)
     with translating_errors(f"line {line} of {chip}", found.used_by):
-        async with opened.request(found.number, settings, USER) as requested:
+        async with request_line(opened, found.number, settings, USER) as requested:
             yield found, requested
 
 

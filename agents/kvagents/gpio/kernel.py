@@ -12,7 +12,7 @@ from typing import Any, Final
 import anyio
 
 from kvagents.framework import Failed
-from kvagents.gpio.chip import Edge, LineInfo, LineSettings
+from kvagents.gpio.chip import POLLED, Edge, LineInfo, LineSettings
 from kvnode.data.system.extras import install_command
 
 try:
@@ -28,7 +28,13 @@ MAX_EVENTS: Final = 1024
 """The size of the kernel's edge buffer for a line. Dropped edges still get sequence numbers."""
 BIASES: Final = {"up": Bias.PULL_UP, "down": Bias.PULL_DOWN, "none": Bias.DISABLED, None: Bias.AS_IS}
 DRIVES: Final = {"push-pull": Drive.PUSH_PULL, "open-drain": Drive.OPEN_DRAIN, "open-source": Drive.OPEN_SOURCE}
-EDGES: Final = {"rising": Edges.RISING, "falling": Edges.FALLING, "both": Edges.BOTH, "none": Edges.NONE}
+EDGES: Final = {
+    "rising": Edges.RISING,
+    "falling": Edges.FALLING,
+    "both": Edges.BOTH,
+    "none": Edges.NONE,
+    POLLED: Edges.NONE,
+}
 
 
 def devices() -> list[tuple[str, str, int]]:
@@ -39,7 +45,7 @@ def devices() -> list[tuple[str, str, int]]:
 def has_chip(name: str) -> bool:
     """Return True if a chip has this device or label. Raises OSError if the labels cannot be read."""
     try:
-        return os.path.exists(_device(name))
+        return os.path.exists(devices_named(name)[0])
     except OSError as error:
         if error.errno in (errno.ENODEV, errno.ENOENT):
             return False
@@ -63,15 +69,14 @@ def _chips() -> tuple[list[tuple[str, str, int]], list[str]]:
     return sorted(chips), forbidden
 
 
-def _device(name: str) -> str:
-    """Find the device with this name or label."""
+def devices_named(name: str) -> list[str]:
+    """Find the device with this name, or all with this label. Expanders of one type have the same label."""
     path = name if name.startswith("/") else f"/dev/{name}"
     if os.path.exists(path):
-        return path
+        return [path]
     chips, forbidden = _chips()
-    for device, label, _ in chips:
-        if label == name:
-            return device
+    if labelled := [device for device, label, _ in chips if label == name]:
+        return labelled
     if forbidden and not name.startswith(("/", "gpiochip")):  # a chip must be opened to read its label
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), forbidden[0])
     raise OSError(errno.ENODEV, "no chip has this name or label")
@@ -80,8 +85,7 @@ def _device(name: str) -> str:
 @asynccontextmanager
 async def open_kernel(name: str) -> AsyncGenerator[KernelChip]:
     """Open a chip by its device, such as /dev/gpiochip0, or by its label."""
-    path = _device(name)
-    with gpiod.Chip(path) as chip:
+    with gpiod.Chip(devices_named(name)[0]) as chip:
         yield KernelChip(chip)
 
 

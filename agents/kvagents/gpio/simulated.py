@@ -23,7 +23,7 @@ from anyio.streams.buffered import BufferedByteReceiveStream
 
 from kvagents.framework.cli.simulator import announce, run_simulator, simulator_parser
 from kvagents.framework.running.process import until_signal
-from kvagents.gpio.chip import LineSettings
+from kvagents.gpio.chip import POLLED, LineSettings
 from kvagents.gpio.remote import BROKEN, MAX_LINE
 
 NAMES: Final = ("button", "contact", "relay", "meter", "valve", "", "", "")
@@ -74,6 +74,8 @@ class SimulatedChip:
         """The task group for debounce timers."""
         self.is_silent = False
         """True for an expander that has stopped answering. The kernel still lists its lines."""
+        self.has_interrupt = True
+        """False for an expander whose INT pin is not declared. The kernel then neither detects edges nor debounces."""
 
     # -- external hardware -------------------------------------------------------------------------------------
 
@@ -171,6 +173,9 @@ class SimulatedChip:
     def _request(self, line: _Line, owner: Hear, settings: LineSettings, user: str) -> None:
         if line.owner is not None:
             raise OSError(errno.EBUSY, "Device or resource busy")
+        needs_interrupt = settings.edges not in ("none", POLLED) or settings.debounce_s > 0
+        if needs_interrupt and not settings.is_output and not self.has_interrupt:
+            raise OSError(errno.ENXIO, "No such device or address")
         line.owner, line.user, line.settings, line.edges = owner, user, settings, 0
         if not settings.is_output and (settings.edges != "none" or settings.bias is not None):
             if settings.bias in ("up", "down"):

@@ -31,7 +31,7 @@ async def define_level(chip: Chip, before: LineInfo, line: GpioLine, pin: Pin) -
     is_driven = lines[before.number].is_output
     is_released = before.is_output and pin.settings.drive != "push-pull"
     if not is_driven and not is_released:
-        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
+        with translating_errors(f"line {pin.line} of {pin.chip}"):
             await line.set(start_level(pin.output))
 
 
@@ -40,11 +40,11 @@ async def write(line: GpioLine, pin: Pin, link: Link, look_s: float) -> None:
     assert pin.output is not None
 
     async def read() -> bool:
-        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
+        with translating_errors(f"line {pin.line} of {pin.chip}"):
             return await line.get()
 
     async def apply(value: Any) -> Any:
-        with translating_errors(f"line {pin.line} of {pin.chip}", is_write=True):
+        with translating_errors(f"line {pin.line} of {pin.chip}"):
             await line.set(as_level(value))
             return await line.get()
 

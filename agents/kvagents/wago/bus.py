@@ -185,7 +185,7 @@ class ControllerLink:
                 try:
                     total = int(signal)
                 except ValueError:
-                    raise Lost("protocol", f"{self.name}: expected a count, got {shown(signal)}") from None
+                    raise Failed("protocol", f"{self.name}: expected a count, got {shown(signal)}") from None
                 report((total - seen) % 2**32)  # the controller's counter wraps
                 seen = total
 
@@ -204,7 +204,7 @@ class ControllerLink:
 
     def _level(self, reply: Reply) -> bool:
         if reply.text not in ("0", "1"):
-            raise Lost("protocol", f"{self.name}: expected a level, got {shown(reply.text)}")
+            raise Failed("protocol", f"{self.name}: expected a level, got {shown(reply.text)}")
         return reply.text == "1"
 
     def _queue(self, line: str, monitor: Monitor | None = None) -> _Request:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
@@ -325,6 +326,58 @@ async def test_a_line_is_lost_for_as_long_as_its_expander_is_silent(chip: Simula
         chip.is_silent = False
         await anyio.sleep(70)
         assert not is_lost()
+
+
+async def test_inputs_without_an_interrupt_are_polled_beside_an_output(chip: SimulatedChip):
+    chip.has_interrupt = False
+    lines = {
+        "door": {"line": "contact", "mode": "read", "dest": "door", "debounce": 0.2},
+        "bell": {"line": BUTTON, "mode": "button", "dest": "bell"},
+        "meter": {"line": METER, "mode": "count", "dest": "pulses"},
+        "lamp": {"line": RELAY, "mode": "write", "src": "set"},
+    }
+    kv = VirtualNode({"agent.gpio.t": {"chip": "c"}, **{f"agent.gpio.t.{name}": one for name, one in lines.items()}})
+
+    async def pulse(line: int, seconds: float) -> None:
+        for level in (True, False):
+            chip.pull(line, level)
+            await anyio.sleep(seconds)
+
+    async with running(kv):
+        kv.put("set", True)
+        for _ in range(100):
+            await pulse(METER, 0.03)
+        await pulse(BUTTON, 0.1)
+        chip.pull(NAMES.index("contact"), True)
+        await anyio.sleep(0.1)
+        assert kv.at("door") is False, "debounced"
+        await anyio.sleep(2)
+        assert [kv.at(path) for path in ("door", "bell", "pulses")] == [True, "short", 100]
+        assert chip.level(RELAY)
+        assert not kv.at("@.status.agent.gpio.t").get("down")
+
+
+@pytest.mark.parametrize("number", [errno.ENXIO, errno.EIO, errno.EINVAL])
+async def test_the_fault_of_one_line_costs_another_neither_commands_nor_fail_safe(chip, monkeypatch, number):
+    answer = chip.answer
+
+    def refuse_the_button(owner, asked):
+        if asked.get("line") == BUTTON:
+            raise OSError(number, "refused")
+        return answer(owner, asked)
+
+    monkeypatch.setattr(chip, "answer", refuse_the_button)
+    lamp = {"line": RELAY, "mode": "write", "src": "set", "fail_safe": False}
+    bell = {"line": BUTTON, "mode": "read", "dest": "bell"}
+    kv = VirtualNode({"agent.gpio.t": {"chip": "c"}, "agent.gpio.t.bell": bell, "agent.gpio.t.lamp": lamp})
+    async with running(kv):
+        for level in (True, False, True):
+            await anyio.sleep(7)
+            kv.put("set", level)
+            await anyio.sleep(0.1)
+            assert chip.level(RELAY) is level
+        assert [str(row["path"]) for row in kv.at("@.status.agent.gpio.t")["down"]] == ["agent.gpio.t.bell"]
+    assert not chip.level(RELAY)
 
 
 async def test_a_timed_output_that_another_program_has_set_is_put_back(chip: SimulatedChip):

@@ -6,9 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from kvagents.framework import Failed
+from kvagents.framework import Config, Failed
 from kvagents.gpio import kernel
+from kvagents.gpio.agent import Gpio
 from kvagents.gpio.chip import translating_errors
+from kvnode.core.path import Path
 
 
 @pytest.mark.anyio
@@ -24,3 +26,17 @@ async def test_a_chip_that_may_not_be_opened_is_not_called_absent(number, code, 
             async with kernel.open_kernel("pinctrl-rp1"):
                 pass
     assert failure.value.code == code
+
+
+@pytest.mark.anyio
+async def test_a_label_that_two_chips_have_is_a_warning_that_names_the_one_in_use(monkeypatch):
+    chips = [("/dev/gpiochip0", "pinctrl-rp1", 54), ("/dev/gpiochip2", "pcf8574", 8), ("/dev/gpiochip3", "pcf8574", 8)]
+    monkeypatch.setattr(kernel, "_chips", lambda: (chips, []))
+    root = Path.parse("agent.gpio.t")
+    entries = {root / (label,): {"chip": label, "line": 1, "dest": label} for label in ("pinctrl-rp1", "pcf8574")}
+    config = Config(root, entries)
+    kind = Gpio()
+    plan = await kind.prepare(config, kind.plan(config), None, None)
+    [problem] = plan.problems
+    assert (problem.path[-1], problem.is_warning, len(plan.bindings)) == ("pcf8574", True, 2)
+    assert "/dev/gpiochip2 is used, not /dev/gpiochip3" in problem.message
