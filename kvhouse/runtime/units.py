@@ -16,6 +16,7 @@ from kvhouse.host.lineup import ADDRESS, NODE, WATCHER, Description, Lineup, Req
 from kvhouse.programs.launching import command_line
 from kvnode.cli.errors import CliError, Exit, complain
 from kvnode.cli.trust.key_files import admin_folder
+from kvnode.data.system.kind_files import servers_of
 from kvnode.data.system.versions import installed_at, version_on_disk
 from kvnode.service import install as service
 from kvnode.service.install import InstallPlan, Places, is_below_home
@@ -44,6 +45,7 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
         groups,
         of_house=True,
         guests=[layout.folder_of(folder_kind(one), one.name).name for one in shared.values() if one is not node],
+        servers=servers_of(*(one.kind for one in shared.values() if one.name)),
     )
     found = {unit.file_name: unit.text() + _revision(shared.values())}
     for one in programs.programs.values():
@@ -61,6 +63,7 @@ def wanted_units(request: Request, layout: Layout, programs: Lineup) -> dict[str
                 mounts=[(str(layout.socket_of(user_of_program(one)).parent), str(MOUNTED))],
                 moves_address=is_address,
                 log_format=node.options.get("log-format", ""),
+                servers=servers_of(one.kind) if one.name else (),
             )
             found[agent.file_name] = agent.text() + _revision([one] if one.secrets else [])
     how = ["--user" if user else "--system", *(["--compact"] if request.compact else [])]

@@ -7,12 +7,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from kvnode.data.system.kind_files import servers_of
 from kvnode.data.system.versions import installed_version
 from kvnode.service import compose, install
 from kvnode.service.errors import USAGE, ServiceError
 from kvnode.service.install import InstallPlan, Places
 from kvnode.service.installed_unit import InstalledUnit, typed
 from kvnode.service.installer import Installer, Mismatch, Service
+from kvnode.service.local_servers import how_to_outlast
 from kvnode.service.needs import DeviceFile, Need, ProgramNeeds
 from kvnode.service.systemd_installer import SystemdInstaller
 from kvnode.service.unit import Unit
@@ -117,7 +119,8 @@ class ComposeInstaller(Installer):
     def plan(self, service: Service, *, start: bool, hints: Sequence[str] = ()) -> InstallPlan:
         """Plan the command of an agent or a server."""
         command = (_file_of(self.places, service.unit), compose.command_text(service.words))
-        return InstallPlan([command], [], [*hints, self.how_to_enable([service.folder])])
+        ordering = how_to_outlast(servers_of(service.kind) if service.name else (), "docker.service")
+        return InstallPlan([command], [], [*hints, *ordering, self.how_to_enable([service.folder])])
 
     def remove(self, unit: str, what: str, keep: Sequence[Path]) -> tuple[dict[str, Any], str]:
         """Remove the command, which ends the program, and say how to remove the container."""

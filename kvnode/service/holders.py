@@ -48,12 +48,22 @@ def holders_of_device(path: str) -> list[Holder]:
 
 def holders_of_port(port: int) -> list[Holder]:
     """Return the processes that listen on a TCP port, as far as this user may see them."""
-    sockets = set()
+    sockets = {f"socket:[{inode}]" for _, inode in _listeners(port)}
+    return [_holder(pid) for pid in _pids() if any(target in sockets for _, target in _open_files(pid))]
+
+
+def is_open_on_all_addresses(port: int) -> bool:
+    """Return True if a TCP port is bound to 0.0.0.0 or to ``::``."""
+    return any(int(address, 16) == 0 for address, _ in _listeners(port))
+
+
+def _listeners(port: int) -> Iterator[tuple[str, str]]:
+    """Yield the address, in the kernel's notation, and the inode of each socket that listens on a TCP port."""
     for table in ("net/tcp", "net/tcp6"):
         for fields in map(str.split, _text(PROC / table).splitlines()[1:]):
-            if fields[3] == _LISTENING and int(fields[1].rpartition(":")[2], 16) == port:
-                sockets.add(f"socket:[{fields[9]}]")
-    return [_holder(pid) for pid in _pids() if any(target in sockets for _, target in _open_files(pid))]
+            address, _, number = fields[1].rpartition(":")
+            if fields[3] == _LISTENING and int(number, 16) == port:
+                yield address, fields[9]
 
 
 def _text(file: Path) -> str:

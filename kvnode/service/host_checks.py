@@ -21,7 +21,7 @@ from kvnode.data.system.time_source import TimeSource
 from kvnode.data.text.host_port import join_host
 from kvnode.service import holders, mosquitto
 from kvnode.service.holders import Holder
-from kvnode.service.needs import DeviceFile, ListeningPort, ProgramNeeds, SecretFile, ServiceAccount
+from kvnode.service.needs import DeviceFile, ListeningPort, PrivateServer, ProgramNeeds, SecretFile, ServiceAccount
 from kvnode.service.unit import DEVICES, HOMES
 from kvnode.service.whereabouts import TEMPORARY
 
@@ -53,6 +53,9 @@ def examine(programs: Sequence[ProgramNeeds]) -> list[HostFinding]:
                     findings += _of_secret(program, need)
                 case ListeningPort():
                     findings += of_port(program, need)
+                case PrivateServer() if holders.is_open_on_all_addresses(need.port):
+                    what = f"{need.name} listens on port {need.port} of all addresses, and asks for no login"
+                    findings.append(HostFinding("warning", "ports", what, need.remedy))
     return list(dict.fromkeys(findings))
 
 

@@ -45,7 +45,15 @@ class SecretFile(NamedTuple):
     is_optional: bool = False
 
 
-Need = DeviceFile | ListeningPort | SecretFile
+class PrivateServer(NamedTuple):
+    """A server on this host that has no logins, and so must listen on loopback only. `remedy` sees to that."""
+
+    name: str
+    port: int
+    remedy: str
+
+
+Need = DeviceFile | ListeningPort | PrivateServer | SecretFile
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,11 +9,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from kvnode.data.system.kind_files import servers_of
 from kvnode.service import install
 from kvnode.service.errors import USAGE, ServiceError
 from kvnode.service.install import InstallPlan, is_below_home
 from kvnode.service.installed_unit import InstalledUnit, typed, typed_systemctl
 from kvnode.service.installer import Installer, Service
+from kvnode.service.local_servers import how_to_outlast
 from kvnode.service.unit import AgentUnit, Unit
 from kvnode.service.whereabouts import code, sudo
 
@@ -73,9 +75,11 @@ class SystemdInstaller(Installer):
             devices=service.devices,
             groups=_groups(),
             by=service.by,
+            servers=servers_of(service.kind) if service.name else (),
         )
         if self.places.user:
             hints = ["loginctl enable-linger: lets it run while you are not logged in", *hints]
+            hints += how_to_outlast(unit.servers, "user@.service")
         return self._plan(unit, hints, start=start, restart=True)
 
     def _plan(self, unit: Unit | AgentUnit, hints: Sequence[str], *, start: bool, restart: bool) -> InstallPlan:

@@ -133,6 +133,7 @@ class Unit:
     of_house: bool = False
     guests: Sequence[str] = ()
     """The folders of the agents and servers that run in its process."""
+    servers: Sequence[str] = ()
 
     @property
     def file_name(self) -> str:
@@ -178,6 +179,8 @@ class AgentUnit:
     mounts: Sequence[tuple[str, str]] = ()
     moves_address: bool = False
     log_format: str = ""
+    servers: Sequence[str] = ()
+    """The units of other programs that must outlast it, such as owserver's. Those that do not exist are ignored."""
 
     @property
     def folder(self) -> str:
@@ -291,6 +294,7 @@ def _text(
     if isinstance(unit, AgentUnit) and unit.moves_address:
         system += _FOR_ADDRESSES
     origin = HOUSE_MARK if unit.of_house else f"# Written by `{by} install`; `{by} uninstall` removes it."
+    after_servers = f"After={' '.join(unit.servers)}"
     text = [
         f"{origin} Put changes in a drop-in:",
         f"# systemctl {'--user ' if unit.user else ''}edit {unit.file_name}",
@@ -298,6 +302,7 @@ def _text(
         f"Description={title}",
         *(_while_installed(unit.command) if unit.user else (f"Wants={needs}", f"After={needs}")),
         *order,
+        *(("# It stops before these, so that its last commands arrive.", after_servers) if unit.servers else ()),
         "StartLimitIntervalSec=0",
         "",
         "[Service]",

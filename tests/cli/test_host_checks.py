@@ -12,11 +12,13 @@ from pathlib import Path
 
 import pytest
 
+from kvnode.data.system.kind_files import servers_of
 from kvnode.data.system.time_source import TimeSource
 from kvnode.service import holders, host_checks, install
 from kvnode.service.install import Places
 from kvnode.service.installation import InstalledUnit
-from kvnode.service.needs import DeviceFile, ListeningPort, ProgramNeeds, SecretFile, ServiceAccount
+from kvnode.service.local_servers import how_to_outlast
+from kvnode.service.needs import DeviceFile, ListeningPort, PrivateServer, ProgramNeeds, SecretFile, ServiceAccount
 from kvnode.service.unit import AgentUnit, Unit, steward_text
 from kvnode.testing.processes import free_port
 
@@ -240,3 +242,21 @@ def test_every_unit_may_ask_about_the_clock_but_not_set_it(user):
         assert "\nSystemCallFilter=adjtimex clock_adjtime " in text
         assert "ProtectClock" not in text
         assert user or "\nCapabilityBoundingSet=\n" in text or "\nCapabilityBoundingSet=~CAP_SYS_TIME\n" in text
+
+
+@pytest.mark.parametrize(("address", "warnings"), [("127.0.0.1", 0), ("0.0.0.0", 1)])
+def test_a_server_without_logins_must_listen_on_loopback(address, warnings):
+    with socket.create_server((address, 0)) as server:
+        findings = examine(PrivateServer("owserver", server.getsockname()[1], "close it"))
+    assert len(findings) == warnings
+    assert all("owserver listens on port" in str(finding) and "close it" in str(finding) for finding in findings)
+
+
+def test_a_container_s_owner_is_told_how_docker_stops_before_an_enabled_server(tmp_path):
+    enabled = tmp_path / "units/multi-user.target.wants"
+    enabled.mkdir(parents=True)
+    (enabled / "owserver.service").touch()
+    [command] = how_to_outlast(servers_of("onewire", "knx", "mqtt"), "docker.service")
+    subprocess.run(command.replace("sudo ", "").replace("systemctl", "true"), shell=True, check=True)
+    assert (tmp_path / "units/docker.service.d/after-owserver.conf").read_text() == "[Unit]\nAfter=owserver.service\n"
+    assert how_to_outlast(servers_of("onewire"), "docker.service") == []

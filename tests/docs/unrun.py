@@ -25,7 +25,13 @@ RUN_NODE: Final = "docker run --detach --name attic --env KVNODE_NAME=attic --vo
 
 UNRUN: Final = {
     "agents/onewire": dict.fromkeys(
-        ("apt-get install owserver", "sudoedit /etc/owfs.conf", "systemctl restart owserver"), OWSERVER
+        (
+            "apt-get install owserver",
+            "sudoedit /etc/owfs.conf",
+            "systemctl disable --now owserver.socket",
+            "systemctl restart owserver",
+        ),
+        OWSERVER,
     ),
     "agents/inv": {"install -d -o dnsmasq /etc/dnsmasq.kv": "needs root, and the user dnsmasq"},
     "examples/kvnode-agent-dimmer/README": dict.fromkeys(("pip install --editable '.[test]'", "pytest"), PLUG_IN),

@@ -189,6 +189,17 @@ def test_units_are_written_and_those_no_longer_wanted_removed(tmp_path: FilePath
     assert "BindReadOnlyPaths=/var/lib/kvnode/attic/sockets/knx-house:" in wanted["kvagent-knx-house.service"]
 
 
+@pytest.mark.parametrize(("compact", "unit"), [(False, "kvagent-knx-house.service"), (True, "kvnode-attic.service")])
+def test_an_agent_stops_before_its_local_server(compact: bool, unit: str, tmp_path: FilePath) -> None:
+    layout = Layout("attic", Places(False, tmp_path, tmp_path / "etc", FilePath("/var/lib/kvnode")))
+    house = checked(TEXT).house
+    settings = Settings.of(house, house.hosts["attic"], tmp_path)
+    programs = lineup(settings, layout, settings.agents, ("node", *settings.agents) if compact else ())
+    wanted = units.wanted_units(Request(tmp_path), layout, programs)
+    after = [name for line in wanted[unit].splitlines() if line.startswith("After=") for name in line[6:].split()]
+    assert "knxd.service" in after
+
+
 def test_a_restore_lets_system_services_reach_their_folders(tmp_path: FilePath, monkeypatch) -> None:
     for name in ("STATE", "AGENT_STATE"):
         monkeypatch.setattr(f"kvnode.service.install.{name}", str(tmp_path / name))

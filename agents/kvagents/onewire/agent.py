@@ -35,6 +35,7 @@ from kvagents.onewire.owserver import Owserver
 from kvnode.core.path import Path
 from kvnode.data.text.times import parse_duration
 from kvnode.model.literals import UNUSED
+from kvnode.service.needs import Need, PrivateServer
 
 
 def _read_seconds(text: str) -> float:
@@ -80,6 +81,14 @@ class OneWire(AgentKind[Reads]):
     def bus(self, spec: Reads) -> Path:
         """The owserver."""
         return network_bus(spec.polled.host, spec.polled.port)
+
+    def needs(self, spec: Reads) -> list[Need]:
+        """An owserver on this host must not be open to the network. Debian's is, from its first reboot."""
+        if spec.polled.host not in ("127.0.0.1", "::1", "localhost"):
+            return []
+        unlisten = "sudo systemctl disable --now owserver.socket && sudo systemctl restart owserver"
+        remedy = f"run {unlisten}; /etc/owfs.conf must say server: port = localhost:{spec.polled.port}"
+        return [PrivateServer("owserver", spec.polled.port, remedy)]
 
     def connection(self, spec: Reads) -> Connection:
         """Return the owserver, whose polling is shared by all its bindings."""

@@ -1,11 +1,12 @@
 """Reads what a host must know of a kind of agent before it can import that kind.
 
 A node holds the same view whichever libraries are installed, and the supervisor imports only what is safe to fork. So
-a kind declares both in the file ``kind.toml`` beside its module, in a table with its name::
+a kind declares these in the file ``kind.toml`` beside its module, in a table with its name::
 
     [boiler]
     view = ["boilers.{name}.#"]
     preload = true
+    servers = ["ebusd.service"]
 
 A kind that declares no ``view`` there is imported, and its class is asked.
 """
@@ -39,11 +40,19 @@ class KindFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Subtrees that a view gets whole, unless it names a part of them."""
     preload: bool = False
     """True if its import starts no thread and opens nothing, so that the programs of a host can share it."""
+    servers: tuple[str, ...] = ()
+    """The systemd units through which it may reach its devices. It stops before them, so ``fail_safe`` arrives."""
 
 
 def kinds_to_preload(names: set[str]) -> list[str]:
     """Return those of these kinds that may be imported before a fork."""
     return [entry.name for entry in installed(AGENTS) if entry.name in names and read_kind_file(entry).preload]
+
+
+def servers_of(*kinds: str) -> list[str]:
+    """Return the units of the local servers that these kinds may need."""
+    declared = (read_kind_file(entry) for entry in installed(AGENTS) if entry.name in kinds)
+    return sorted({unit for file in declared for unit in file.servers})
 
 
 def view_declarations(kind: str | None) -> list[KindFile]:
