@@ -14,6 +14,9 @@ FILES: Final = ("certfile", "keyfile", "cafile", "users", "acl", "programs")
 def normalised(options: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return options with the spelling of the command line, and without the empty ones."""
     renamed = {key.replace("_", "-"): value for key, value in (options or {}).items() if value is not None}
-    if renamed.get("discover") is False:
-        renamed["no-discover"] = not renamed.pop("discover")
+    for flag in ("discover", "mdns"):
+        if renamed.get(flag) is False:
+            renamed[f"no-{flag}"] = not renamed.pop(flag)
+    if renamed.get("mdns") == "auto":
+        del renamed["mdns"]
     return renamed

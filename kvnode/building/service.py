@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import importlib.util
 import logging
+import platform
 import random
 import signal
 import socket
@@ -43,9 +44,9 @@ from kvnode.node.diagnosis.metrics import reasons_not_ready
 from kvnode.node.driver import Driver
 from kvnode.node.errors import StartError, Stopping
 from kvnode.node.membership import Membership
-from kvnode.node.peers.discovery import is_wildcard, own_addresses
+from kvnode.node.peers.discovery import is_host_name, is_wildcard, own_addresses
 from kvnode.node.peers.manager import Peers
-from kvnode.node.peers.mdns import announced, keep_announced, machine_hosts
+from kvnode.node.peers.mdns import Mdns, machine_hosts
 from kvnode.node.reception import Reception
 from kvnode.node.startup import identity_of, listening, opened
 from kvnode.node.upkeep.clock_watch import CLOCK, ClockWatch
@@ -124,6 +125,7 @@ class Node:
         self.driver: Final = Driver(replica, store, clock=self._clock)
         self.address: Final = listeners[0].address
         self._transport: Final = TransportByKind()
+        self._mdns: Final = Mdns(config, self.address, self._mdns_hosts)
         self.peers: Final = Peers(
             self.driver,
             self._transport,
@@ -134,6 +136,7 @@ class Node:
             loopback=self.address.is_loopback,
             membership=self.membership,
             advertised=advertise or (),
+            network=None if config.mdns is False else self._mdns,
         )
         self._building: Final = Building(self.driver)
         doctor = Doctor(
@@ -184,8 +187,8 @@ class Node:
         async with anyio.create_task_group() as tasks:
             await tasks.start(self._drive)
             await self._start_health(tasks)
-            if self.config.mdns:
-                await tasks.start(self._announce_mdns)
+            if self.config.mdns is True:
+                await tasks.start(self._mdns.announce_always)
             tasks.start_soon(self._announce)
             tasks.start_soon(self._troubles.run)
             tasks.start_soon(self._clock_watch.run)
@@ -285,19 +288,19 @@ class Node:
                 await self._local_host.wait()
                 await anyio.sleep(ANNOUNCE_DELAY_S)
 
-    async def _announce_mdns(self, *, task_status: TaskStatus[None] = anyio.TASK_STATUS_IGNORED) -> None:
-        """Announce the node by mDNS, which requires encrypted links. Raises StartError."""
-        config = self.config
-        announce = partial(announced, config.name, config.cluster, port=self.address.port, encrypted=config.encrypted)
-        await keep_announced(announce, self._mdns_hosts, task_status.started)
-
     def _mdns_hosts(self) -> list[str]:
         if self._advertise is None and is_wildcard(self.address):
             return machine_hosts(self.address)
         return [parse_address(text).host for text in self._own_addresses()]
 
     def _set_addresses(self, replica: Replica, now: Now) -> None:
-        replica.set_addresses(self._own_addresses(), now, behind_nat=self.peers.nat.is_behind)
+        replica.set_addresses(self._own_addresses(), now, behind_nat=self.peers.nat.is_behind, host=self._host_name())
+
+    def _host_name(self) -> str:
+        """Return the machine's name, if other members may search for this node by it."""
+        name = platform.node()
+        may_be_sought = not self.address.is_loopback and not self.config.metered
+        return name if may_be_sought and is_host_name(name) else ""
 
     def _own_addresses(self) -> list[str]:
         if self._advertise is not None:

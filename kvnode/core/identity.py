@@ -25,7 +25,7 @@ from .system import closed_by, maps_in
 from .ticks import Incarnation, durable_twin, incarnation, is_incarnation, is_volatile, name_of, volatile_twin
 
 _MAX_DELAY_MS: Final = 600_000
-_LINE_FIELDS: Final = ("metered", "view", "nat")
+_LINE_FIELDS: Final = ("metered", "view", "nat", "host")
 
 Write = Callable[[Change, Now], None]
 
@@ -41,6 +41,7 @@ class Identity:
         self._addresses: tuple[str, ...] | None = None
         self._is_metered: Final = metered
         self._is_behind_nat = any(record.get("nat") for record in self._records())
+        self._host = next((record.get("host") for record in self._records()), None)
         self._is_retired = False
         self._delay = state.limits.close_delay_ms
         self._handled: set[Incarnation] = set()
@@ -83,7 +84,7 @@ class Identity:
         self._write(Change(self._where, msgspec.msgpack.encode(value), author="node"), now)
 
     def _line(self) -> dict[str, object]:
-        """Return the fields of the record that describe this node's connection. Most nodes have none."""
+        """Return the fields of the record that describe this node's connection."""
         fields: dict[str, object] = {}
         view = self._state.view
         if self._is_metered:
@@ -92,6 +93,8 @@ class Identity:
                 fields["view"] = [pattern.text for pattern in view]
         if self._is_behind_nat and view is None:
             fields["nat"] = True
+        if self._host and view is None:
+            fields["host"] = self._host
         return fields
 
     # -- minting ---------------------------------------------------------------------------------------------
@@ -119,11 +122,12 @@ class Identity:
 
     # -- upkeep ----------------------------------------------------------------------------------------------
 
-    def announce(self, addresses: tuple[str, ...], now: Now, *, behind_nat: bool | None = None) -> None:
+    def announce(self, addresses: tuple[str, ...], now: Now, *, behind_nat: bool | None = None, host: str = "") -> None:
         """Register as a member at these addresses, unless this process has retired itself."""
         if self._is_retired:
             return
         self._addresses = addresses
+        self._host = host
         if behind_nat is not None:
             self._is_behind_nat = behind_nat
         records = self._records()

@@ -139,14 +139,17 @@ class Membership:
         """True for a connection that a secured node tolerates without encryption."""
         return self.is_secured and connection in self._plain
 
-    async def dial(self, connection: Connection, address: Address) -> tuple[str | None, Frames]:
+    async def dial(
+        self, connection: Connection, address: Address, *, must_encrypt: bool = False
+    ) -> tuple[str | None, Frames]:
         """Greet a dialled node and return its name, or None if it need not authenticate.
 
-        Raises ConnectionClosed, in which case the next attempt is unencrypted if that is allowed.
+        Raises ConnectionClosed, in which case the next attempt is unencrypted if that is allowed. With `must_encrypt`,
+        a secured node never falls back.
         """
         if self.identity is None:
             return None, self.take_plain(connection)
-        if address in self._cannot_encrypt:
+        if address in self._cannot_encrypt and not must_encrypt:
             self._cannot_encrypt.discard(address)  # fall back only once: the failure may have been transient
             if self.allows_plain:
                 return None, self.take_plain(connection)
@@ -154,7 +157,8 @@ class Membership:
         try:
             other, frames = await dial(connection, context, self.identity, NODE, self._name)
         except ConnectionClosed:
-            self._cannot_encrypt.add(address)
+            if not must_encrypt:
+                self._cannot_encrypt.add(address)
             raise
         if other.key == self.identity.key.public:
             raise Stranger("it is this node itself")

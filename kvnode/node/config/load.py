@@ -138,7 +138,7 @@ def _from_text(text: str, schema: Mapping[str, Any]) -> Any:
     """Convert a variable's text to its key's type. Unconvertible text is left as is, to fail validation."""
     if schema.get("type") == "array":
         return [item for item in re.split(r"[,\s]+", text) if item]
-    if schema.get("type") in ("integer", "boolean"):
+    if schema.get("type") in ("integer", "boolean", ["boolean", "string"]):
         with suppress(ScalarError):
             return plain_scalar(text.strip())
     return text
@@ -260,7 +260,7 @@ def _cross_checks(config: NodeConfig) -> Iterator[tuple[str, str]]:
             "is not in a secured cluster: join one first (kv node join), "
             "or allow it with --insecure (insecure: true)",
         )
-    if config.mdns and not config.encrypted:
+    if config.mdns is True and not config.encrypted:
         yield (
             "mdns",
             "expected false, because a node announces itself only in a secured cluster; join one first",

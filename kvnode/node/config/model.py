@@ -70,7 +70,7 @@ class NodeConfig:
     peers: tuple[str, ...] = ()
     advertise: tuple[str, ...] = ()
     discover: bool = True
-    mdns: bool = False
+    mdns: bool | Literal["auto"] = "auto"
     insecure: bool = False
     socket: str = "auto"
     sockets: tuple[str, ...] = ()

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final, Literal, NamedTuple
 
@@ -15,8 +16,10 @@ from kvnode.data.catching_up import catching_up
 from kvnode.data.clock import SET_SINCE_S
 from kvnode.data.system.time_source import TimeSource
 from kvnode.data.text.plural import counted
+from kvnode.node.peers.search import ANNOUNCES_ITSELF
 from kvnode.service.host_checks import of_time_source
 from kvnode.service.whereabouts import how_to_read_logs
+from kvnode.transport.address import AddressError, parse_address
 
 Severity = Literal["error", "warning", "info"]
 
@@ -208,10 +211,21 @@ def _no_link(row: Mapping[str, Any], error: str, *, is_member: bool) -> Finding 
     if row.get("nat") and not answers:
         way = "check that it is running and online; it is behind NAT, so it may have to dial first"
     if name and is_member and not answers:
+        if _may_have_moved(row):
+            way += "; if it has a new address, add that to this node's peers"
         way += f"; {_RETIRE} {name}"
     elif address and not answers:
         way += f"; if it is gone for good, delete {address} from this node's peers"
     return Finding("warning", "links", f"no link to {who}{why}{behind}", way)
+
+
+def _may_have_moved(row: Mapping[str, Any]) -> bool:
+    """Return True for a peer on another machine that this node could dial."""
+    if row.get("nat"):
+        return False
+    with suppress(AddressError):
+        return not parse_address(row["address"].partition(", ")[0]).is_loopback
+    return False
 
 
 def for_secured_cluster(finding: Finding) -> Finding:
@@ -225,6 +239,7 @@ def _link_advice(error: str) -> tuple[str, bool]:
     Matches on the error text, which is either our own or the system's for a failed connection.
     """
     ways = {
+        ANNOUNCES_ITSELF: ("it is running, so check that no firewall blocks its port in the new network", True),
         "refused": ("start the node there, or correct the port", False),
         "no such host": ("correct the name, or check DNS", False),
         "name server": ("check the name server, or use the IP address instead of the name", False),

@@ -14,12 +14,17 @@ from typing import Final
 import anyio
 
 from kvnode.transport.address import Address
+from kvnode.transport.base import DialFailed
 
 MOST_TOLD: Final = 16
 """The maximum number of distinct failure reasons that are logged for one outage."""
 RARE_GROWTH: Final = 8
 """The factor by which each pause of :meth:`Backoff.rarely` exceeds the last."""
 _DIGITS: Final = re.compile(r"\d+")
+
+
+class NotAMember(DialFailed):
+    """A program has answered at the address, but has not proved to be another node of this cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +64,12 @@ class DialLimits:
     """The interval for checking whether a node is still reachable through others."""
     rare_s: float = 6 * 3600.0
     """The longest pause for a member that has never answered; see :meth:`Backoff.rarely`."""
+    search_after_s: float = 5.0
+    """How long a member is missing before the search begins. This is also the least pause between two rounds."""
+    search_most_s: float = 60.0
+    """The longest pause between two rounds of the search."""
+    hint_answer_s: float = 4.0
+    """The connect timeout for a hint, which includes the lookup of a name."""
 
 
 class Backoff:
@@ -137,6 +148,8 @@ class Target:
     """The time limit of the attempt that is waiting for an answer."""
     has_answered: bool = False
     """True once an attempt has led to a link."""
+    is_hint: bool = False
+    """True if the addresses are not from the member's record. In a secured cluster, the link must then be encrypted."""
 
     @property
     def is_local(self) -> bool:

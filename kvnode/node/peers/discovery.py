@@ -1,11 +1,13 @@
 """Learns other nodes' addresses from their records at ``@.nodes.NAME``, and determines our own.
 
-A record is a map whose ``addresses`` is a list of ``HOST:PORT`` strings. On another machine a loopback address is
-meaningless and may lead to an unrelated process, so only nodes that listen exclusively on loopback announce or use one.
+A record is a map whose ``addresses`` is a list of ``HOST:PORT`` strings, and whose ``host`` is the machine's name.
+On another machine a loopback address is meaningless and may lead to an unrelated process, so only nodes that listen
+exclusively on loopback announce or use one.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from ipaddress import ip_address
 from typing import Final
@@ -22,6 +24,7 @@ MAX_NODES: Final = 256
 """The maximum number of discovered nodes to dial. The first ones by name are chosen."""
 MAX_ADDRESSES: Final = 8
 """The maximum number of addresses to try per node."""
+_HOST_NAME: Final = re.compile(r"(?=.{1,253}\Z)[a-z0-9][a-z0-9_-]*(\.[a-z0-9][a-z0-9_-]*)*")
 
 
 def learned(tree: Tree, own_name: str, *, loopback: bool) -> dict[str, tuple[Address, ...]]:
@@ -59,6 +62,25 @@ def _read(text: object) -> Address | None:
     except AddressError:
         return None
     return address if address.kind == "tcp" and address.port else None
+
+
+def by_name(tree: Tree, member: str, port: int) -> list[Address]:
+    """Return a member's addresses by the name of its machine and by its own, each for DNS and for mDNS.
+
+    The two names are often equal, and the records of releases before 1.0.0 lack the first.
+    """
+    names = [record.get("host") for record in maps_in(tree.at((*NODES, member)))][:1]
+    hosts: list[str] = []
+    for name in (*names, member):
+        if isinstance(name, str) and is_host_name(name):
+            hosts += [name.lower(), f"{name.lower().partition('.')[0]}.local"]
+    return [Address("tcp", host, port) for host in dict.fromkeys(hosts)]
+
+
+def is_host_name(text: str) -> bool:
+    """Return whether a name can lead to another machine. A resolver would take a number for an IP address."""
+    labels = text.lower().split(".")
+    return _HOST_NAME.fullmatch(text.lower()) is not None and labels[0] != "localhost" and not labels[-1].isdecimal()
 
 
 def is_wildcard(address: Address) -> bool:

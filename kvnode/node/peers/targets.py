@@ -7,6 +7,9 @@ back off, and any success elsewhere (the network is back) ends the back-off.
 
 A discovered member that has never answered is probably behind NAT. It is dialled rarely while other nodes relay its
 changes. A metered node does so in any case, if the member reports NAT.
+
+A seed is outdated if it is a former address of a member. It then counts as that member's, so it rests while the member
+is linked, and it never holds up an attempt at the member's new address.
 """
 
 from __future__ import annotations
@@ -26,6 +29,7 @@ from kvnode.node.driver import Driver
 from kvnode.transport.address import Address
 from kvnode.transport.base import DialFailed
 
+from .address_book import AddressBook
 from .dial import Backoff, DialLimits, Target
 from .discovery import NODES_KEY
 from .link import PeerLink
@@ -37,11 +41,12 @@ _log: Final = logging.getLogger(__name__)
 
 
 class Targets:
-    """A node's dial targets: `seeds` and, with `discover`, the addresses that `members` returns.
+    """A node's dial targets: `seeds` and, with `discover`, the addresses in the `book`.
 
     `connect` dials an address and runs the link until it closes; it raises DialFailed. `linked` returns the names of
     the nodes with a network link; call :meth:`look` whenever they change. Serial lines do not count, so the network
-    takes over again when it can. For the other arguments, see :class:`Peers`.
+    takes over again when it can. `searched` has the members that :mod:`.search` is dialling or has linked. For the
+    other arguments, see :class:`Peers`.
     """
 
     def __init__(
@@ -54,8 +59,9 @@ class Targets:
         clock: Callable[[], Now],
         random: Callable[[], float],
         discover: bool,
-        members: Callable[[], dict[str, tuple[Address, ...]]],
-        limits: DialLimits | None,
+        book: AddressBook,
+        searched: AbstractSet[str],
+        limits: DialLimits,
     ) -> None:
         self._driver: Final = driver
         self._name: Final = driver.replica.name
@@ -64,12 +70,14 @@ class Targets:
         self._clock: Final = clock
         self._random: Final = random
         self._discover: Final = discover
-        self._members: Final = members
-        self._limits: Final = limits or DialLimits()
+        self._book: Final = book
+        self._searched: Final = searched
+        self._outdated_seeds: set[Target] = set()
+        self._limits: Final = limits
         self._targets: list[Target] = [self._target((seed,)) for seed in seeds]
         self._has_seeds: Final = bool(self._targets)
         if discover:
-            self._targets += [self._target(addresses, name) for name, addresses in members().items()]
+            self._targets += [self._target(addresses, name) for name, addresses in book.addresses().items()]
         self._known_at_start: Final = tuple(self._targets)
         self._engaged: dict[str, Target] = {}
         self._changed = anyio.Event()
@@ -107,6 +115,10 @@ class Targets:
         if not target.learned or target.has_answered:
             return False
         return flagged(replica.tree, target.name, "nat") and target.name in replica.reachable()
+
+    def is_outdated(self, target: Target) -> bool:
+        """Return whether a target is a seed at an address that its member has left."""
+        return target in self._outdated_seeds
 
     def look(self) -> None:
         """Recheck the targets after a link was added or removed."""
@@ -147,7 +159,9 @@ class Targets:
         """Keep the discovered targets in line with the node records."""
         while True:
             self._records_changed = anyio.Event()
-            self._retarget(self._members(), tasks)
+            current = self._book.addresses()
+            self._retarget(current, tasks)
+            self._find_outdated_seeds(current)
             await self._records_changed.wait()
 
     def _retarget(self, wanted: dict[str, tuple[Address, ...]], tasks: TaskGroup) -> None:
@@ -164,6 +178,19 @@ class Targets:
             target = self._target(wanted[name], name)
             self._targets.append(target)
             tasks.start_soon(self._keep, target, name=f"dial {name}")
+
+    def _find_outdated_seeds(self, current: dict[str, tuple[Address, ...]]) -> None:
+        in_use = {address for addresses in current.values() for address in addresses}
+        former_owners = {address: name for name, addresses in self._book.former().items() for address in addresses}
+        self._outdated_seeds = set()
+        for seed in self._targets:
+            owner = former_owners.get(seed.addresses[0])
+            if seed.learned or owner not in current:
+                continue
+            if not seed.name and seed.addresses[0] not in in_use:
+                seed.name = owner
+            if seed.name == owner:
+                self._outdated_seeds.add(seed)
 
     # -- dialling --------------------------------------------------------------------------------------------
 
@@ -209,7 +236,8 @@ class Targets:
         while True:
             while self._is_engaged(target):
                 target.state = "elsewhere"
-                patience_s = self._limits.learn_again_s if target.learned else 0.0
+                will_redial = target.name not in self._searched
+                patience_s = self._limits.learn_again_s if target.learned and will_redial else 0.0
                 await (self._changed.wait() if target.name in self._linked() else self._look_again())
             target.state = "waiting"
             if self._driver.is_starting and target in self._known_at_start and not target.is_tried:
@@ -247,7 +275,7 @@ class Targets:
         """Dial each address until one links, and run that link until it closes. Return the retry delay."""
         for address in target.addresses:
             target.state = "dialling"
-            if target.name and not target.is_serial:
+            if target.name and not target.is_serial and not self.is_outdated(target):
                 self._engaged[target.name] = target
             try:
                 link = await self._connect(address, target)
@@ -258,9 +286,10 @@ class Targets:
                 if self._engaged.get(target.name) is target:
                     del self._engaged[target.name]
                     self.look()
-            if link.name or link.fatal:
+            has_reached_itself = target.learned and link.why == ITSELF  # this machine has got the member's address
+            if (link.name or link.fatal) and not has_reached_itself:
                 return self._pause_after(target, link)
-            target.error = f"{address}: {link.connection.why or 'no answer'}"
+            target.error = f"{address}: {link.why or link.connection.why or 'no answer'}"
         if not self.is_relayed_behind_nat(target) and target.is_news(target.error):
             _log.warning("no link", extra={"peer": target.name, "address": target.text, "why": target.error})
         return self._capped(target, target.backoff.failed(anyio.current_time()))

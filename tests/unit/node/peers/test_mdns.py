@@ -53,7 +53,7 @@ def test_the_setting_is_refused_as_long_as_there_is_no_encryption() -> None:
     assert not NodeConfig("a").encrypted
     with pytest.raises(ConfigError, match="--mdns: mdns: expected false, because a node announces itself only in"):
         load(env={}, flags={"name": "a", "store": "memory", "mdns": True})
-    assert load(env={}, flags={"name": "a", "store": "memory"}).config.mdns is False
+    assert load(env={}, flags={"name": "a", "store": "memory"}).config.mdns == "auto"
 
 
 def test_what_strangers_say_is_taken_with_care() -> None:
