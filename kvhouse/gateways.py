@@ -17,17 +17,18 @@ from kvagents.framework.planning.use import Tie, Use
 from kvagents.framework.running.survey import Survey
 from kvagents.mqtt.adoption.gateways import HOME_ASSISTANT
 from kvhouse.host.inheritance import listeners_in
-from kvhouse.host.lineup import ADDRESS, BROKER
+from kvhouse.host.lineup import BROKER
 from kvhouse.host.option_names import normalised
 from kvhouse.upkeep.removal import is_removed
 from kvnode.client import Client
 from kvnode.client.points import visible
 from kvnode.core.path import Path, Pattern
 from kvnode.data.clock import SYSTEM
-from kvnode.data.errors import ERRORS, ErrorRecord
+from kvnode.data.errors import ErrorRecord
 from kvnode.model.applied import RECORD
 from kvnode.model.device_model import find_devices
 from kvnode.model.dialling import (
+    ADDRESS_ERRORS,
     CALLERS,
     DIALLED,
     NODES,
@@ -43,7 +44,6 @@ from kvnode.model.login_policy import LoginPolicy
 from kvnode.model.points import Points
 from kvnode.model.sources import SOURCES, STATUS, Source, state_of
 
-ADDRESS_ERRORS: Final = ERRORS / (ADDRESS,)
 _RULES: Final = Path(("agent", "rules"))
 _SERVERS: Final = {"knx": "knxd", "onewire": "owserver"}
 

@@ -16,7 +16,7 @@ import anyio
 from kvhouse.address import netlink
 from kvhouse.address.connections import Connection, accepted, established, tickle
 from kvnode.building.election.probes import FOR_DEVICES, ask, target_at
-from kvnode.model.lan import arp_request, arp_sender, arp_socket, interface_for, read_routes
+from kvnode.model.lan import arp_request, arp_sender, arp_socket, interface_for, lan_address, read_routes
 
 LIFETIME_S: Final = 3
 """Unless it is renewed, the kernel removes the address after this time. So a program that hangs loses it."""
@@ -35,13 +35,29 @@ def _is_ours(assignment: netlink.Assignment) -> bool:
     return assignment.prefix == netlink.HOST_PREFIX and assignment.lifetime_s <= LIFETIME_S
 
 
+class OutsideNetwork(OSError):
+    """The host has a network, in which its address is `own`, and the house's address is not in any of its networks."""
+
+    def __init__(self, own: str) -> None:
+        super().__init__(errno.ENETUNREACH, "this host is not on its network")
+        self.own: Final = own
+
+
+def _own_address() -> str | None:
+    """Return this host's address in its router's network, or in any other. One that it has made up does not count."""
+    assigned = (assignment.address for assignment in netlink.assignments() if not _is_ours(assignment))
+    usable = (str(address) for address in assigned if not address.is_loopback and not address.is_link_local)
+    return lan_address() or next(usable, None)
+
+
 class Interface:
     """The interface on which `address` belongs. It never changes an address that the machine has as its own."""
 
     def __init__(self, address: IPv4Address) -> None:
         name = interface_for(address, read_routes())
         if name is None:
-            raise OSError(errno.ENETUNREACH, "this host is not on its network")
+            own = _own_address()
+            raise OSError(errno.ENETUNREACH, "this host is not on its network") if own is None else OutsideNetwork(own)
         self._name: Final = name
         self._index: Final = socket.if_nametoindex(name)
         self._address: Final = address

@@ -17,13 +17,14 @@ from kvagents.framework.running.server import Launch, first_node
 from kvagents.framework.tree.reads import values_below
 from kvagents.framework.tree.writer import write_all
 from kvhouse.address.connections import Connection
-from kvhouse.address.interface import Interface
+from kvhouse.address.interface import Interface, OutsideNetwork
 from kvhouse.host.lineup import ADDRESS
 from kvnode.client import ABSENT, Client, KvError, connect
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM, until_next
 from kvnode.data.errors import ErrorBook
 from kvnode.data.system.wakeup import Wakeup
+from kvnode.model.dialling import ADDRESS_ERRORS, OUTSIDE_NETWORK, hosts_outside_network
 from kvnode.model.hosts import CLAIMS, HOSTS
 
 NAME: Final = f"{ADDRESS}/house"
@@ -34,6 +35,8 @@ LIST_S: Final = 10.0
 """The standbys get the list of connections whenever it changes, and again at this interval."""
 PATIENCE_S: Final = 10.0
 """A failure is reported after this time. A former lead may answer for a few seconds."""
+REUNION_S: Final = 30.0
+"""The lead reports an address outside its network after this time. Hosts that have moved have met again by then."""
 RECHECK_S: Final = 10.0
 """The interval at which the holder asks whether another machine has taken the address too."""
 _RECORD: Final = Path((ADDRESS,))
@@ -71,6 +74,7 @@ class _Keeper:
         self._kv: Final = kv
         self._membership: Final = membership
         self._address: Final = address
+        self._host: Final = host
         self._book: Final = ErrorBook(Path((ADDRESS, host)))
         self._changed: Final = Wakeup()
         self._worked_at = SYSTEM.steady()
@@ -127,6 +131,9 @@ class _Keeper:
             self._changed.clear()
             try:
                 await self._take_turn(Interface(self._address))
+            except OutsideNetwork as error:
+                await self._report_outside(error)
+                await self._changed.wait(RENEW_S if self._membership.is_here else PATIENCE_S)
             except OSError as error:
                 await self._report(_NEEDS if isinstance(error, PermissionError) else error.strerror or str(error))
                 await self._changed.wait(RENEW_S if self._membership.is_here else PATIENCE_S)
@@ -202,14 +209,40 @@ class _Keeper:
             return True
         return False
 
+    async def _report_outside(self, error: OutsideNetwork) -> None:
+        """Report that the address is in another network. After a change of router, the lead does so for all hosts."""
+        failing_s = SYSTEM.steady() - self._worked_at
+        if self._membership.is_here:
+            if failing_s >= REUNION_S or self._book.open():
+                what = (
+                    f"the house's address {self._address} is not in the network of {self._host}, which has {error.own}"
+                )
+                how = "set address in the house's file to a free one there, run kv apply, and enter it in your devices"
+                self._fail(OUTSIDE_NETWORK, f"{what}; {how}")
+        elif await self._has_lead_reported():
+            self._book.works(_RECORD, SYSTEM.now())
+        elif failing_s >= REUNION_S + PATIENCE_S:
+            await self._report(error.strerror)
+        await self._write_errors()
+
+    async def _has_lead_reported(self) -> bool:
+        with suppress(KvError):
+            return bool(hosts_outside_network(await values_below(self._kv, ADDRESS_ERRORS)) - {self._host})
+        return False
+
     async def _report(self, problem: str | None) -> None:
         if problem is None:
             self._worked_at = SYSTEM.steady()
             self._book.works(_RECORD, SYSTEM.now())
         elif SYSTEM.steady() >= self._worked_at + PATIENCE_S:
-            message = f"this host cannot hold {self._address} for devices and bookmarks: {problem}"
-            if not any(record.message == message for record in self._book.open()):
-                self._book.fail(_RECORD, ADDRESS, message, SYSTEM.now())
+            self._fail(ADDRESS, f"this host cannot hold {self._address} for devices and bookmarks: {problem}")
+        await self._write_errors()
+
+    def _fail(self, code: str, message: str) -> None:
+        if not any(record.message == message for record in self._book.open()):
+            self._book.fail(_RECORD, code, message, SYSTEM.now())
+
+    async def _write_errors(self) -> None:
         if changed := self._book.take_changed():
             try:
                 await write_all(self._kv, {self._book.place(path): value or ABSENT for path, value in changed.items()})

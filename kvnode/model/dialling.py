@@ -19,6 +19,7 @@ import msgspec
 
 from kvnode.core.path import Path
 from kvnode.data.clock import SYSTEM
+from kvnode.data.errors import ERRORS, ErrorRecord
 
 from .sources import STATUS, state_of
 
@@ -30,6 +31,10 @@ ADDRESS: Final = "address"
 DIALLED: Final = "dialled"
 LOCAL_CLIENTS: Final = "local_clients"
 UNCERTIFIED: Final = "certificate_lacks_address"
+ADDRESS_ERRORS: Final = ERRORS / (ADDRESS,)
+"""Below this, each host says why it cannot hold the house's address."""
+OUTSIDE_NETWORK: Final = "outside_network"
+"""The code of the lead's error if the house's address is not in its network."""
 
 
 class LocalClient(msgspec.Struct, frozen=True, order=True):
@@ -63,6 +68,16 @@ def house_address(statuses: Iterable[Any]) -> str:
     now = SYSTEM.now()
     running = (status for status in statuses if state_of(status, now) == "running")
     return next((str(status[ADDRESS]) for status in running if status.get(ADDRESS)), "")
+
+
+def hosts_outside_network(errors: Mapping[Path, Any]) -> set[str]:
+    """Return the leads that have not found the house's address in their network, given :data:`ADDRESS_ERRORS`."""
+    hosts = set()
+    for path, value in errors.items():
+        record = ErrorRecord.from_value(value)
+        if record is not None and record.is_open and record.code == OUTSIDE_NETWORK:
+            hosts.add(str(path[len(ADDRESS_ERRORS)]))
+    return hosts
 
 
 def hosts_by_address(nodes: Mapping[Path, Any]) -> dict[str, str]:

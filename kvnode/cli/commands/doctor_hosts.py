@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from kvnode.cli.commands.doctor_agents import ADVICE, Finding, hosts_of_house
 from kvnode.cli.trust.key_files import RECOVERY_FILE, admin_folder
 from kvnode.core.path import Path
-from kvnode.model.dialling import BROKERS, DIALLED, UNCERTIFIED, house_address
+from kvnode.model.dialling import ADDRESS_ERRORS, BROKERS, DIALLED, UNCERTIFIED, hosts_outside_network, house_address
 from kvnode.model.health import HEALTH, HostHealth
 from kvnode.model.sources import STATUS, is_device_status, state_of
 
@@ -27,6 +27,9 @@ async def host_findings(client: Client) -> list[Finding]:
     async with client.tree(STATUS) as rows:
         statuses = {row.path: row.value async for row in rows if not is_device_status(row.path, row.value)}
     running = {path: status for path, status in statuses.items() if state_of(status, now) == "running"}
+    async with client.tree(ADDRESS_ERRORS) as rows:
+        if hosts_outside_network({row.path: row.value async for row in rows}):
+            running = {}  # no device should dial that address
     return [*of_dialling(running), *_of_recovery_code(reports, client.node)]
 
 
