@@ -80,8 +80,10 @@ def _join(name: str, layout: Layout, file: FilePath) -> None:
         raise usage(f"{file}: {(error.strerror or str(error)).lower()}") from None
     except ValueError as error:
         raise usage(f"{file}: {error}") from None
-    if trust.whose(key.public) != (NODE, name):
-        raise CliError(f"{file} is not an invitation for the host {name}", Exit.REFUSED)
+    kind, invited = trust.whose(key.public) or ("", "")
+    if (kind, invited) != (NODE, name):
+        hint = f"; if this machine is {invited}, add --host {invited}" if kind == NODE else ""
+        raise CliError(f"{file} is not an invitation for the host {name}{hint}", Exit.REFUSED)
     keep_enclosures(layout, data)
     Identity.create(layout.data, key, trust)
     complain(f"{name} has stored its key; delete {file}, which holds a copy")

@@ -90,6 +90,8 @@ def run_house(story: Callable[[House], Awaitable[T]], *, seed: int = 0, start: d
         with (
             tempfile.TemporaryDirectory(prefix="house-") as folder,
             patch("kvagents.framework.running.agent.platform", SimpleNamespace(node=running_place)),
+            patch("kvagents.framework.claims.machine_name.platform", SimpleNamespace(node=running_place)),
+            patch("kvagents.framework.claims.machine_name.running_system", lambda: ""),
             patch("kvnode.building.election.candidate.is_house_in", lambda replica: True),
             patch("kvhouse.address.keeper.Interface", Interface),
             patch("os.fsync", lambda fd: None),  # a simulated power cut does not reach the real disk

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import platform
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path as FilePath
@@ -59,9 +58,6 @@ class Job(AgentKind[Spec]):
     instances = "each"
     schema: ClassVar[str | None] = SCHEMA
 
-    def __init__(self) -> None:
-        self._host: Final = platform.node()
-
     def plan(self, config: Config) -> Plan[Spec]:
         """The jobs of all hosts."""
         return plan_bindings(config, checker_for(SCHEMA), read_job, '{"program": "backup", "interval": "1d"}')
@@ -79,13 +75,14 @@ class Job(AgentKind[Spec]):
 
     async def run(self, path: Path, spec: Spec, link: Link) -> None:
         """Run one job whenever it is due. Unless it runs on each host, this host must hold its claim."""
-        if not await self._is_for_this_host(spec, link):
+        host = str(link.reporter.agent[-1])
+        if not await _is_for_this_host(spec, link, host):
             link.reporter.keep_only(path, ())
             link.works(path)
             await anyio.sleep_forever()
         find_program(link.machine.options.get("programs"), spec.program)  # without it, leave the job to other hosts
         if spec.where == EACH:
-            await serve(spec, link, self._host)
+            await serve(spec, link, host)
             return
         async with binding_claim(link, Terms()) as claim:
             while True:
@@ -94,13 +91,14 @@ class Job(AgentKind[Spec]):
                 if not claim.drives:
                     link.works(path)  # the host that has the job reports its errors
                 await claim.until(drives=True)
-                await claim.while_it_drives(partial(serve, spec, link, self._host))
+                await claim.while_it_drives(partial(serve, spec, link, host))
 
-    async def _is_for_this_host(self, spec: Spec, link: Link) -> bool:
-        """Match `where` with this machine, or else with its node, unless another machine has that name."""
-        if spec.may_run_on(self._host):
-            return True
-        if not spec.may_run_on(await link.own_node()):
-            return False
-        instances = await link.kv.children(STATUS / link.path[1:3])
-        return not any(spec.may_run_on(str(instance.path[-1])) for instance in instances)
+
+async def _is_for_this_host(spec: Spec, link: Link, host: str) -> bool:
+    """Match `where` with this machine, or else with its node, unless another machine has that name."""
+    if spec.may_run_on(host):
+        return True
+    if not spec.may_run_on(await link.own_node()):
+        return False
+    instances = await link.kv.children(STATUS / link.path[1:3])
+    return not any(spec.may_run_on(str(instance.path[-1])) for instance in instances)

@@ -155,12 +155,10 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
 async def _how_to_join(link: CommandSession, names: Sequence[str]) -> str:
     """Return the command for invited hosts, and an alternative. Most likely, they are set up as this one is."""
     from kvnode.cli.trust.admission import install_line
-    from kvnode.client.points import visible
 
     with link.limit():
         status = await link.client.status()
-        record = await visible(link.client, TreePath(("@", "nodes", link.client.node)))
-    addresses = record.value.get("addresses") if record is not None and isinstance(record.value, dict) else None
+        addresses = (await _record_of(link, link.client.node)).get("addresses")
     install = install_line(names, str(addresses[0]) if addresses else "[::]")
     installation = Installation.of_this_host()
     if installation.is_house:
@@ -205,7 +203,7 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
     --stolen lists the secrets that a thief may have learned from it, and how to replace them.
     """
     from kvnode.cli.trust.access import unaware_hosts
-    from kvnode.cli.trust.removed_host import forget_host
+    from kvnode.cli.trust.removed_host import admin_keys_on, forget_host
     from kvnode.cli.trust.stolen_host import exposed_secrets, passwords_in
     from kvnode.client import KvError
     from kvnode.security.statements import NODE, USER
@@ -215,6 +213,8 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
             raise CliError(f"the cluster has no node {name!r}", Exit.NOT_FOUND)
         if name == link.client.node:
             raise usage(f"{name} cannot remove itself; connect to another node with --node")
+        with link.limit():
+            machine = (await _record_of(link, name)).get("host")
         await admin.sign(NODE, name, None)
         users = {user: admin.trust.value(USER, user) or {} for user in admin.trust.names(USER)}
         for user in (user for user, value in users.items() if value.get("host") == name):
@@ -235,16 +235,17 @@ async def remove(console: Console, name: str, stolen: bool) -> None:
                 await forget_host(link.client, name)
         except (KvError, CliError) as error:
             complain(f"{name} was removed, but some of its reports remain ({error}); see kv errors")
-        admins = [str(value.get("label")) for key, value in admin.trust.admins().items() if key != admin.id]
+        labels = {key: str(value.get("label")) for key, value in admin.trust.admins().items()}
+        admin_warnings = list(admin_keys_on(name, machine, labels, own=admin.id))
     result: dict[str, Any] = {"removed": name, "renew": logins, "not_linked": unaware}
     if stolen:
         result["secrets"] = [secret._asdict() for secret in secrets]
     console.output().one(result, lambda: f"{name} was removed from the cluster")
     for other in unaware:
         complain(f"{other} is not linked to this node, and accepts {name} until the removal reaches it")
-    for label in admins:
-        if label.endswith(f"@{name}") and not stolen:
-            complain(f"the admin key on {name} is still valid; revoke it with kv cluster admin remove {label}")
+    if not stolen:
+        for warning in admin_warnings:
+            complain(warning)
     for secret in secrets:
         complain(f"to renew: {secret.what}; {secret.remedy}")
     if suspects := [user for user in elsewhere if stolen or user.endswith(f"-{name}")]:
@@ -279,6 +280,14 @@ async def certificates(console: Console) -> None:
     if not found:
         raise CliError("no broker has made a certificate: kv mqtt serve --tls-listen ... --data DIR", Exit.NOT_FOUND)
     console.output().one(found, lambda: printable("".join(found.values()).strip(), multiline=True))
+
+
+async def _record_of(link: CommandSession, name: str) -> dict[str, Any]:
+    """Return a member's entry below ``@.nodes``, or an empty one."""
+    from kvnode.client.points import visible
+
+    record = await visible(link.client, TreePath(("@", "nodes", name)))
+    return record.value if record is not None and isinstance(record.value, dict) else {}
 
 
 async def _other_nodes(link: CommandSession) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -11,7 +12,7 @@ from kvnode.data.errors import ERRORS
 from kvnode.model.applied import RECORD
 from kvnode.model.dialling import CALLERS
 from kvnode.model.health import HEALTH
-from kvnode.model.hosts import CLAIMS, HOSTS
+from kvnode.model.hosts import CLAIMS, HOSTS, MACHINES
 from kvnode.model.login_policy import LOGIN_POLICIES
 from kvnode.model.sources import STATUS
 
@@ -31,8 +32,26 @@ async def forget_host(client: Client, host: str) -> None:
             async for row in rows:
                 below = row.path[len(top) :]
                 is_of_agent = top in (STATUS, ERRORS) and below[:2] in configured and below[2:3] != (host,)
-                if row.node == host and not is_of_agent:
+                is_reservation = row.path.is_below(MACHINES)  # if it went, a namesake's stored names would change
+                if row.node == host and not is_of_agent and not is_reservation:
                     reports.append(row)
     for report in reports:
         with suppress(CasFailed):  # another host has taken it over
             await client.delete(report.path, expect=report, ack="memory")
+
+
+def admin_keys_on(host: str, machine: str | None, labels: Mapping[bytes, str], *, own: bytes) -> Iterator[str]:
+    """Warn of the other admins' keys that may be on a host, whose machine has the name `machine`.
+
+    A label, ``USER@MACHINE``, does not tell two machines of one name apart.
+    """
+    for key, label in labels.items():
+        made_on = label.rpartition("@")[2]
+        if key == own or made_on not in (host, machine):
+            continue
+        is_unique = list(labels.values()).count(label) == 1
+        command = f"kv cluster admin remove {label if is_unique else key.hex()}"
+        if made_on == host and is_unique:
+            yield f"the admin key on {host} is still valid; revoke it with {command}"
+        else:
+            yield f"the admin key {label} is still valid; if it is on {host}, revoke it with {command}"

@@ -7,6 +7,7 @@ binding, by a path that is the same wherever in the cluster it is configured, an
 takes over when the bus is free.
 
 The bindings of one agent share its bus claims. These follow the same rules as the instance's claim: see ``claim``.
+A local bus is claimed under its machine's name in the cluster: see ``machine_name``.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ import anyio
 from anyio.abc import TaskGroup
 
 from kvagents.framework.claims.keeper import Keeper
+from kvagents.framework.claims.machine_name import MachineName
 from kvnode.client import Client, KvError
 from kvnode.core.path import Path
 
@@ -71,21 +73,32 @@ def _is_loopback(host: str) -> bool:
 class Buses:
     """An agent's bus claims. `claim` creates the keeper for a path."""
 
-    def __init__(self, claim: Callable[[Path], Keeper]) -> None:
+    def __init__(self, claim: Callable[[Path], Keeper], machine: MachineName) -> None:
         self._claim = claim
+        self._machine: Final = machine
         self._keepers: dict[Path, tuple[Keeper, anyio.CancelScope]] = {}
 
     def __getitem__(self, bus: Path) -> Keeper:
         return self._keepers[bus][0]
 
+    async def prepare(self, buses: Iterable[Path]) -> None:
+        """Reserve the machine's name, if one of these buses is named after it."""
+        if any(map(is_local, buses)):
+            await self._machine.reserve()
+
     def keep(self, buses: Iterable[Path], tasks: TaskGroup) -> None:
-        """Claim these buses as well."""
+        """Claim these buses as well. Call :meth:`prepare` first."""
         for bus in buses:
             if bus not in self._keepers:
-                keeper = self._claim(BUSES / bus)
+                keeper = self._claim(self._place_of(bus))
                 scope = anyio.CancelScope()
                 self._keepers[bus] = keeper, scope
                 tasks.start_soon(_run, keeper, scope)
+
+    def _place_of(self, bus: Path) -> Path:
+        if self._machine.is_host_name or not is_local(bus):
+            return BUSES / bus
+        return BUSES / (bus[0], self._machine.name.lower(), *bus[2:])
 
     async def keep_only(self, buses: Iterable[Path], kv: Client) -> None:
         """Release all buses except these."""

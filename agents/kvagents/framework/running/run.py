@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import argparse
 import logging
+import math
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path as FilePath
@@ -14,6 +15,7 @@ from typing import Any, Final
 import anyio
 from anyio.abc import TaskStatus
 
+from kvagents.framework.claims.machine_name import MachineName
 from kvagents.framework.claims.process import Process
 from kvagents.framework.machine import Machine, default_data
 from kvagents.framework.running.agent import Agent, AgentKind, Option
@@ -30,6 +32,8 @@ log = logging.getLogger(__name__)
 DEFAULT_NODE: Final = "127.0.0.1:27590"
 NODE_VARIABLE: Final = "KV_NODE"
 ASK_AGAIN_S: Final = 1.0
+FALLBACK_S: Final = 3.0
+"""How long an agent that has other nodes waits for the name of its first."""
 
 MACHINE_OPTIONS: Final = (
     Option("data", "DIR", "the folder for the agent's local files", FilePath, local=True),
@@ -75,15 +79,39 @@ async def serve(
             if not overrides:  # writing those waits too, and logs why
                 await first_node(kv)
             here = partial(_name_of_node, addresses[0], author, identity)
-            agent = Agent(kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)
+            local_node = partial(_local_node, addresses, here)
+            new_agent = partial(Agent, kind, name, kv, overrides=overrides, machine=machine, process=process, here=here)
             async with anyio.create_task_group() as tasks:
                 tasks.start_soon(report_health, kv)
-                await agent.run()
-                tasks.cancel_scope.cancel()
+                while True:
+                    if kind.instances == "each":
+                        machine_name = MachineName(kv, local_node, (kind.kind, name))
+                        await machine_name.read()
+                    else:
+                        machine_name = MachineName(kv, local_node)
+                    agent = new_agent(machine_name=machine_name)
+                    await _run_under_name(agent, machine_name)
     finally:
         if agent is not None:
             await say_goodbye(agent.farewell, addresses, author, identity)
             agent.warn_of_undelivered()
+
+
+async def _run_under_name(agent: Agent[Any], machine_name: MachineName) -> None:
+    """Run the agent until its machine's name is outdated. It says no goodbye, since that name is another machine's."""
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(agent.run)
+        await machine_name.until_outdated()
+        tasks.cancel_scope.cancel()
+    log.info("starting over, because the machine's name in the cluster has changed", extra={"was": machine_name.name})
+
+
+async def _local_node(addresses: Sequence[str], here: Callable[[], Awaitable[str]]) -> str | None:
+    """Return the name of the first node, if it runs on this machine."""
+    if parse_address(addresses[0]).is_loopback:
+        with anyio.move_on_after(FALLBACK_S if len(addresses) > 1 else math.inf):
+            return await here()
+    return None
 
 
 async def _name_of_node(address: str, author: str, identity: Identity | None) -> str:
