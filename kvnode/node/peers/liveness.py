@@ -99,6 +99,7 @@ class _Watched:
     awaiting: int | None = None
     """When the oldest unanswered message was sent, if nothing has been received since."""
     number: int = 0
+    """The number of the last probe. Probes count from 1; the pings for clocks and for a busy reader have 0."""
     pinged: int = 0
     rtt_ms: int = 0
     asked: int = 0
@@ -255,7 +256,7 @@ class Liveness:
 
     def _on_pong(self, link: LinkId, number: int, now: int) -> None:
         watched = self._links.get(link)
-        if watched is None or watched.number != number:
+        if watched is None or not number or watched.number != number:
             return
         took = max(now - watched.pinged, 0)
         watched.rtt_ms = took if not watched.rtt_ms else (7 * watched.rtt_ms + took) // 8

@@ -259,3 +259,15 @@ def test_a_ping_that_still_waits_in_the_queue_does_not_count_against_the_peer() 
     assert [type(v) for v in one.wake(now + LIMITS.probe_ms)] == []
     one.down(1)
     assert one.next_deadline() is None
+
+
+def test_the_answer_to_a_clock_comparison_does_not_delay_the_end_of_a_dead_link() -> None:
+    uptime_ms = 86_400_000
+    liveness = Liveness(LIMITS)
+    liveness.up(1, "b", uptime_ms)
+    liveness.received(1, Pong(0), uptime_ms)
+    deadlines = []
+    while (due := liveness.next_deadline()) is not None:
+        deadlines.append(due)
+        liveness.wake(due)
+    assert deadlines[-1] - uptime_ms == LIMITS.idle_ms + LIMITS.probe_ms + LIMITS.suspect_most_ms
