@@ -17,7 +17,7 @@ from kvnode.core.ticks import Dot, durable_twin
 
 HOSTS: Final = Path(("@", "hosts"))
 CLAIMS: Final = Path(("@", "claims"))
-MACHINES: Final = Path(("@", "buses", "machines"))
+MACHINES: Final = Path(("@", "buses")) / ("machines",)
 """Host names are reserved below this. Every agent may read and write below ``@.buses``, so it needs no grant."""
 INSTANCE: Final = "instance"
 """An instance announces itself at ``@.claims.KIND.NAME.instance``."""

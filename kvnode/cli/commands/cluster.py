@@ -142,9 +142,10 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
         raise usage("--file: each host needs a file of its own")
     async with administering(console) as (link, admin):
         if link.client.node in names:
-            raise usage(f"{link.client.node} is this node; name the host to invite")
+            raise usage(f"{link.client.node} is this node; name the host to invite. It need not be its host name")
         if file is None:
-            await wait_for(link, admin, list(dict.fromkeys(names)), await _how_to_join(link, names))
+            how = await _how_to_join(link, names, admin.trust.names("node"))
+            await wait_for(link, admin, list(dict.fromkeys(names)), how)
         else:
             await invite_host(link, admin, names[0], file)
             console.output().one({"file": str(file)}, lambda: f"wrote the invitation for {names[0]} to {file}")
@@ -152,13 +153,17 @@ async def invite(console: Console, names: tuple[str, ...], file: Path | None) ->
                 complain(f"on {names[0]}:  {installation.how_to_join(names[0], file.name)}")
 
 
-async def _how_to_join(link: CommandSession, names: Sequence[str]) -> str:
+async def _how_to_join(link: CommandSession, names: Sequence[str], admitted: Sequence[str]) -> str:
     """Return the command for invited hosts, and an alternative. Most likely, they are set up as this one is."""
     from kvnode.cli.trust.admission import install_line
 
     with link.limit():
         status = await link.client.status()
         addresses = (await _record_of(link, link.client.node)).get("addresses")
+    for name in sorted(_linked(status).intersection(names, admitted)):
+        complain(
+            f"{name} is a running member, and this code replaces its key; for another machine, choose another name"
+        )
     install = install_line(names, str(addresses[0]) if addresses else "[::]")
     installation = Installation.of_this_host()
     if installation.is_house:

@@ -87,13 +87,13 @@ def _find(seconds: float, service: str, interfaces: Sequence[str] | None) -> lis
         browser.join(seconds)  # the thread runs until it is cancelled
         browser.cancel()
         deadline = time.monotonic() + ASK_ALL_S
-        found = set()
+        nodes = set()
         for name in list(names):
             timeout_ms = ASK_MS if time.monotonic() < deadline else 0
             with suppress(Error):  # a name that the standard does not allow
                 if info := zeroconf.get_service_info(service, name, timeout_ms, kind):
-                    found.add(found_of(info, service))
-        return sorted(found)
+                    nodes.add(found_of(info, service))
+        return sorted(nodes)
     finally:
         zeroconf.close()
 

@@ -7,6 +7,7 @@ import os
 import socket
 from typing import Any
 
+import ifaddr
 import pytest
 from zeroconf import ServiceInfo
 
@@ -16,6 +17,7 @@ from kvnode.node.config.load import ConfigError, load
 from kvnode.node.config.model import NodeConfig
 from kvnode.node.errors import StartError
 from kvnode.node.peers import mdns
+from kvnode.transport.address import parse_address
 
 LOOPBACK = ["127.0.0.1"]
 
@@ -36,6 +38,36 @@ async def test_a_node_that_is_announced_is_found(service: str) -> None:
         for seconds in (0.7, 2.0, 6.0):  # as long as a slow machine needs
             found = found or await mdns.find(seconds, service=service, interfaces=LOOPBACK)
     assert found == [mdns.Found("attic.1", ("127.0.0.1:27590",), "house")]
+
+
+@pytest.mark.slow
+@pytest.mark.anyio
+async def test_two_clusters_may_have_a_node_of_one_name(service: str) -> None:
+    options = {"encrypted": True, "service": service, "interfaces": LOOPBACK}
+    async with (
+        mdns.announced("raspberrypi", "kvnode", LOOPBACK, 1, **options),
+        mdns.announced("raspberrypi", "kvnode", LOOPBACK, 2, **options),
+    ):
+        for seconds in (0.7, 2.0, 6.0):
+            if len(found := await mdns.find(seconds, service=service, interfaces=LOOPBACK)) == 2:
+                break
+    assert [node.addresses for node in found] == [("127.0.0.1:1",), ("127.0.0.1:2",)]
+
+
+def test_only_announcements_of_the_own_network_are_dialled(monkeypatch: pytest.MonkeyPatch) -> None:
+    ips = [
+        ifaddr.IP("127.0.0.1", 8, "lo"),
+        ifaddr.IP("192.0.2.7", 24, "eth0"),
+        ifaddr.IP(("fd00::7", 0, 0), 64, "eth0"),
+    ]
+    monkeypatch.setattr(ifaddr, "get_adapters", lambda: [ifaddr.Adapter("eth0", "eth0", ips)])
+    announced = ["192.0.2.8:1", "[fd00::8]:1", "198.51.100.8:1", "127.0.0.1:1", "192.0.2.8:0"]
+    assert [text for text in announced if mdns.is_neighbour(parse_address(text))] == announced[:2]
+
+
+@pytest.mark.parametrize(("text", "value"), [("false", False), ("auto", "auto")])
+def test_the_setting_comes_from_the_environment(text: str, value: object) -> None:
+    assert load(env={"KVNODE_MDNS": text}, flags={"name": "a", "store": "memory"}).config.mdns == value
 
 
 @pytest.mark.anyio

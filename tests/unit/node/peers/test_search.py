@@ -11,6 +11,8 @@ from types import SimpleNamespace
 import anyio
 import pytest
 
+from kvnode.cli.trust.admin import now_us
+from kvnode.cli.trust.admission import issue_key, new_cluster
 from kvnode.core.messages import METERED
 from kvnode.core.replica import Replica
 from kvnode.node.diagnosis.findings import of_peers
@@ -20,10 +22,13 @@ from kvnode.node.peers.dial import DialLimits
 from kvnode.node.peers.discovery import MAX_ADDRESSES, is_host_name
 from kvnode.node.peers.liveness import LivenessLimits
 from kvnode.node.peers.manager import Peers
+from kvnode.security.codes import RECOVERY_BYTES
+from kvnode.security.identity import Identity
+from kvnode.security.statements import NODE, SETTING
 from kvnode.testing import inprocess
 from kvnode.testing.inprocess import TestNode, running_node
 from kvnode.transport.address import Address, parse_address
-from kvnode.transport.base import DialFailed
+from kvnode.transport.base import ConnectionClosed, DialFailed
 from kvnode.transport.memory import MemoryTransport
 from tests.support.virtual_node import anyio_backend
 
@@ -208,6 +213,33 @@ async def test_the_last_addresses_and_that_of_the_peer_outlast_a_restart(lan: La
         former = [*(f"10.9.0.{number}:1" for number in range(8, 8 - MOST_FORMER, -1)), "10.0.0.1:1"]
         assert json.loads((tmp_path / "members").read_text()) == {"attic": ["10.9.0.9:1", *former]}
         assert list(map(str, new_book().former()["attic"])) == former
+        tasks.cancel_scope.cancel()
+
+
+async def test_a_host_with_an_outdated_invitation_searches_for_the_names_that_have_keys(tmp_path):
+    identity = SimpleNamespace(folder=tmp_path, trust=SimpleNamespace(names=lambda kind: ["attic", "shed"]))
+    membership = Membership(tmp_path, "shed", identity)
+    book = AddressBook(TestNode("shed").driver, membership, loopback=False, seeds=[parse_address("10.0.0.1:1")])
+    assert book.hints() == {"attic": (parse_address("attic:1"), parse_address("attic.local:1"))}
+
+
+async def test_a_hint_is_never_dialled_without_encryption(tmp_path):
+    admin, trust = new_cluster(bytes(RECOVERY_BYTES))
+    key = issue_key(trust, admin, NODE, "shed", {})
+    trust.sign(admin, SETTING, "plain", {"allowed": True}, now_us())
+    membership = Membership(tmp_path, "shed", Identity.create(tmp_path, key, trust))
+    network = MemoryTransport()
+    listener = await network.listen(parse_address("memory:stranger"))
+
+    async def hang_up(connection):
+        await connection.receive()
+
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(listener.serve, hang_up)
+        for must_encrypt in (False, True, True):  # the first failure allows one attempt without encryption
+            async with network.dial(listener.address) as connection:
+                with pytest.raises(ConnectionClosed):
+                    await membership.dial(connection, listener.address, must_encrypt=must_encrypt)
         tasks.cancel_scope.cancel()
 
 
