@@ -13,6 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from kvnode.client import sync
+from tests.failover.dhcp import start_dhcpcd
 from tests.failover.lan import ADDRESS, DEVICES, ROUTER, Host, expect_content_doctor, ip, until
 from tests.failover.tour import QUIET_S, Tour, say, standing_of, touring
 
@@ -253,16 +254,6 @@ def has_lease(host: Host) -> bool:
     return ROUTER in subprocess.check_output([*host.enter, "ip", "route"], text=True)
 
 
-def start_dhcpcd(host: Host) -> None:
-    """Run it with Debian's settings, but with folders of its own, and without the hooks that edit /etc."""
-    ip("addr flush dev eth0", host.enter)
-    script = (
-        "mount -t tmpfs none /run && mount -t tmpfs none /var/lib/dhcpcd && "
-        f"exec dhcpcd --nobackground --ipv4only --quiet --script /bin/true --hostname={host.name} eth0"
-    )
-    subprocess.Popen([*host.enter, "unshare", "--mount", "sh", "-c", script], stderr=subprocess.DEVNULL)
-
-
 def pull_cables(hosts: list[Host]) -> None:
     for host in hosts:
         ip(f"link set {host.name} down")
@@ -273,7 +264,7 @@ def dhcp(tour: Tour, runs: int) -> None:
     with ExitStack() as router:
         router.enter_context(dnsmasq(tour))
         for host in tour.hosts:
-            start_dhcpcd(host)
+            start_dhcpcd(host.enter, host.name)
         until(lambda: all(map(has_lease, tour.hosts)), "the leases")
         build(tour)
         lead, standby = at_rest(tour)
