@@ -22,7 +22,7 @@ import anyio
 from anyio.abc import TaskGroup
 
 from kvnode.core.replica import Replica
-from kvnode.core.system import flagged
+from kvnode.core.system import SYSTEM, flagged, maps_in
 from kvnode.data.system.wakeup import Wakeup
 from kvnode.transport.address import Address
 from kvnode.transport.base import DialFailed
@@ -100,7 +100,9 @@ class Search:
         return {name for name in self._book.names() - self._linked() if not self._is_metered(name)}
 
     def _is_metered(self, name: str) -> bool:
-        return flagged(self._replica.tree, name, "metered")
+        tree = self._replica.tree
+        is_partial_and_metered = any(record.get("metered") for record in maps_in(tree.at((SYSTEM, "partial", name))))
+        return is_partial_and_metered or flagged(tree, name, "metered")
 
     def _missing(self) -> set[str]:
         """Return the members that are out of reach, or have lost their direct link to this node."""
